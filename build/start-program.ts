@@ -68,7 +68,7 @@ if (!cachedData || script.cachedDataRejected) {
   process.once("exit", () => {
     if (!program.exports.isTypical?.()) return;
     // V8 accepts a cache only with the options of the run that wrote it, and some programs change this one
-    // (server/replica/garbage-limit.ts).
+    // (files/garbage-limit.ts).
     setFlagsFromString("--heap-growing-percent=0");
     keep(script.createCachedData());
   });

@@ -6,9 +6,9 @@
  */
 
 import { Command } from "commander";
+import { setSecure } from "../client/admin/network.ts";
 import { BUILD, versionText } from "../files/version.ts";
 import { alarmsBehind } from "./cluster/alarms-behind.ts";
-import { setSecure } from "./cluster/network.ts";
 import { auditCommand } from "./commands/audit.ts";
 import { benchCommand } from "./commands/bench.ts";
 import { clientCommand } from "./commands/client.ts";

@@ -9,6 +9,7 @@
  */
 
 import { Command, CommanderError } from "commander";
+import { collectLessOften } from "../files/garbage-limit.ts";
 import { BUILD, versionText } from "../files/version.ts";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { memberOf } from "../protocol/ordering/view.ts";
@@ -17,7 +18,6 @@ import { serve } from "./library.ts";
 import { checkCertificate } from "./network/gateway/certificate.ts";
 import { exitCodeOf } from "./process/exit-code.ts";
 import { probe } from "./process/probe.ts";
-import { collectLessOften } from "./replica/garbage-limit.ts";
 import { kvService } from "./service/kv-service.ts";
 
 const EXIT_USAGE = 2;

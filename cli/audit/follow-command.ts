@@ -1,7 +1,9 @@
 /** `kv audit follow`: joins the follower to the real cluster, the archive's folder and the terminal. */
 import { dirname, join } from "node:path";
+import { askerOf } from "../../client/admin/admin-port.ts";
 import { storedViews, type ViewStore } from "../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { type ClusterChoice, knownChain, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import { CHARTER_FILE } from "../../protocol/governance/charter.ts";
@@ -12,16 +14,8 @@ import { charterIn, lackingFile } from "../../server/audit/first-state.ts";
 import { ORIGIN_FILE, rivalLink } from "../../server/audit/folder.ts";
 import { ArchiveWriter } from "../../server/audit/writer.ts";
 import { withOrigin } from "../../server/snapshot/founding.ts";
-import { askerOf } from "../cluster/admin-port.ts";
 import { followViews, orders } from "../cluster/follow.ts";
-import { knownChain, viewStoreOf } from "../cluster/session.ts";
-import {
-  type ClusterChoice,
-  chooseCluster,
-  chooseIdentity,
-  DEFAULT_TIMEOUT_MS,
-  type Globals,
-} from "../input/globals.ts";
+import { chooseCluster, chooseIdentity, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { AdminClient } from "../snapshot/admin-client.ts";
 import { saveSnapshot } from "../snapshot/save.ts";

@@ -8,6 +8,7 @@
  * 4. Nothing is added after a proven contradiction.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { DENIED } from "../../client/admin/admin-port.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -18,7 +19,6 @@ import { OTHER_HISTORY_FILE, rivalLink } from "../../server/audit/folder.ts";
 import type { ArchiveWriter, OtherHistory } from "../../server/audit/writer.ts";
 import { provenBatches, provenPrefix } from "../../server/snapshot/history-proof.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
-import { DENIED } from "../cluster/admin-port.ts";
 import type { AdminClient } from "../snapshot/admin-client.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 

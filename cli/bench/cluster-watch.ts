@@ -3,10 +3,10 @@
  * quorum names a new leader. The replicas' reports are not proven.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import type { Asker } from "../../client/admin/network.ts";
+import { askReplicas, type ReplicaStatus, type StatusAnswer } from "../../client/admin/replica-status.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
-import { askReplicas, type ReplicaStatus, type StatusAnswer } from "../cluster/replica-status.ts";
-import type { Asker } from "../terminal/io.ts";
 
 const WATCH_MS = 100;
 const ANSWER_MS_MAX = 1_000;

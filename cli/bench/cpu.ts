@@ -3,10 +3,10 @@
  * `process_cpu_seconds_total` in their `/metrics`.
  */
 import { readFileSync } from "node:fs";
+import type { Asker } from "../../client/admin/network.ts";
+import { askReplicas, type Member, memberText } from "../../client/admin/replica-status.ts";
+import { isThisMachine } from "../../files/this-machine.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
-import { isThisMachine } from "../../server/ports/this-machine.ts";
-import { askReplicas, type Member, memberText } from "../cluster/replica-status.ts";
-import type { Asker } from "../terminal/io.ts";
 
 /** Linux counts CPU time for /proc in hundredths of a second on every architecture Node runs on. */
 const TICK_US = 10_000;

@@ -3,11 +3,12 @@
  * measures the fan-out limit (fan-out-limit.ts).
  */
 
+import { knownView, newestFile } from "../../client/files/known-cluster.ts";
+import { collectLessOften } from "../../files/garbage-limit.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
-import { collectLessOften } from "../../server/replica/garbage-limit.ts";
-import { askerFor } from "../cluster/admin-port.ts";
-import { type BytesKv, knownView, newestFile, openKv } from "../cluster/session.ts";
+import { askerFor } from "../cluster/asker.ts";
+import { type BytesKv, openKv } from "../cluster/session.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { progressOn } from "../terminal/progress.ts";

@@ -2,9 +2,10 @@
  * Explains a failed command with causes that only the replicas know, such as a full disk or an edited cluster file. As
  * in `kv status`, each line is one replica's unproven word.
  */
+
+import { newestFile } from "../../client/files/known-cluster.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
-import { newestFile } from "./session.ts";
 import { alarmLines } from "./status-text.ts";
 
 const ANSWER_MS_MAX = 1_000;
@@ -22,8 +23,8 @@ const REFUSALS: ReadonlySet<ErrorCode> = new Set(["CLUSTER_MISMATCH", "REFUSED",
 export async function alarmsBehind(error: unknown, globals: Globals): Promise<readonly string[]> {
   if (!(error instanceof QuorateError && (ASKED_AFTER.has(error.code) || REFUSALS.has(error.code)))) return [];
   try {
-    const { askReplicas } = await import("./replica-status.ts");
-    const { askerFor } = await import("./admin-port.ts");
+    const { askReplicas } = await import("../../client/admin/replica-status.ts");
+    const { askerFor } = await import("./asker.ts");
     const cluster = chooseCluster(globals);
     const { editedLines } = await import("./edited-file.ts");
     const asker = await askerFor(globals, cluster);

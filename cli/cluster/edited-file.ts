@@ -1,15 +1,16 @@
 /** Finds out from the replicas' unproven reports whether the user's cluster file, or a replica's, was edited. */
+
+import type { Asker } from "../../client/admin/network.ts";
+import { memberText, type StatusAnswer } from "../../client/admin/replica-status.ts";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { newestFile } from "../../client/files/known-cluster.ts";
 import { hex, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clusterFileFrom } from "../../protocol/config/file-text.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { editsOf } from "../../protocol/membership/cluster-edits.ts";
-import type { ClusterChoice } from "../input/globals.ts";
-import type { Asker } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
-import { memberText, type StatusAnswer } from "./replica-status.ts";
-import { newestFile } from "./session.ts";
 
 /** One line for each other version of the file. Of two versions, the one that more replicas have is the original. */
 export async function editedLines(

@@ -6,13 +6,13 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { ChannelEvents, Transport } from "../../client/base/ports.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
+import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
-import { type ClusterChoice, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
+import { DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
-import { networkOf } from "./network.ts";
-import { viewStoreOf } from "./session.ts";
+import { networkOf } from "./session.ts";
 
 const FOLLOW_MS = 2_000;
 /** Resolving this request is ordered, needs no right to any key, and never reaches the service. */

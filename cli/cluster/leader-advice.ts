@@ -11,8 +11,9 @@
  * 3. is advised only if it is no slower than the present leader would be with the liar's links at 0 ms. So it gains
  *    nothing from making the present leader look slow.
  */
+
+import type { StatusAnswer } from "../../client/admin/replica-status.ts";
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
-import type { StatusAnswer } from "./replica-status.ts";
 
 /** A move is advised if it saves this share of the time, and so many milliseconds, which load alone seldom causes. */
 const GAIN_SHARE_MIN = 0.1;

@@ -1,5 +1,13 @@
 /** The replicas' unproven reports, as the output of `kv status`. */
 
+import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../client/admin/measurements.ts";
+import {
+  levelInForce,
+  levelsIn,
+  type RecoveryStatus,
+  type ReplicaStatus,
+  type StatusAnswer,
+} from "../../client/admin/replica-status.ts";
 import { versionText } from "../../files/version.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
@@ -8,14 +16,6 @@ import type { Mode } from "../../protocol/ordering/view.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
 import { formatBytes, printableText, tableText } from "../terminal/text.ts";
 import { gainsEnough, leaderAdvice } from "./leader-advice.ts";
-import { bytesOnDisk, millisecondsText, roundTripsIn } from "./measurements.ts";
-import {
-  levelInForce,
-  levelsIn,
-  type RecoveryStatus,
-  type ReplicaStatus,
-  type StatusAnswer,
-} from "./replica-status.ts";
 
 interface Named {
   /** From a quorum; null if the member has none, or no quorum answers. */

@@ -2,12 +2,12 @@
 
 import { Argument, Command } from "commander";
 import { encryptionText } from "../../client/base/text.ts";
+import { type ClusterChoice, knownAddresses } from "../../client/files/known-cluster.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
-import { askerFor } from "../cluster/admin-port.ts";
+import { askerFor } from "../cluster/asker.ts";
 import { followViews } from "../cluster/follow.ts";
-import { networkOf } from "../cluster/network.ts";
-import { knownAddresses } from "../cluster/session.ts";
-import { type ClusterChoice, type Globals, helpTail } from "../input/globals.ts";
+import { networkOf } from "../cluster/session.ts";
+import { type Globals, helpTail } from "../input/globals.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { handedOn } from "../proposal/handing-on.ts";
 import { PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";

@@ -6,11 +6,11 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Command } from "commander";
+import { knownMembers, knownView } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
-import { knownMembers, knownView } from "../cluster/session.ts";
 import { chooseCluster, DEFAULT_DIRECTORY, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { LocalReplicas } from "../local/local-replicas.ts";

@@ -3,11 +3,12 @@
  * option, because every program that reaches the API server has all rights of its key.
  */
 import { Command, Option } from "commander";
+import { newestFile } from "../../client/files/known-cluster.ts";
+import { isLoopback } from "../../files/this-machine.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
-import { isLoopback } from "../../server/ports/this-machine.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
-import { type BytesKv, newestFile, openKv } from "../cluster/session.ts";
+import { type BytesKv, openKv } from "../cluster/session.ts";
 import type { MoveLeader } from "../etcd/administration.ts";
 import type { ApiServerOptions } from "../etcd/api-server.ts";
 import { loadEtcd } from "../etcd/load.ts";
@@ -103,8 +104,8 @@ async function moverOf(io: Io, globals: Globals, adminKey: readonly string[]): P
 /** Leaves out the replicas that do not answer soon. */
 async function reportsOf(globals: Globals): Promise<readonly ReplicaReport[]> {
   const choice = chooseCluster(globals);
-  const { askerFor } = await import("../cluster/admin-port.ts");
-  const { askReplicas } = await import("../cluster/replica-status.ts");
+  const { askerFor } = await import("../cluster/asker.ts");
+  const { askReplicas } = await import("../../client/admin/replica-status.ts");
   const answers = await askReplicas(await newestFile(choice), REPORT_MS, await askerFor(globals, choice));
   return answers.flatMap(({ status }) =>
     status

@@ -2,6 +2,7 @@
 
 import { join } from "node:path";
 import { Command, Option } from "commander";
+import { knownView } from "../../client/files/known-cluster.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
@@ -9,7 +10,6 @@ import { shellPath } from "../../protocol/config/shell-words.ts";
 import { type ClusterFile, ORIGIN_REVISION_OFFSET, rotationOf } from "../../protocol/membership/cluster.ts";
 import { type FaultModel, type Mode, quorumOf, ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts";
 import { followViews } from "../cluster/follow.ts";
-import { knownView } from "../cluster/session.ts";
 import { modeText } from "../cluster/status-text.ts";
 import {
   chooseCluster,

@@ -1,13 +1,13 @@
 /** `kv party`: parties that do not trust each other found a cluster, or join one (protocol section 11, "Founding"). */
 import { join } from "node:path";
 import { Command, Option } from "commander";
+import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
-import { knownAddresses } from "../cluster/session.ts";
 import {
   chooseCluster,
   DEFAULT_DIRECTORY,

@@ -4,17 +4,11 @@ import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
 import type { HistoryLimits } from "../../client/base/kv-types.ts";
 import { historyText } from "../../client/base/text.ts";
+import { type ClusterChoice, knownView, newestFile } from "../../client/files/known-cluster.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
-import { knownView, newestFile, withKv } from "../cluster/session.ts";
-import {
-  type ClusterChoice,
-  DEFAULT_TIMEOUT_MS,
-  type Globals,
-  globalsOf,
-  helpTail,
-  requireFormat,
-} from "../input/globals.ts";
+import { withKv } from "../cluster/session.ts";
+import { DEFAULT_TIMEOUT_MS, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { handedOn } from "../proposal/handing-on.ts";
@@ -120,8 +114,8 @@ async function limitsInForce(
   } catch (error) {
     if (!(error instanceof QuorateError && NO_CLIENT.includes(error.code))) throw error;
   }
-  const { askerOf } = await import("../cluster/admin-port.ts");
-  const { askReplicas } = await import("../cluster/replica-status.ts");
+  const { askerOf } = await import("../../client/admin/admin-port.ts");
+  const { askReplicas } = await import("../../client/admin/replica-status.ts");
   const [administrator] = await administratorsOf(cluster, adminKey);
   const asker = askerOf(cluster.file.clusterId, administrator);
   const answers = await askReplicas(await newestFile(cluster), globals.timeout ?? DEFAULT_TIMEOUT_MS, asker);

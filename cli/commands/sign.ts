@@ -2,13 +2,13 @@
 
 import { Command } from "commander";
 import { requireAdministrators, signersOf } from "../../client/admin/statements.ts";
+import { type ClusterChoice, knownAddresses } from "../../client/files/known-cluster.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { countersignedList, isSignedList, type SignedAddressList } from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
-import { knownAddresses } from "../cluster/session.ts";
-import { type ClusterChoice, type Globals, helpTail } from "../input/globals.ts";
+import { type Globals, helpTail } from "../input/globals.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { forceOption, type ProposeOptions, withoutOption } from "../proposal/options.ts";
 import { ask } from "../terminal/ask.ts";

@@ -3,11 +3,11 @@
  */
 import { Command } from "commander";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { knownChain, knownMembers } from "../../client/files/known-cluster.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
 import { followViews, orders } from "../cluster/follow.ts";
-import { knownChain, knownMembers } from "../cluster/session.ts";
 import {
   chooseCluster,
   chooseIdentity,

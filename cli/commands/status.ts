@@ -3,17 +3,18 @@
 import { setTimeout as pause } from "node:timers/promises";
 import { isDeepStrictEqual } from "node:util";
 import { Command, Option } from "commander";
+import type { Asker } from "../../client/admin/network.ts";
+import { missingQuorum } from "../../client/admin/serving.ts";
+import { type ClusterChoice, knownAddresses, knownView, newestFile } from "../../client/files/known-cluster.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { followViews, orders } from "../cluster/follow.ts";
-import { networkOf } from "../cluster/network.ts";
-import { missingQuorum } from "../cluster/serving.ts";
-import { knownAddresses, knownView, newestFile } from "../cluster/session.ts";
+import { networkOf } from "../cluster/session.ts";
 import { type ClusterStatus, statusJson, statusLines, statusTable } from "../cluster/status-text.ts";
-import { type ClusterChoice, chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
-import { type Asker, type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
+import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { sizesOf } from "./init.ts";
 
 const STATUS_TIMEOUT_MS = 2_000;
@@ -85,8 +86,8 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
       const timeoutMs = globals.timeout ?? STATUS_TIMEOUT_MS;
       if (!options.watch) refuseWatchOptions(options);
       const known = await newestFile(choice);
-      const { askerFor } = await import("../cluster/admin-port.ts");
-      const { viewNames } = await import("../cluster/view-names.ts");
+      const { askerFor } = await import("../cluster/asker.ts");
+      const { viewNames } = await import("../../client/governance/view-names.ts");
       const asker = await askerFor(globals, choice);
       const namesIn: Asking["namesIn"] = async (reports) =>
         await viewNames(await networkOf(io, asker), await knownAddresses(choice), reports, timeoutMs);
@@ -125,7 +126,7 @@ function refuseWatchOptions({ interval, count }: StatusOptions): void {
 }
 
 async function look(file: ClusterFile, { timeoutMs, asker, namesIn, needsProposals }: Asking): Promise<ClusterStatus> {
-  const { askReplicas } = await import("../cluster/replica-status.ts");
+  const { askReplicas } = await import("../../client/admin/replica-status.ts");
   const reports = await askReplicas(file, timeoutMs, asker);
   const names = await namesIn(reports);
   const replicas = reports.map((report, index) => {

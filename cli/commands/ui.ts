@@ -74,7 +74,7 @@ function newFolder(): string {
 
 /** The file that redirects to the page exists only until `ended` resolves. */
 async function show(io: Io, url: string, ended: Promise<void>): Promise<void> {
-  const { openerOf, openInBrowser, writeRedirect } = await import("../ui/open-browser.ts");
+  const { openerOf, openInBrowser, writeRedirect } = await import("../terminal/open-browser.ts");
   const opener = openerOf(io);
   if (opener !== null) {
     const folder = newFolder();

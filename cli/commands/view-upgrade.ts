@@ -5,15 +5,16 @@
 
 import { setTimeout as pause } from "node:timers/promises";
 import { Command, Option } from "commander";
+import type { Network } from "../../client/admin/network.ts";
+import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import { encodeUpgrade } from "../../protocol/ordering/administration.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
-import { askerFor } from "../cluster/admin-port.ts";
+import { askerFor } from "../cluster/asker.ts";
 import { followViews } from "../cluster/follow.ts";
-import { networkOf } from "../cluster/network.ts";
-import { knownAddresses } from "../cluster/session.ts";
+import { networkOf } from "../cluster/session.ts";
 import { DEFAULT_TIMEOUT_MS, helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
@@ -21,7 +22,7 @@ import { PROPOSED_JSON, type ProposeOptions, withoutOption, withPropose } from "
 import { warnOfVoiding } from "../proposal/voiding.ts";
 import { ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, type Network, writeErr, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
 import { signedTo } from "../view/sign-only.ts";

@@ -1,6 +1,7 @@
 /** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
 import { Command, Option } from "commander";
+import { type ClusterChoice, knownAddresses } from "../../client/files/known-cluster.ts";
 import type { ReviewContext } from "../../client/governance/review.ts";
 import type { KeyName, ProposedChange } from "../../client/governance/steps.ts";
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
@@ -10,10 +11,9 @@ import { parseJoinFile, parseRotationFile } from "../../protocol/config/member-f
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { askerFor } from "../cluster/admin-port.ts";
-import { networkOf } from "../cluster/network.ts";
-import { knownAddresses, withKv } from "../cluster/session.ts";
-import { type ClusterChoice, chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { askerFor } from "../cluster/asker.ts";
+import { networkOf, withKv } from "../cluster/session.ts";
+import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { parseHost } from "../input/hosts.ts";
 import { integerIn } from "../input/numbers.ts";
 import { readJson, signKeyIn } from "../input/public-keys.ts";
@@ -101,7 +101,7 @@ function showCommand(io: Io): Command {
         const network = await networkOf(io, await askerFor(globals, chooseCluster(globals)));
         const statuses = await statusesOf(network, kv.view, globals.timeout);
         const levels = levelsAmong(kv.view, statuses);
-        const { viewNames } = await import("../cluster/view-names.ts");
+        const { viewNames } = await import("../../client/governance/view-names.ts");
         const reports = statuses.map((status) => ({ replica: status.replica, status }));
         const known = await knownAddresses(chooseCluster(globals));
         const names = (await viewNames(network, known, reports, globals.timeout)) ?? new Map();

@@ -20,7 +20,7 @@ import { routesOf } from "./routes.ts";
 import { servicesOf } from "./services.ts";
 import { Store } from "./store.ts";
 
-export { collectLessOften } from "../../server/replica/garbage-limit.ts";
+export { collectLessOften } from "../../files/garbage-limit.ts";
 export { EtcdClient } from "./client.ts";
 
 export interface ApiServerOptions {

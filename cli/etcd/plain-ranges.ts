@@ -5,9 +5,10 @@
  * Each answer with a limit also counts the rest of the range. A client that goes on after the last key, at the same
  * revision, gets its count from the answer before: the keys at a revision never change.
  */
+
+import { Garbage } from "../../files/garbage.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { decodeStoreResult } from "../../protocol/store/store-commands.ts";
-import { Garbage } from "../../server/replica/garbage.ts";
 import type { Call } from "./calls.ts";
 import { encodeEntries, type WithEncodedEntries } from "./encoded-entries.ts";
 import { type Bounds, boundsOf, only } from "./key-range.ts";

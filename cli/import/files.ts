@@ -1,7 +1,8 @@
 /** Reads the files of `kv import`: JSON lines, the output of `etcdctl get -w json`, and that of `consul kv export`. */
+
+import { JsonObjects } from "../../files/json-objects.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
-import { JsonObjects } from "../input/json-objects.ts";
 import {
   checkedRecord,
   decodedPieces,

@@ -3,12 +3,13 @@
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { type Command, InvalidArgumentError, Option } from "commander";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { readLimited } from "../../files/read-limited.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { clusterFileFrom } from "../../protocol/config/file-text.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
+import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { parseDurationMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
@@ -83,11 +84,6 @@ export function requireFormat<F extends Format>(globals: Globals, formats: reado
   const format = formats.find((known) => known === globals.output) ?? (globals.outputIsHabit ? formats[0] : undefined);
   if (!format) throw usageError(`-o ${globals.output} is not a form of this command; use ${formats.join(", ")}`);
   return format;
-}
-
-export interface ClusterChoice {
-  readonly path: string;
-  readonly file: ClusterFile;
 }
 
 /** Null unless the user named one. For commands that can do without: the default file may be another cluster's. */

@@ -1,5 +1,6 @@
 /** Asks the cluster for the entries, changes and heads of one prefix, as an ordinary client. */
 import type { Entry } from "../../client/base/kv-types.ts";
+import type { Kv } from "../../client/kv/kv.ts";
 import { collectNote } from "../../client/proofs/collect.ts";
 import { signedNoteOf } from "../../client/proofs/receipts.ts";
 import { fromHex, latin1, prefixEnd, utf8 } from "../../protocol/base/bytes.ts";
@@ -8,10 +9,9 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { encodeChain } from "../../protocol/membership/view-chain.ts";
 import type { LeafEntry } from "../../protocol/proofs/proof-write.ts";
 import { signedNoteText } from "../../protocol/proofs/receipt.ts";
-import type { BytesKv } from "../cluster/session.ts";
 import type { Source } from "./follower.ts";
 
-export function clusterSource(kv: BytesKv, prefix: Uint8Array): Source {
+export function clusterSource(kv: Kv<Uint8Array>, prefix: Uint8Array): Source {
   const ranges = [{ from: latin1(prefix), to: prefixEnd(latin1(prefix)) }];
   return {
     async now(signal) {

@@ -3,10 +3,10 @@
  * so that later commands refuse the keys of ended views.
  */
 import { bytes } from "../../client/base/codecs.ts";
+import { viewStoreOf } from "../../client/files/known-cluster.ts";
 import { Mirror } from "../../client/proofs/mirror.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
-import { viewStoreOf } from "../cluster/session.ts";
 import { chooseCluster, type Globals } from "../input/globals.ts";
 import { damagedViewsText } from "../snapshot/text.ts";
 import { knownViews } from "../snapshot/verified.ts";

@@ -3,6 +3,8 @@
  * READY of a joining replica too, so clients of every release can follow.
  */
 
+import { askerOf } from "../../client/admin/admin-port.ts";
+import type { Network } from "../../client/admin/network.ts";
 import { requireAdministrators } from "../../client/admin/statements.ts";
 import type { ViewAdministration } from "../../client/admin/view-administration.ts";
 import type { Governance } from "../../client/governance/governance.ts";
@@ -12,10 +14,9 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
-import { askerOf } from "../cluster/admin-port.ts";
-import { networkOf } from "../cluster/network.ts";
+import { networkOf } from "../cluster/session.ts";
 import { ask } from "../terminal/ask.ts";
-import { type Network, writeErr, writeOut, writeReport } from "../terminal/io.ts";
+import { writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { administrationOf, type Intent, readyFor } from "../view/change.ts";
 import { governed, type Invocation, reading } from "./connection.ts";

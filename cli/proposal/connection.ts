@@ -4,20 +4,13 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
 import type { Governance } from "../../client/governance/governance.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { networkOf } from "../cluster/network.ts";
-import { viewStoreOf } from "../cluster/session.ts";
-import {
-  type ClusterChoice,
-  chooseCluster,
-  DEFAULT_TIMEOUT_MS,
-  type Globals,
-  globalsOf,
-  requireFormat,
-} from "../input/globals.ts";
+import { networkOf } from "../cluster/session.ts";
+import { chooseCluster, DEFAULT_TIMEOUT_MS, type Globals, globalsOf, requireFormat } from "../input/globals.ts";
 import type { Format, Io } from "../terminal/io.ts";
 
 /** One run of a command. */

@@ -1,6 +1,7 @@
 /** The file of `kv proposal export` on disk, and `kv sign` for it. Signing needs no connection. */
 
 import { createReadStream, statSync, writeFileSync } from "node:fs";
+import { knownChain } from "../../client/files/known-cluster.ts";
 import {
   isProposalFile,
   PROPOSAL_FILE_BYTES_MAX,
@@ -15,7 +16,6 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
-import { knownChain } from "../cluster/session.ts";
 import { APPROVE, ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
 import { writeReport, writeVerbatim } from "../terminal/io.ts";

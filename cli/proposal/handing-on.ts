@@ -1,9 +1,9 @@
 /** What the commands for clients and settings share before they make a change themselves. */
 
+import { knownView } from "../../client/files/known-cluster.ts";
 import type { ProposedChange } from "../../client/governance/steps.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
-import { knownView } from "../cluster/session.ts";
 import { usageError } from "../terminal/exit.ts";
 import { signedTo } from "../view/sign-only.ts";
 import type { Invocation } from "./connection.ts";

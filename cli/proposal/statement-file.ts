@@ -1,5 +1,7 @@
 /** `kv sign` for a statement of `--sign-only`. The signer sees what an approver of a proposal sees. */
 
+import { askerOf } from "../../client/admin/admin-port.ts";
+import type { Network } from "../../client/admin/network.ts";
 import type { ViewAdministration } from "../../client/admin/view-administration.ts";
 import { descriptionLines } from "../../client/governance/describe.ts";
 import { type Review, requireApprovable, validityText } from "../../client/governance/review.ts";
@@ -8,10 +10,9 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import { awaitsReady, decodeInvitation, decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import { encodeSignedStatement, type SignedStatement } from "../../protocol/ordering/administration.ts";
-import { askerOf } from "../cluster/admin-port.ts";
-import { networkOf } from "../cluster/network.ts";
+import { networkOf } from "../cluster/session.ts";
 import { ask } from "../terminal/ask.ts";
-import { type Network, writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
+import { writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "../view/administrators.ts";
 import { administrationOf, handedOnText, type Intent, readyFor } from "../view/change.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";

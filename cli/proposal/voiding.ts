@@ -1,10 +1,10 @@
 /** For changes that are made without a proposal: what the cluster knows of names and pending proposals. */
 
+import { knownView } from "../../client/files/known-cluster.ts";
 import type { Review, ReviewContext } from "../../client/governance/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import { knownView } from "../cluster/session.ts";
 import { writeErr } from "../terminal/io.ts";
 import { type Invocation, reading } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";

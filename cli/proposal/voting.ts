@@ -3,6 +3,7 @@
  * of these steps checks the members' releases again before a level is raised.
  */
 
+import { askerOf } from "../../client/admin/admin-port.ts";
 import { closed } from "../../client/governance/finish.ts";
 import type { Governance } from "../../client/governance/governance.ts";
 import { isOpen } from "../../client/governance/progress.ts";
@@ -13,8 +14,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import { askerOf } from "../cluster/admin-port.ts";
-import { networkOf } from "../cluster/network.ts";
+import { networkOf } from "../cluster/session.ts";
 import { APPROVE, ask } from "../terminal/ask.ts";
 import { usageError } from "../terminal/exit.ts";
 import { writeErr, writeReport } from "../terminal/io.ts";

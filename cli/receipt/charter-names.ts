@@ -1,4 +1,7 @@
 /** The names that a verifier knows without a connection: those of the charter beside the cluster file. */
+
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import type { Names } from "../../client/proofs/verdict-text.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -7,10 +10,6 @@ import { isName } from "../../protocol/governance/names.ts";
 import { partyNamedKeys, verifiedParty } from "../../protocol/governance/party-file.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { readCharter } from "../../server/snapshot/charter-state.ts";
-import type { ClusterChoice } from "../input/globals.ts";
-
-/** By signing key or client id, in hexadecimal digits. */
-export type Names = ReadonlyMap<string, string>;
 
 /** Empty without a charter whose hash is in the cluster file. They are the names at the founding. */
 export function charterNames({ path, file }: ClusterChoice, warn: (text: string) => void): Names {

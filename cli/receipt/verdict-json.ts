@@ -1,10 +1,10 @@
 /** What `kv verify -o json` says about a file. It keeps every byte of keys and values. */
 import { type Contradicted, isVerdictCurrent, type Signer, type Verdict } from "../../client/proofs/judge-files.ts";
+import type { Names } from "../../client/proofs/verdict-text.ts";
 import type { ReceiptEntry } from "../../client/proofs/verified-receipt.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { assertNever } from "../../protocol/base/errors.ts";
 import { prefixJson } from "../terminal/text.ts";
-import type { Names } from "./charter-names.ts";
 
 /**
  * The text of `JSON.stringify(value)`, in pieces. Each entry repeats a value that the receipt has only once, so the whole

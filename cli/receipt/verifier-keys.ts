@@ -1,11 +1,12 @@
 /** `kv view show --verifier-keys`: the keys of a view, as other programs for signed notes read them. */
+
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { knownChain } from "../../client/files/known-cluster.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { verifierKey } from "../../protocol/proofs/receipt.ts";
 import { refuseCrashMode } from "../../protocol/proofs/verify.ts";
-import { knownChain } from "../cluster/session.ts";
-import type { ClusterChoice } from "../input/globals.ts";
 import { usageError } from "../terminal/exit.ts";
 
 /** One key in each line. A number stands for that one of the known views. */

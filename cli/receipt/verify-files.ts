@@ -1,22 +1,22 @@
 /** The work of `kv verify`: reads the files, has them judged, and reports. It asks no replica, and needs no identity. */
 import { createReadStream } from "node:fs";
 import { writeFile } from "node:fs/promises";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { isVerdictCurrent, type Judgement, judgeFiles, type Verdict } from "../../client/proofs/judge-files.ts";
+import { contradictionRows, type Names, rowsText, verdictText } from "../../client/proofs/verdict-text.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { fingerprintOf } from "../../protocol/governance/charter.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { SAVED_BYTES_MAX } from "../../protocol/proofs/mailed.ts";
-import type { ClusterChoice } from "../input/globals.ts";
 import { damagedViewsText, knowledgeLines } from "../snapshot/text.ts";
 import { knownViews } from "../snapshot/verified.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import { type Io, readAll, writeErr, writeOut, writeReport } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
-import { charterNames, type Names } from "./charter-names.ts";
+import { charterNames } from "./charter-names.ts";
 import { contradictionJson, jsonPieces, verdictJson } from "./verdict-json.ts";
-import { contradictionRows, rowsText, verdictText } from "./verdict-text.ts";
 
 export interface Verifying {
   readonly paths: readonly string[];

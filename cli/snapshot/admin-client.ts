@@ -1,15 +1,15 @@
 /**
- * Fetches the parts of a snapshot from replicas, signed and encrypted (cli/cluster/member-ports.ts). An answer has a
+ * Fetches the parts of a snapshot from replicas, signed and encrypted (client/admin/member-ports.ts). An answer has a
  * bounded size and the expected type; the caller must verify its content.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { DENIED, NOT_FOUND } from "../../client/admin/admin-port.ts";
+import { askMember, type MemberAddress } from "../../client/admin/member-ports.ts";
+import type { Asker } from "../../client/admin/network.ts";
 import { type Digest, hex } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { FRAME_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { decodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
-import { DENIED, NOT_FOUND } from "../cluster/admin-port.ts";
-import { askMember, type MemberAddress } from "../cluster/member-ports.ts";
-import type { Asker } from "../terminal/io.ts";
 
 const BUSY_MS = 250;
 const BUSY_TRIES_MAX = 40;

@@ -2,9 +2,10 @@
  * Verifies the snapshot from which a cluster is to be founded. A file that is not current needs the option that accepts
  * its doubt, because the new cluster will vouch for its content for ever.
  */
+
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import type { SnapshotContents } from "../../server/snapshot/contents.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
-import type { ClusterChoice } from "../input/globals.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { damagedViewsText, doubtAbout } from "./text.ts";

@@ -5,6 +5,7 @@
  */
 import { existsSync } from "node:fs";
 import { dirname } from "node:path";
+import { knownChain } from "../../client/files/known-cluster.ts";
 import { sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { encode } from "../../protocol/base/codec.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -21,7 +22,6 @@ import { type NewestState, Survivor } from "../../server/process/survivor.ts";
 import { chunksOf, manifestOf } from "../../server/snapshot/chunks.ts";
 import { SnapshotReader, SnapshotWriter, salvageSchema, salvageStatement } from "../../server/snapshot/file.ts";
 import { type SnapshotSummary, verifySnapshot } from "../../server/snapshot/verify.ts";
-import { knownChain } from "../cluster/session.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import { usageError } from "../terminal/exit.ts";
 

@@ -4,6 +4,7 @@
  */
 import { dirname } from "node:path";
 import { setTimeout as pause } from "node:timers/promises";
+import { DENIED } from "../../client/admin/admin-port.ts";
 import { hex, utf8 } from "../../protocol/base/bytes.ts";
 import { encode } from "../../protocol/base/codec.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
@@ -16,7 +17,6 @@ import { type Member, memberOf, type View } from "../../protocol/ordering/view.t
 import { SnapshotWriter } from "../../server/snapshot/file.ts";
 import { provenBatches, provenPrefix } from "../../server/snapshot/history-proof.ts";
 import { type SnapshotSummary, verifySnapshot } from "../../server/snapshot/verify.ts";
-import { DENIED } from "../cluster/admin-port.ts";
 import type { AdminClient } from "./admin-client.ts";
 import { type CheckedOffer, checkedOffer, credibleDecided, holdsLog, type Plan, plansOf } from "./plan.ts";
 

@@ -1,11 +1,12 @@
 /** What the commands say about a verified snapshot, as text and as JSON. */
+
+import { viewsOf } from "../../client/files/known-cluster.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { timeOfLink, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { SnapshotSigner, SnapshotSummary } from "../../server/snapshot/verify.ts";
-import { viewsOf } from "../cluster/session.ts";
 import { formatBytes, timeText } from "../terminal/text.ts";
 import type { KnownViews } from "./verified.ts";
 

@@ -2,13 +2,13 @@
 import { accessSync, constants, existsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, resolve } from "node:path";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { knownChain, viewsOf } from "../../client/files/known-cluster.ts";
 import { viewFile } from "../../client/files/view-file.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { decodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import { type VerifiedSnapshot, verifySnapshot } from "../../server/snapshot/verify.ts";
-import { knownChain, viewsOf } from "../cluster/session.ts";
-import type { ClusterChoice } from "../input/globals.ts";
 import { inScratchFolder } from "../local/scratch-folder.ts";
 import type { Io } from "../terminal/io.ts";
 import { lineOn } from "../terminal/progress.ts";

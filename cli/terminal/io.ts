@@ -2,10 +2,7 @@
 
 import { once } from "node:events";
 import type { Readable, Writable } from "node:stream";
-import type { Transport } from "../../client/base/ports.ts";
-import type { Digest } from "../../protocol/base/bytes.ts";
-import type { Signer } from "../../protocol/crypto/contract.ts";
-import type { Identity } from "../../protocol/crypto/identity.ts";
+import type { Network } from "../../client/admin/network.ts";
 import { folded } from "./folding.ts";
 import { terminalBytes, terminalText, withoutGaps } from "./text.ts";
 
@@ -32,21 +29,6 @@ export interface Io {
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The real network by default. */
   readonly network?: Network;
-}
-
-/** `transport` reaches the replicas' gateways. `fetch` replaces the real way to their admin ports. */
-export interface Network {
-  readonly transport: Transport;
-  readonly fetch?: typeof fetch;
-  /** Some replicas answer only signed requests. */
-  readonly asker?: Asker | null;
-}
-
-/** The client or administrator whose key signs requests to single replicas. */
-export interface Asker {
-  readonly cluster: Digest;
-  readonly keys: Identity;
-  readonly sign: Signer;
 }
 
 /** Assumed for a report that goes to a file or a pipe, if there is no terminal to ask. */

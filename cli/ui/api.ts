@@ -1,10 +1,10 @@
 /** The messages between the page of `kv ui` and its local server, as JSON. */
 
 import type { ClientRights } from "../../client/admin/administration.ts";
+import type { StatusAnswer } from "../../client/admin/replica-status.ts";
 import type { ProposalInfo } from "../../client/governance/proposal-info.ts";
 import type { Review } from "../../client/governance/review.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
-import type { StatusAnswer } from "../cluster/replica-status.ts";
 import type { LocalReplica } from "../local/conditions.ts";
 
 /** Answer to GET /api/cluster: what the page needs to connect to the replicas itself. */

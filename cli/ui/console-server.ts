@@ -6,13 +6,13 @@
 import { existsSync, readFileSync } from "node:fs";
 import { isIPv6 } from "node:net";
 import { resolve } from "node:path";
+import { askerOf } from "../../client/admin/admin-port.ts";
+import { isSecure } from "../../client/admin/network.ts";
 import type { ViewStore } from "../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { knownMembers, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
-import { askerOf } from "../cluster/admin-port.ts";
-import { isSecure } from "../cluster/network.ts";
-import { knownMembers, viewStoreOf } from "../cluster/session.ts";
-import type { ClusterChoice } from "../input/globals.ts";
 import type { ClusterAnswer, StatusReport } from "./api.ts";
 import { answerChange, type DevControl, findDevControl } from "./dev-control.ts";
 import { GovernanceAnswers } from "./governance-answers.ts";

@@ -2,18 +2,19 @@
  * Reads grants, proposals and the record for the page. It only reads, and does so in `kv ui`, so that the key may be
  * that of an administrator.
  */
+
+import { realTransport } from "../../client/admin/network.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import { quotedBytes } from "../../client/base/text.ts";
+import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { OLDER_RELEASE } from "../../client/governance/equal-answers.ts";
 import { Governance } from "../../client/governance/governance.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { realTransport } from "../cluster/network.ts";
-import { viewStoreOf } from "../cluster/session.ts";
-import { type ClusterChoice, DEFAULT_TIMEOUT_MS } from "../input/globals.ts";
 import type { Grants, ProposalLine, Read, ReadProblem } from "./api.ts";
 
+const TIMEOUT_MS = 5_000;
 const GRANTS_MAX = 5_000;
 const RECORD_PAGE = 20;
 
@@ -63,7 +64,7 @@ export class GovernanceAnswers {
       crypto: nodeCrypto,
       transport: await realTransport(),
       clock: systemClock(),
-      timeoutMs: DEFAULT_TIMEOUT_MS,
+      timeoutMs: TIMEOUT_MS,
       views: viewStoreOf(this.#cluster),
     });
   }

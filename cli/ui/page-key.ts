@@ -2,14 +2,14 @@
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { knownChain } from "../../client/files/known-cluster.ts";
 import { sameBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { keysFrom } from "../../protocol/config/node-keys.ts";
 import { type Identity, keyFileText, newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
-import { knownChain } from "../cluster/session.ts";
-import type { ClusterChoice } from "../input/globals.ts";
 
 /**
  * The text of a key file: the user's own key; if that is an administrator's, client.key beside the cluster file; else

@@ -1,13 +1,13 @@
 /** Collects for the page what each replica reports, and who the members and administrators are. */
 import { setTimeout as pause } from "node:timers/promises";
+import type { Asker } from "../../client/admin/network.ts";
+import { realTransport } from "../../client/admin/network.ts";
+import { askReplica, askReplicas, type StatusAnswer } from "../../client/admin/replica-status.ts";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { knownAddresses, newestFile } from "../../client/files/known-cluster.ts";
+import { viewNames } from "../../client/governance/view-names.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { reachedMembers } from "../../protocol/membership/address-list.ts";
-import { realTransport } from "../cluster/network.ts";
-import { askReplica, askReplicas, type StatusAnswer } from "../cluster/replica-status.ts";
-import { knownAddresses, newestFile } from "../cluster/session.ts";
-import { viewNames } from "../cluster/view-names.ts";
-import type { ClusterChoice } from "../input/globals.ts";
-import type { Asker } from "../terminal/io.ts";
 import type { Named, StatusReport } from "./api.ts";
 
 /** Long enough to connect to another continent. */

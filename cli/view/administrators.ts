@@ -7,11 +7,11 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Administration } from "../../client/admin/administration.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { networkOf } from "../cluster/network.ts";
-import { viewStoreOf } from "../cluster/session.ts";
-import { type ClusterChoice, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
+import { networkOf } from "../cluster/session.ts";
+import { DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
 
 export const ADMIN_KEY_OPTION = [

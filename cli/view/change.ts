@@ -1,7 +1,10 @@
 /** A change of the view for `kv view`: the common options, and the steps from the user's request to the next view. */
 
 import { Command } from "commander";
+import { askerOf } from "../../client/admin/admin-port.ts";
+import type { Network } from "../../client/admin/network.ts";
 import type { ViewAdministration } from "../../client/admin/view-administration.ts";
+import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { type Plan, planOf } from "../../client/governance/plan.ts";
 import type { KeyName } from "../../client/governance/steps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -12,11 +15,8 @@ import { reachedMembers, reachedView } from "../../protocol/membership/address-l
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { type Change, encodeInvitation, type Ready } from "../../protocol/membership/reconfiguration.ts";
 import { type Member, memberOf, type View } from "../../protocol/ordering/view.ts";
-import { askerOf } from "../cluster/admin-port.ts";
-import { networkOf } from "../cluster/network.ts";
-import { viewStoreOf } from "../cluster/session.ts";
+import { networkOf } from "../cluster/session.ts";
 import {
-  type ClusterChoice,
   chooseCluster,
   DEFAULT_TIMEOUT_MS,
   type Globals,
@@ -27,7 +27,7 @@ import {
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { ask } from "../terminal/ask.ts";
 import { parseDurationMs, parseValidityMs } from "../terminal/duration.ts";
-import { type Format, type Io, type Network, writeErr, writeOut, writeVerbatim } from "../terminal/io.ts";
+import { type Format, type Io, writeErr, writeOut, writeVerbatim } from "../terminal/io.ts";
 import { waitingLines } from "../terminal/progress.ts";
 import { ADMIN_KEY_OPTION, administered, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
 import { HANDED_ROUND_MS, writeOrderFile } from "./order-file.ts";
@@ -224,7 +224,7 @@ export async function readyFor(
   const { readiness } = await import("../../client/admin/readiness.ts");
   const { systemClock } = await import("../../client/base/clock.ts");
   const { askStatus, requireLevel } = await import("./levels.ts");
-  const { askingOver } = await import("../cluster/member-ports.ts");
+  const { askingOver } = await import("../../client/admin/member-ports.ts");
   const { recoveryText } = await import("../cluster/status-text.ts");
   const line = waitingLines(io);
   const waiting = readiness({

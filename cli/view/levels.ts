@@ -1,10 +1,11 @@
 /** The levels that members report. They suggest, but do not prove, that an upgrade can succeed. */
+
+import { askMember } from "../../client/admin/member-ports.ts";
+import type { Network } from "../../client/admin/network.ts";
+import { levelInForce, levelsIn, parseStatus, type ReplicaStatus } from "../../client/admin/replica-status.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { askMember } from "../cluster/member-ports.ts";
-import { levelInForce, levelsIn, parseStatus, type ReplicaStatus } from "../cluster/replica-status.ts";
 import { usageError } from "../terminal/exit.ts";
-import type { Network } from "../terminal/io.ts";
 
 const REQUEST_MS_MAX = 2_000;
 const STATUS_BYTES_MAX = 1024 * 1024;

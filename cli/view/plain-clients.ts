@@ -2,8 +2,9 @@
  * The clients that connect without encryption, as the members report them (docs/operating/upgrading.md). A replica knows
  * only what it has seen since its last start, and a faulty one may lie.
  */
+
+import type { ReplicaStatus } from "../../client/admin/replica-status.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import type { ReplicaStatus } from "../cluster/replica-status.ts";
 import { tableText } from "../terminal/text.ts";
 
 export interface PlainClients {

@@ -5,6 +5,7 @@
 
 import { Command, Option } from "commander";
 import { requireAdministrators, signersOf } from "../../client/admin/statements.ts";
+import { type ClusterChoice, knownAddresses, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
@@ -25,15 +26,7 @@ import { type Address, isAddress, sameAddress } from "../../protocol/membership/
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { type Member, memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
 import { followViews } from "../cluster/follow.ts";
-import { knownAddresses, viewStoreOf } from "../cluster/session.ts";
-import {
-  type ClusterChoice,
-  chooseCluster,
-  type Globals,
-  globalsOf,
-  helpTail,
-  requireFormat,
-} from "../input/globals.ts";
+import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { plainHost } from "../input/hosts.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
 import { usageError } from "../terminal/exit.ts";

@@ -4,13 +4,13 @@
  */
 
 import { areAdministrators, signersOf } from "../../client/admin/statements.ts";
+import { type ClusterChoice, knownView } from "../../client/files/known-cluster.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type Statement, signStatement } from "../../protocol/ordering/administration.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import { networkOf } from "../cluster/network.ts";
-import { knownView } from "../cluster/session.ts";
-import { type ClusterChoice, chooseCluster, type Globals } from "../input/globals.ts";
+import { networkOf } from "../cluster/session.ts";
+import { chooseCluster, type Globals } from "../input/globals.ts";
 import { type Io, writeVerbatim } from "../terminal/io.ts";
 import { administratorsOf } from "./administrators.ts";
 import { administrationOf, handedOnText } from "./change.ts";

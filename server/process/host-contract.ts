@@ -1,5 +1,6 @@
 /** The parts of a host (host.ts), the events that its stages receive, and how a stage ends. */
 
+import type { Garbage } from "../../files/garbage.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
@@ -16,7 +17,6 @@ import type { Verifier } from "../ports/verifier.ts";
 import type { Trees } from "../proofs/trees.ts";
 import type { Ending } from "../replica/contract.ts";
 import type { Driver } from "../replica/driver.ts";
-import type { Garbage } from "../replica/garbage.ts";
 import type { Heap } from "../replica/heap.ts";
 import type { OpenIntakeStage } from "../requests/intake-stage/contract.ts";
 import type { RequestHooks } from "../requests/request-hooks.ts";

@@ -1,6 +1,8 @@
 /** One replica with all its real parts: host, links, gateway and admin HTTP. library.ts is the public interface. */
 
 import { statfs } from "node:fs/promises";
+import { Garbage } from "../../files/garbage.ts";
+import { isLoopback } from "../../files/this-machine.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
@@ -35,9 +37,7 @@ import { openTcpLinks, type TcpLinksOptions } from "../network/links/tcp-links.t
 import { realClock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import { serverCrypto } from "../ports/sodium.ts";
-import { isLoopback } from "../ports/this-machine.ts";
 import { threadPoolVerifier } from "../ports/verifier.ts";
-import { Garbage } from "../replica/garbage.ts";
 import { Heap } from "../replica/heap.ts";
 import { workerStage } from "../requests/intake-stage/worker-stage.ts";
 import type { RequestHooks } from "../requests/request-hooks.ts";

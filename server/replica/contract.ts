@@ -3,6 +3,7 @@
  * can run the same driver.
  */
 
+import type { Garbage } from "../../files/garbage.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
@@ -21,7 +22,6 @@ import type { OtherHistory } from "../recovery/other-histories.ts";
 import type { OpenIntakeStage } from "../requests/intake-stage/contract.ts";
 import type { RequestHooks } from "../requests/request-hooks.ts";
 import type { Executor } from "../service/executor.ts";
-import type { Garbage } from "./garbage.ts";
 import type { Heap } from "./heap.ts";
 
 export interface ReplicaParts {

@@ -5,9 +5,9 @@
  */
 import { constants, PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
+import { Garbage } from "../../files/garbage.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Alarm } from "../ports/alarm.ts";
-import { Garbage } from "./garbage.ts";
 
 const MIB = 1024 * 1024;
 /**

@@ -71,7 +71,7 @@ export interface IntakeParts {
   readonly verifier: Verifier;
   readonly openIntakeStage: OpenIntakeStage;
   readonly observer: Pick<DriverObserver, "clientFault">;
-  /** Is told the size of each read's result (server/replica/garbage.ts). */
+  /** Is told the size of each read's result (files/garbage.ts). */
   readonly garbage?: { read(bytes: number): void } | undefined;
 }
 

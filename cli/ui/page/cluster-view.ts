@@ -1,7 +1,8 @@
 /** The first page of the console: one sentence, one table and two charts say whether the cluster works. */
+
+import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
-import type { StatusAnswer } from "../../cluster/replica-status.ts";
 import type { Condition } from "../../local/conditions.ts";
 import type { Parties } from "../api.ts";
 import { Chart } from "./chart.ts";

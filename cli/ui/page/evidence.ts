@@ -2,7 +2,7 @@
  * Collects evidence that a replica contradicts the others: its answers to this page, and the others' reports. An
  * accuser may lie, so a report counts only if W replicas agree, one of which is correct.
  */
-import type { StatusAnswer } from "../../cluster/replica-status.ts";
+import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 
 export const KINDS = ["reads", "frames", "votes", "messages", "history"] as const;
 export type Kind = (typeof KINDS)[number];

@@ -1,6 +1,7 @@
 /** Shows one instance on its way through PROPOSE, WRITE and ACCEPT at each replica. */
+
+import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
-import type { StatusAnswer } from "../../cluster/replica-status.ts";
 import { button, make, set, sync, write } from "./dom.ts";
 import { type Journey, journeyOf, type Lane, milliseconds, type Stage } from "./stages.ts";
 

@@ -2,10 +2,11 @@
  * Says in words how the cluster is: a headline, a line for each replica, and what needs attention. All these texts come
  * from here, so that tests can read them without a browser.
  */
+
+import type { ReplicaStatus, StatusAnswer } from "../../../client/admin/replica-status.ts";
+import { cutOff, isVoting } from "../../../client/admin/serving.ts";
 import { credibleMaximum } from "../../../client/requests/quorum.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
-import type { ReplicaStatus, StatusAnswer } from "../../cluster/replica-status.ts";
-import { cutOff, isVoting } from "../../cluster/serving.ts";
 import type { Condition, LocalReplica } from "../../local/conditions.ts";
 import { ALARM_ADVICE } from "./alarm-advice.ts";
 import type { Contradiction, Kind } from "./evidence.ts";

@@ -1,5 +1,5 @@
 /** Turns the reports about one instance into the bars of the picture "One batch on its way". */
-import type { StatusAnswer, Steps } from "../../cluster/replica-status.ts";
+import type { StatusAnswer, Steps } from "../../../client/admin/replica-status.ts";
 import { median } from "./figures.ts";
 
 export const STAGES = ["PROPOSE", "WRITE", "ACCEPT"] as const;

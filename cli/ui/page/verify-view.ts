@@ -1,10 +1,10 @@
 /** Checks receipts and evidence in the browser, like `kv verify`. The files go nowhere, and no replica has a say. */
 import { isVerdictCurrent, type Judgement, judgeFiles, type Verdict } from "../../../client/proofs/judge-files.ts";
 import { trustOf, type VerifyOptions } from "../../../client/proofs/trust.ts";
+import { type Block, contradictionRows, verdictBlock } from "../../../client/proofs/verdict-text.ts";
 import { portableCrypto } from "../../../protocol/crypto/portable.ts";
 import { fingerprintOf } from "../../../protocol/governance/charter.ts";
 import { SAVED_BYTES_MAX } from "../../../protocol/proofs/mailed.ts";
-import { type Block, contradictionRows, verdictBlock } from "../../receipt/verdict-text.ts";
 import { button, type Child, download, make, set, write } from "./dom.ts";
 import { heading, quiet, section } from "./governance/parts.ts";
 import { visibleText } from "./value-text.ts";

@@ -11,6 +11,7 @@
  */
 
 import { timingSafeEqual } from "node:crypto";
+import { isThisMachine } from "../../../files/this-machine.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { PublicKeys } from "../../../protocol/crypto/identity.ts";
 import type { BoxKeys } from "../../../protocol/crypto/noise.ts";
@@ -21,7 +22,6 @@ import {
   type SignedGet,
 } from "../../../protocol/gateway/admin-request.ts";
 import { openRequest, UNSEALED_PARAMETER } from "../../../protocol/gateway/sealed-request.ts";
-import { isThisMachine } from "../../ports/this-machine.ts";
 
 export interface AdminAccessOptions extends AdminRequestCheck {
   readonly keys: () => BoxKeys;

@@ -10,7 +10,6 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { finished } from "node:stream/promises";
 import { pathToFileURL } from "node:url";
-import { askReplicas } from "../../../cli/cluster/replica-status.ts";
 import { type KeyValue, lineGroups, parseRecordLine, recordLine } from "../../../cli/input/jsonl.ts";
 import { addressesOf, firstTaken } from "../../../cli/local/ports.ts";
 import {
@@ -20,6 +19,7 @@ import {
   type ReplicaProcess,
   startReplica,
 } from "../../../cli/local/replica-process.ts";
+import { askReplicas } from "../../../client/admin/replica-status.ts";
 import type { ClusterFile } from "../../../protocol/membership/cluster.ts";
 import { readClusterFile } from "../../../server/config.ts";
 import { evaluate } from "../harness/findings.ts";

@@ -7,7 +7,6 @@ import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { parse as parseYaml, stringify as yamlText } from "yaml";
-import { askReplicas, memberText, type ReplicaStatus } from "../../../cli/cluster/replica-status.ts";
 import { addressesOf, firstTaken } from "../../../cli/local/ports.ts";
 import {
   isExit,
@@ -18,6 +17,7 @@ import {
 } from "../../../cli/local/replica-process.ts";
 import { type NewCluster, writeCluster } from "../../../cli/local/write-cluster.ts";
 import { JOIN_FILE } from "../../../cli/local/write-member.ts";
+import { askReplicas, memberText, type ReplicaStatus } from "../../../client/admin/replica-status.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf, memberSchema } from "../../../protocol/membership/cluster.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";

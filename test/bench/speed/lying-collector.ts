@@ -5,6 +5,7 @@
  *   lying-collector.ts --config FILE --way slow|lying [--delay-ms MS]
  */
 import { parseArgs } from "node:util";
+import { collectLessOften } from "../../../files/garbage-limit.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
 import { decodeGatewayFrame } from "../../../protocol/gateway/client-frames.ts";
 import { loadServerConfig } from "../../../server/config.ts";
@@ -12,7 +13,6 @@ import type { ClientConnection, Gateway } from "../../../server/network/base/con
 import { type GatewayOptions, openGateway } from "../../../server/network/gateway/gateway.ts";
 import { openLogger } from "../../../server/process/open-logger.ts";
 import { startServer } from "../../../server/process/server.ts";
-import { collectLessOften } from "../../../server/replica/garbage-limit.ts";
 import { kvService } from "../../../server/service/kv-service.ts";
 
 const { values } = parseArgs({

@@ -2,9 +2,9 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { knownChain } from "../../../cli/cluster/session.ts";
 import { writeCluster } from "../../../cli/local/write-cluster.ts";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";
+import { knownChain } from "../../../client/files/known-cluster.ts";
 import { proposalFileText, withApproval } from "../../../client/governance/proposal-file.ts";
 import type { ProposalInfo } from "../../../client/index.ts";
 import { hex } from "../../../protocol/base/bytes.ts";

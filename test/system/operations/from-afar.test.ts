@@ -1,6 +1,6 @@
 /**
  * The admin ports of real replicas, asked from another machine (protocol section 2, "The admin port"). Everything runs on loopback,
- * but the programs are made to take no address for one of their own machine (server/ports/this-machine.ts).
+ * but the programs are made to take no address for one of their own machine (files/this-machine.ts).
  */
 import { appendFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";

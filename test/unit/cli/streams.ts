@@ -4,7 +4,8 @@ import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable, Writable } from "node:stream";
 import { run } from "../../../cli/program.ts";
-import type { Io, Network } from "../../../cli/terminal/io.ts";
+import type { Io } from "../../../cli/terminal/io.ts";
+import type { Network } from "../../../client/admin/network.ts";
 
 class Collector extends Writable {
   readonly isTTY: boolean;

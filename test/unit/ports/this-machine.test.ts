@@ -1,6 +1,6 @@
 import type { NetworkInterfaceInfo } from "node:os";
 import { expect, test } from "vitest";
-import { isThisMachine } from "../../../server/ports/this-machine.ts";
+import { isThisMachine } from "../../../files/this-machine.ts";
 
 test.each([
   ["192.0.2.1", true],

@@ -1,8 +1,8 @@
 /** The setting `mirrored`: who writes it, what is refused, and how `kv status` and the metrics show the trees. */
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { parseStatus } from "../../../cli/cluster/replica-status.ts";
 import { statusJson, statusTable } from "../../../cli/cluster/status-text.ts";
+import { parseStatus } from "../../../client/admin/replica-status.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { loadServerConfig, parseNodeFile } from "../../../server/config.ts";
 import { Metrics } from "../../../server/network/admin/metrics.ts";

@@ -1,9 +1,10 @@
 /** The page "Parties": who runs the replicas, how far apart they are, and who administers the cluster. */
+
+import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../../../client/admin/measurements.ts";
+import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import { SINCE } from "../../../../protocol/base/levels.ts";
 import { hostPort } from "../../../../protocol/config/host-name.ts";
 import { partyOf } from "../../../../protocol/governance/names.ts";
-import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../../cluster/measurements.ts";
-import type { StatusAnswer } from "../../../cluster/replica-status.ts";
 import type { Parties } from "../../api.ts";
 import { type Child, make } from "../dom.ts";
 import { sizeText, visibleText } from "../value-text.ts";

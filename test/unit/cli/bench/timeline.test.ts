@@ -6,7 +6,7 @@ import { ClusterNews } from "../../../../cli/bench/cluster-watch.ts";
 import { CpuTotal } from "../../../../cli/bench/cpu.ts";
 import { intervalJson, reportOf, reportText, timelineText } from "../../../../cli/bench/report.ts";
 import { type Interval, opsPerSecond, Timeline } from "../../../../cli/bench/timeline.ts";
-import type { StatusAnswer } from "../../../../cli/cluster/replica-status.ts";
+import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 
 /** A timeline on a clock that the test sets. */

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { bodyOf } from "../../../../cli/cluster/admin-port.ts";
+import { bodyOf } from "../../../../client/admin/admin-port.ts";
 
 test("reading a body that never ends stops at the limit", async () => {
   const endless = new ReadableStream({ pull: (stream) => stream.enqueue(new Uint8Array(1024)) });

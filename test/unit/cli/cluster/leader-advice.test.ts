@@ -2,8 +2,8 @@
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Distance, estimateMs, leaderAdvice, type Sizes } from "../../../../cli/cluster/leader-advice.ts";
-import type { ReplicaStatus } from "../../../../cli/cluster/replica-status.ts";
 import { statusJson, statusTable } from "../../../../cli/cluster/status-text.ts";
+import type { ReplicaStatus } from "../../../../client/admin/replica-status.ts";
 
 const FOUR: Sizes = { mode: "bft", n: 4, f: 1, quorum: 3 };
 const THREE: Sizes = { mode: "cft", n: 3, f: 1, quorum: 2 };

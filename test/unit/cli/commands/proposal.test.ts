@@ -5,7 +5,7 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { buildProgram } from "../../../../cli/program.ts";
 import { keyMeant } from "../../../../cli/proposal/keys.ts";
 import { shortId } from "../../../../cli/proposal/text.ts";
-import type { Network } from "../../../../cli/terminal/io.ts";
+import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { proposalFileText, withApproval } from "../../../../client/governance/proposal-file.ts";
 import { type ProposedChange, stepsOf } from "../../../../client/governance/steps.ts";

@@ -1,9 +1,9 @@
 /** Administrators who sign together, each on a machine of its own: `--sign-only` and `kv sign`, on fake replicas that order. */
 import { existsSync, writeFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import { knownMembers } from "../../../../cli/cluster/session.ts";
-import type { Network } from "../../../../cli/terminal/io.ts";
+import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
+import { knownMembers } from "../../../../client/files/known-cluster.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";

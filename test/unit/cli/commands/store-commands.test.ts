@@ -1,7 +1,7 @@
 /** The commands that need level 2, from their arguments to replicas, which are fake ones with the real service. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import type { Network } from "../../../../cli/terminal/io.ts";
+import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { Kv } from "../../../../client/kv/kv.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";

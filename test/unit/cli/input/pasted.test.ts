@@ -3,9 +3,9 @@ import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import fc from "fast-check";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
-import { knownAddresses } from "../../../../cli/cluster/session.ts";
 import { chooseCluster } from "../../../../cli/input/globals.ts";
 import { stepsText } from "../../../../cli/view/set-addresses.ts";
+import { knownAddresses } from "../../../../client/files/known-cluster.ts";
 import { shellPath, shellWord } from "../../../../protocol/config/shell-words.ts";
 import { kv, temporaryFolder, testIo } from "../streams.ts";
 

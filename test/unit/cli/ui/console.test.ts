@@ -1,16 +1,16 @@
 /** What `kv ui` gives away, and to whom: the page, its policy, the client's keys, and the files that lead to them. */
 import { readFileSync, statSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
-import type { StatusAnswer } from "../../../../cli/cluster/replica-status.ts";
 import { chooseCluster } from "../../../../cli/input/globals.ts";
 import type { Condition, LocalReplica } from "../../../../cli/local/conditions.ts";
 import { writeCluster } from "../../../../cli/local/write-cluster.ts";
+import { openerOf, writeRedirect } from "../../../../cli/terminal/open-browser.ts";
 import type { ClusterAnswer } from "../../../../cli/ui/api.ts";
 import { contentPolicy, openConsole } from "../../../../cli/ui/console-server.ts";
 import { answerChange, findDevControl, openDevControl } from "../../../../cli/ui/dev-control.ts";
 import { json } from "../../../../cli/ui/guarded-server.ts";
-import { openerOf, writeRedirect } from "../../../../cli/ui/open-browser.ts";
 import { withoutWaiting } from "../../../../cli/ui/status-reports.ts";
+import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import { temporaryFolder } from "../streams.ts";
 
 let folder: ReturnType<typeof temporaryFolder>;

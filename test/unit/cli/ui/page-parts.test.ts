@@ -1,12 +1,12 @@
 /** The parts of the console that need no browser: addresses, values of any bytes, folders, stages of an instance, figures. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import type { StatusAnswer } from "../../../../cli/cluster/replica-status.ts";
 import { addressOf, placeIn } from "../../../../cli/ui/page/address.ts";
 import { roundUp, shortNumber, Throughput } from "../../../../cli/ui/page/figures.ts";
 import { parentOf, readFolder } from "../../../../cli/ui/page/folders.ts";
 import { journeyOf } from "../../../../cli/ui/page/stages.ts";
 import { bytesIn, lineOf, shownValue } from "../../../../cli/ui/page/value-text.ts";
+import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import type { Entry } from "../../../../client/base/kv-types.ts";
 import { hex, prefixEndBytes, utf8 } from "../../../../protocol/base/bytes.ts";
 

@@ -1,10 +1,10 @@
 /** What the console says about a cluster: who leads, who lags, who contradicts the others and in what. */
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
-import type { ReplicaStatus, StatusAnswer } from "../../../../cli/cluster/replica-status.ts";
 import { ALARM_ADVICE } from "../../../../cli/ui/page/alarm-advice.ts";
 import { Evidence } from "../../../../cli/ui/page/evidence.ts";
 import { type Known, named, pictureOf } from "../../../../cli/ui/page/picture.ts";
+import type { ReplicaStatus, StatusAnswer } from "../../../../client/admin/replica-status.ts";
 
 const DIGEST = "ab".repeat(32);
 const VIEW = { n: 4, f: 1, quorum: 3, weakQuorum: 2, mode: "bft" } as const;

@@ -2,10 +2,10 @@
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
-import { knownMembers, knownView } from "../../../../cli/cluster/session.ts";
 import { membersIn } from "../../../../cli/commands/dev.ts";
-import type { Network } from "../../../../cli/terminal/io.ts";
+import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
+import { knownMembers, knownView } from "../../../../client/files/known-cluster.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { parseJoinFile, parseRotationFile, readyText } from "../../../../protocol/config/member-file.ts";
 import { keyFileText, newIdentity, parseKeyFile } from "../../../../protocol/crypto/identity.ts";

@@ -5,22 +5,14 @@
  * - A port whose packets are dropped delays the answer of the other port by at most `SILENT_MS`.
  */
 import { connect } from "node:net";
-import {
-  type MemberAnswer,
-  type MemberProblem,
-  type MemberRequest,
-  MemberRequests,
-  TOO_OLD,
-} from "../../client/admin/member-requests.ts";
-import { systemClock } from "../../client/base/clock.ts";
-import type { Transport } from "../../client/base/ports.ts";
 import { addressesOf } from "../../files/dial-options.ts";
+import { isLoopback, isThisMachine } from "../../files/this-machine.ts";
 import { EMPTY, fromHex, hex } from "../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import { isLoopback, isThisMachine } from "../../server/ports/this-machine.ts";
-import type { Asker, Network } from "../terminal/io.ts";
+import { systemClock } from "../base/clock.ts";
+import type { Transport } from "../base/ports.ts";
 import {
   type AdminAddress,
   type AdminGet,
@@ -33,6 +25,14 @@ import {
   NOT_RUNNING,
   sealedBytes,
 } from "./admin-port.ts";
+import {
+  type MemberAnswer,
+  type MemberProblem,
+  type MemberRequest,
+  MemberRequests,
+  TOO_OLD,
+} from "./member-requests.ts";
+import type { Asker, Network } from "./network.ts";
 import { realTransport } from "./network.ts";
 
 /** A port that has not accepted a connection after this time is probably behind a firewall. */

@@ -6,7 +6,7 @@ import { spawn } from "node:child_process";
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
-import type { Io } from "../terminal/io.ts";
+import type { Io } from "./io.ts";
 
 const FILE = "open-console.html";
 

@@ -1,8 +1,5 @@
 /** The names of the members and administrators, from a quorum of equal answers. Commands show them if they can. */
 
-import type { MemberAnswer, MemberRequest } from "../../client/admin/member-requests.ts";
-import { systemClock } from "../../client/base/clock.ts";
-import { equalAnswer } from "../../client/governance/equal-answers.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -10,10 +7,13 @@ import { isName } from "../../protocol/governance/names.ts";
 import { VIEW_NAMES_READ } from "../../protocol/governance/reads.ts";
 import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import type { Network } from "../terminal/io.ts";
-import { askingOver } from "./member-ports.ts";
-import type { StatusAnswer } from "./replica-status.ts";
-import { isVoting } from "./serving.ts";
+import { askingOver } from "../admin/member-ports.ts";
+import type { MemberAnswer, MemberRequest } from "../admin/member-requests.ts";
+import type { Network } from "../admin/network.ts";
+import type { StatusAnswer } from "../admin/replica-status.ts";
+import { isVoting } from "../admin/serving.ts";
+import { systemClock } from "../base/clock.ts";
+import { equalAnswer } from "./equal-answers.ts";
 
 const NAMES_MS = 2_000;
 

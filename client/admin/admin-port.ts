@@ -6,11 +6,8 @@
  * - With `secret`, nobody on the way can read the answer, unless the replica's release is too old to encrypt it.
  */
 
-import { existsSync } from "node:fs";
-import { dirname, join } from "node:path";
-import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { isLoopback } from "../../files/this-machine.ts";
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
 import { SEAL_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
@@ -23,9 +20,7 @@ import {
   UNSEALED_PARAMETER,
 } from "../../protocol/gateway/sealed-request.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import { isLoopback } from "../../server/ports/this-machine.ts";
-import type { ClusterChoice } from "../input/globals.ts";
-import type { Asker } from "../terminal/io.ts";
+import type { Asker } from "./network.ts";
 import { isSecure } from "./network.ts";
 
 export type AdminAddress = Pick<Member, "id" | "host" | "adminPort"> & {
@@ -37,26 +32,6 @@ export type AdminAddress = Pick<Member, "id" | "host" | "adminPort"> & {
 
 export function askerOf(clusterId: string, identity: Identity): Asker {
   return { cluster: latin1(fromHex(clusterId)), keys: identity, sign: nodeCrypto.signer(identity.signSeed) };
-}
-
-/**
- * By the key file that the user named, else client.key or admin.key beside the cluster file. Null without one, because
- * many replicas answer unsigned requests.
- * @throws QuorateError KEY_FILE_* if the user named the file
- */
-export async function askerFor(
-  { identity }: { readonly identity?: string | undefined },
-  cluster: ClusterChoice,
-): Promise<Asker | null> {
-  const beside = ["client.key", "admin.key"].map((name) => join(dirname(cluster.path), name));
-  const path = identity ?? beside.find((file) => existsSync(file));
-  if (path === undefined) return null;
-  try {
-    return askerOf(cluster.file.clusterId, await readIdentityFile(path));
-  } catch (error) {
-    if (identity !== undefined || !(error instanceof QuorateError)) throw error;
-    return null;
-  }
 }
 
 export interface Limits {

@@ -3,15 +3,15 @@
  * is one replica's word.
  */
 import { z } from "zod";
-import { credibleMaximum } from "../../client/requests/quorum.ts";
 import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import { KEY_BYTES_MAX, REPLICAS_MAX } from "../../protocol/base/limits.ts";
 import { MIRRORED_MAX } from "../../protocol/config/mirrored.ts";
 import { type ClusterFile, keySchema } from "../../protocol/membership/cluster.ts";
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
-import type { Asker } from "../terminal/io.ts";
+import { credibleMaximum } from "../requests/quorum.ts";
 import { FORBIDDEN, NOT_RUNNING } from "./admin-port.ts";
 import { askMember, type MemberAddress, type MemberBytes, type MemberGet } from "./member-ports.ts";
+import type { Asker } from "./network.ts";
 
 const count = z.int().min(0);
 /** Since 1970, up to the largest time that a `Date` can hold. */

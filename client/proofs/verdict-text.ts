@@ -1,11 +1,14 @@
 /** What `kv verify` and the console say about a file, in words. Keys and values are quoted, so none can pass for a line of its own. */
-import { quoted, quotedBytes, timeText } from "../../client/base/text.ts";
-import type { Contradicted, DoubleVote, Signer, Verdict } from "../../client/proofs/judge-files.ts";
-import type { ReceiptEntry, ReceiptPut, ReceiptRange, VerifiedReceipt } from "../../client/proofs/verified-receipt.ts";
+
 import { latin1, prefixEnd } from "../../protocol/base/bytes.ts";
 import { assertNever } from "../../protocol/base/errors.ts";
 import { shownName } from "../../protocol/governance/names.ts";
-import type { Names } from "./charter-names.ts";
+import { quoted, quotedBytes, timeText } from "../base/text.ts";
+import type { Contradicted, DoubleVote, Signer, Verdict } from "./judge-files.ts";
+import type { ReceiptEntry, ReceiptPut, ReceiptRange, VerifiedReceipt } from "./verified-receipt.ts";
+
+/** By signing key or client id, in hexadecimal digits. */
+export type Names = ReadonlyMap<string, string>;
 
 /** A label, and the lines beside it. */
 export type Row = readonly [label: string, ...lines: string[]];

@@ -1,0 +1,28 @@
+/** Chooses the key that signs a command's requests to single replicas. */
+import { existsSync } from "node:fs";
+import { dirname, join } from "node:path";
+import { askerOf } from "../../client/admin/admin-port.ts";
+import type { Asker } from "../../client/admin/network.ts";
+import { readIdentityFile } from "../../client/files/identity-file.ts";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+
+/**
+ * By the key file that the user named, else client.key or admin.key beside the cluster file. Null without one, because
+ * many replicas answer unsigned requests.
+ * @throws QuorateError KEY_FILE_* if the user named the file
+ */
+export async function askerFor(
+  { identity }: { readonly identity?: string | undefined },
+  cluster: ClusterChoice,
+): Promise<Asker | null> {
+  const beside = ["client.key", "admin.key"].map((name) => join(dirname(cluster.path), name));
+  const path = identity ?? beside.find((file) => existsSync(file));
+  if (path === undefined) return null;
+  try {
+    return askerOf(cluster.file.clusterId, await readIdentityFile(path));
+  } catch (error) {
+    if (identity !== undefined || !(error instanceof QuorateError)) throw error;
+    return null;
+  }
+}

@@ -1,0 +1,36 @@
+/** How `kv` and its apps reach the replicas. `--secure` holds for the whole process; the SDK does not use this module. */
+
+import type { Digest } from "../../protocol/base/bytes.ts";
+import type { Signer } from "../../protocol/crypto/contract.ts";
+import type { Identity } from "../../protocol/crypto/identity.ts";
+import type { Transport } from "../base/ports.ts";
+
+/** `transport` reaches the replicas' gateways. `fetch` replaces the real way to their admin ports. */
+export interface Network {
+  readonly transport: Transport;
+  readonly fetch?: typeof fetch;
+  /** Some replicas answer only signed requests. */
+  readonly asker?: Asker | null;
+}
+
+/** The client or administrator whose key signs requests to single replicas. */
+export interface Asker {
+  readonly cluster: Digest;
+  readonly keys: Identity;
+  readonly sign: Signer;
+}
+
+let secure = false;
+
+export function setSecure(wanted: boolean): void {
+  secure = wanted;
+}
+
+export function isSecure(): boolean {
+  return secure;
+}
+
+export async function realTransport(): Promise<Transport> {
+  const { wssTransport, wsTransport } = await import("../transports/transport-ws.ts");
+  return secure ? wssTransport : wsTransport;
+}
