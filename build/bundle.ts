@@ -211,12 +211,13 @@ const built = await Promise.all([
     ON_NODE,
   ),
   bundle(["cli/bench/echo-server.ts", "cli/running/guard.ts"], { ...ON_NODE, splitting: false }),
-  scripts(["cli/main.ts", "server/main.ts", "cli/etcd/api-server.ts"]),
+  scripts(["cli/main.ts", "server/main.ts", "apps/etcd/api-server.ts"]),
   bundle(["client/browser.ts"], IN_BROWSERS),
   bundle(["client/verify.ts"], AS_VERIFIER),
-  bundle(["cli/ui/page/main.ts", "cli/ui/page/style.css"], AS_PAGE),
+  bundle(["apps/console/page/main.ts", "apps/console/page/style.css"], AS_PAGE),
 ]);
-for (const file of PAGE_FILES) copyFileSync(join(ROOT, "cli/ui/page", file), join(DIST, "cli/ui/page", file));
+for (const file of PAGE_FILES)
+  copyFileSync(join(ROOT, "apps/console/page", file), join(DIST, "apps/console/page", file));
 removeOthers(new Set(built.flatMap(({ outputs }) => outputs.map((file) => join(ROOT, file)))));
 await writePrograms();
 // The bundler puts a few functions of its own into the bundles.

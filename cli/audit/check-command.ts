@@ -1,5 +1,7 @@
 /** `kv audit check`: executes an archive again, names what is wrong with it, and judges receipts by it. */
 
+import { type Judgement, NoteJudge } from "../../apps/audit/note-judge.ts";
+import { type Archive, type Finding, type Moment, type Stretch, viewsOf } from "../../apps/audit/walk.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { fingerprintOf } from "../../protocol/governance/charter.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
@@ -9,8 +11,6 @@ import { parseReceipt } from "../../protocol/proofs/receipt.ts";
 import { isRefusal } from "../../protocol/proofs/refusal.ts";
 import { statementOf } from "../../protocol/proofs/statement.ts";
 import { openNote } from "../../protocol/proofs/verify.ts";
-import { type Judgement, NoteJudge } from "../../server/audit/note-judge.ts";
-import { type Archive, type Finding, type Moment, type Stretch, viewsOf } from "../../server/audit/walk.ts";
 import type { Globals } from "../input/globals.ts";
 import { contentOf } from "../receipt/verify-files.ts";
 import { EXIT, type ExitCode } from "../terminal/exit.ts";

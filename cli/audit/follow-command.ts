@@ -1,5 +1,8 @@
 /** `kv audit follow`: joins the follower to the real cluster, the archive's folder and the terminal. */
 import { dirname, join } from "node:path";
+import { charterIn, lackingFile } from "../../apps/audit/first-state.ts";
+import { ORIGIN_FILE, rivalLink } from "../../apps/audit/folder.ts";
+import { ArchiveWriter } from "../../apps/audit/writer.ts";
 import { askerOf } from "../../client/admin/admin-port.ts";
 import { storedViews, type ViewStore } from "../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
@@ -10,9 +13,6 @@ import { CHARTER_FILE } from "../../protocol/governance/charter.ts";
 import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { encodeChain, type ViewChain } from "../../protocol/membership/view-chain.ts";
-import { charterIn, lackingFile } from "../../server/audit/first-state.ts";
-import { ORIGIN_FILE, rivalLink } from "../../server/audit/folder.ts";
-import { ArchiveWriter } from "../../server/audit/writer.ts";
 import { withOrigin } from "../../server/snapshot/founding.ts";
 import { followViews, orders } from "../cluster/follow.ts";
 import { chooseCluster, chooseIdentity, DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";

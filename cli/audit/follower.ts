@@ -8,6 +8,8 @@
  * 4. Nothing is added after a proven contradiction.
  */
 import { setTimeout as pause } from "node:timers/promises";
+import { OTHER_HISTORY_FILE, rivalLink } from "../../apps/audit/folder.ts";
+import type { ArchiveWriter, OtherHistory } from "../../apps/audit/writer.ts";
 import { DENIED } from "../../client/admin/admin-port.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -15,8 +17,6 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decidedBy, type ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import { OTHER_HISTORY_FILE, rivalLink } from "../../server/audit/folder.ts";
-import type { ArchiveWriter, OtherHistory } from "../../server/audit/writer.ts";
 import { provenBatches, provenPrefix } from "../../server/snapshot/history-proof.ts";
 import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
 import type { AdminClient } from "../snapshot/admin-client.ts";

@@ -1,11 +1,11 @@
 /** `kv audit log`: prints the changes and statements in an archive while it executes them, oldest first. */
 
+import type { Audited, AuditedChange, AuditedStatement, Replay } from "../../apps/audit/replay.ts";
+import { type Archive, viewsOf } from "../../apps/audit/walk.ts";
 import type { LeaseId } from "../../client/base/lease.ts";
 import { describeStatement } from "../../client/governance/describe.ts";
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
-import type { Audited, AuditedChange, AuditedStatement, Replay } from "../../server/audit/replay.ts";
-import { type Archive, viewsOf } from "../../server/audit/walk.ts";
 import type { Globals } from "../input/globals.ts";
 import { changeJson, changeLine, type ShownChange } from "../terminal/change-text.ts";
 import { EXIT, type ExitCode } from "../terminal/exit.ts";

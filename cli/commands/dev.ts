@@ -6,6 +6,7 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Command } from "commander";
+import { openDevControl } from "../../apps/console/dev-control.ts";
 import { knownMembers, knownView } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
@@ -20,7 +21,6 @@ import { exitText, lastLogMessage, type ReplicaExit, type ReplicaProcess } from 
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { printableText } from "../terminal/text.ts";
-import { openDevControl } from "../ui/dev-control.ts";
 import { addClusterOptions, createCluster, type InitOptions, sizesText, toleranceWarning } from "./init.ts";
 
 type DevOptions = Pick<InitOptions, "replicas" | "mode" | "dir" | "basePort" | "faultModel" | "rotation" | "mirrored">;

@@ -3,16 +3,16 @@
  * option, because every program that reaches the API server has all rights of its key.
  */
 import { Command, Option } from "commander";
+import type { MoveLeader } from "../../apps/etcd/administration.ts";
+import type { ApiServerOptions } from "../../apps/etcd/api-server.ts";
+import { loadEtcd } from "../../apps/etcd/load.ts";
+import type { ReplicaReport } from "../../apps/etcd/reports.ts";
 import { newestFile } from "../../client/files/known-cluster.ts";
 import { isLoopback } from "../../files/this-machine.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, openKv } from "../cluster/session.ts";
-import type { MoveLeader } from "../etcd/administration.ts";
-import type { ApiServerOptions } from "../etcd/api-server.ts";
-import { loadEtcd } from "../etcd/load.ts";
-import type { ReplicaReport } from "../etcd/reports.ts";
 import { chooseCluster, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type Address, addressParser } from "../input/hosts.ts";
 import { usageError } from "../terminal/exit.ts";

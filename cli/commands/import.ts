@@ -2,12 +2,12 @@
 
 import { createReadStream, statSync } from "node:fs";
 import { Command, Option } from "commander";
+import { below } from "../../apps/etcd/key-range.ts";
+import { loadEtcd } from "../../apps/etcd/load.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
-import { below } from "../etcd/key-range.ts";
-import { loadEtcd } from "../etcd/load.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
 import { type ImportFile, readerOf } from "../import/files.ts";

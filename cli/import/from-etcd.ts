@@ -4,11 +4,12 @@
  * - The keys of a lock's holder and waiters are created in etcd's order, so the lock keeps its holder.
  * - The copy succeeds only if a second reading of both sides finds each copied key equal.
  */
+
+import type { EtcdClient, EtcdEntry } from "../../apps/etcd/client.ts";
+import type { Bounds } from "../../apps/etcd/key-range.ts";
 import { bytesOf, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
-import type { EtcdClient, EtcdEntry } from "../etcd/client.ts";
-import type { Bounds } from "../etcd/key-range.ts";
 import { checkedRecord, type KeyValue, LineError } from "../input/jsonl.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";

@@ -2,6 +2,12 @@
  * Runs a mirror until a signal. Before its first head, a problem that needs an operator ends it. After that nothing
  * does: it keeps serving, and reports each new kind of problem once.
  */
+
+import { clusterSource } from "../../apps/mirror/cluster-source.ts";
+import { type FollowerOptions, follow } from "../../apps/mirror/follower.ts";
+import { type Head, MirroredKeys } from "../../apps/mirror/mirrored-keys.ts";
+import { type PublicServer, servePublic } from "../../apps/mirror/public-server.ts";
+import { answerOf, type Served } from "../../apps/mirror/routes.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
@@ -14,11 +20,6 @@ import type { Address } from "../input/hosts.ts";
 import type { Signals } from "../terminal/interrupt.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { oneLine, printable } from "../terminal/text.ts";
-import { clusterSource } from "./cluster-source.ts";
-import { type FollowerOptions, follow } from "./follower.ts";
-import { type Head, MirroredKeys } from "./mirrored-keys.ts";
-import { type PublicServer, servePublic } from "./public-server.ts";
-import { answerOf, type Served } from "./routes.ts";
 
 /** Codes and reasons of problems that can end without an operator. */
 const PASSING: ReadonlySet<string> = new Set(["COMPACTED", "HEAD_GONE", "TIME_AHEAD", "OTHER_ROOT"]);

@@ -1,7 +1,8 @@
 /** Replays each decided batch as `kv audit` does. */
+
+import { Replay } from "../../apps/audit/replay.ts";
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Batch } from "../../protocol/ordering/batch.ts";
-import { Replay } from "../../server/audit/replay.ts";
 import type { World } from "../simulation/world.ts";
 
 export class Audit {

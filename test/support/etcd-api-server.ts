@@ -5,7 +5,7 @@ import { Etcd3, type IOptions } from "etcd3";
 import type Long from "long";
 import type { Type } from "protobufjs";
 import { onTestFinished } from "vitest";
-import { loadDefinitions } from "../../cli/etcd/definitions/load.ts";
+import { loadDefinitions } from "../../apps/etcd/definitions/load.ts";
 import type { TestCluster } from "./cluster.ts";
 import { compiled, type Ended, Program } from "./programs.ts";
 

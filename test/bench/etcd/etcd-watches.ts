@@ -8,7 +8,7 @@
  */
 import { createInterface } from "node:readline";
 import { Client, type ClientDuplexStream, credentials } from "@grpc/grpc-js";
-import { loadDefinitions } from "../../../cli/etcd/definitions/load.ts";
+import { loadDefinitions } from "../../../apps/etcd/definitions/load.ts";
 
 interface Answer {
   readonly created: boolean;

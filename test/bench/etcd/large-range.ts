@@ -4,8 +4,8 @@ import { once } from "node:events";
 import { type ClientHttp2Session, connect } from "node:http2";
 import type Long from "long";
 import type { Method } from "protobufjs";
-import { loadDefinitions, typesOf } from "../../../cli/etcd/definitions/load.ts";
-import { FrameReader, frameOf } from "../../../cli/etcd/grpc-frames.ts";
+import { loadDefinitions, typesOf } from "../../../apps/etcd/definitions/load.ts";
+import { FrameReader, frameOf } from "../../../apps/etcd/grpc-frames.ts";
 
 const WINDOW_BYTES = 8 * 1_024 * 1_024;
 const ANSWER_BYTES_MAX = 2 ** 31;

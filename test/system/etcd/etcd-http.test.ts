@@ -8,8 +8,8 @@ import { json } from "node:stream/consumers";
 import { Etcd3 } from "etcd3";
 import { expect, onTestFinished, test } from "vitest";
 import { WebSocket } from "ws";
-import { loadDefinitions } from "../../../cli/etcd/definitions/load.ts";
-import { frameOf } from "../../../cli/etcd/grpc-frames.ts";
+import { loadDefinitions } from "../../../apps/etcd/definitions/load.ts";
+import { frameOf } from "../../../apps/etcd/grpc-frames.ts";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { connectEtcd3, issueCertificate, startApiServer } from "../../support/etcd-api-server.ts";
 

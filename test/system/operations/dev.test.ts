@@ -2,8 +2,8 @@
 import { readFileSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import { findDevControl } from "../../../apps/console/dev-control.ts";
 import { startReplica } from "../../../cli/local/replica-process.ts";
-import { findDevControl } from "../../../cli/ui/dev-control.ts";
 import { freeBasePort, temporaryFolder, until } from "../../support/cluster.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
 

@@ -2,13 +2,13 @@
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { servePublic } from "../../../cli/mirror/public-server.ts";
+import { servePublic } from "../../../apps/mirror/public-server.ts";
 import { bytes, connectMirror, type Kv, type Mirror } from "../../../client/index.ts";
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { installedNginx, startNginx } from "../../bench/harness/nginx.ts";
 import { PATIENT, TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
-import { SignedStore, site } from "../../unit/cli/mirror/signed-store.ts";
+import { SignedStore, site } from "../../unit/apps/mirror/signed-store.ts";
 
 const SOON = { timeout: 180_000, interval: 200 };
 const WAITING = { timeoutMs: SOON.timeout, maxAgeMs: 3_600_000, codec: bytes };

@@ -10,6 +10,7 @@ const PROTOCOL = "docs/internals/protocol";
 const FOLDERS = [
   ".ci",
   "build",
+  "apps",
   "cli",
   "client",
   "deploy",

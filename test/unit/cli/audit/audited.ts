@@ -2,6 +2,8 @@
 import { readdirSync } from "node:fs";
 import { dirname } from "node:path";
 import { onTestFinished } from "vitest";
+import type { Finding } from "../../../../apps/audit/walk.ts";
+import { ArchiveWriter } from "../../../../apps/audit/writer.ts";
 import { type FollowEvent, type FollowedCluster, Follower } from "../../../../cli/audit/follower.ts";
 import type { Told } from "../../../../cli/snapshot/admin-client.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
@@ -9,8 +11,6 @@ import type { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { encodeUpgrade } from "../../../../protocol/ordering/administration.ts";
 import type { MessageOf } from "../../../../protocol/ordering/messages.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
-import type { Finding } from "../../../../server/audit/walk.ts";
-import { ArchiveWriter } from "../../../../server/audit/writer.ts";
 import { verifySnapshot } from "../../../../server/snapshot/verify.ts";
 import { History, Keys } from "../snapshot/histories.ts";
 import { kv, temporaryFolder } from "../streams.ts";

@@ -1,6 +1,7 @@
 import { appendFileSync, copyFileSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, vi } from "vitest";
+import { headBytes, readLogFile, recordBytes } from "../../../../apps/audit/log-file.ts";
 import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
 import { type Certificate, encodeMessage } from "../../../../protocol/ordering/messages.ts";
@@ -8,7 +9,6 @@ import { type Note, type NotedPut, type NoteEntry, noteText } from "../../../../
 import { noteKey, receiptText } from "../../../../protocol/proofs/receipt.ts";
 import { Tree } from "../../../../protocol/proofs/tree.ts";
 import { leafHash } from "../../../../protocol/proofs/tree-hashes.ts";
-import { headBytes, readLogFile, recordBytes } from "../../../../server/audit/log-file.ts";
 import { put, remove, txn } from "../../service/store/fixture.ts";
 import { History, START_MS } from "../snapshot/histories.ts";
 import { kv } from "../streams.ts";

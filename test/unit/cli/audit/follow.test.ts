@@ -1,9 +1,9 @@
 import { appendFileSync, mkdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it, vi } from "vitest";
+import { historyIn, readLogFile } from "../../../../apps/audit/log-file.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
 import type { Certificate } from "../../../../protocol/ordering/messages.ts";
-import { historyIn, readLogFile } from "../../../../server/audit/log-file.ts";
 import { provenBatches } from "../../../../server/snapshot/history-proof.ts";
 import { kv } from "../streams.ts";
 import { Audited, type Behaviour, puts, segment } from "./audited.ts";

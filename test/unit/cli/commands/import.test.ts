@@ -1,9 +1,9 @@
 /** `kv import` with the files of other programs and with a stand-in for etcd, on fake replicas with the real service. */
 import { writeFileSync } from "node:fs";
 import { describe, expect, onTestFinished, test } from "vitest";
+import type { EtcdEntry } from "../../../../apps/etcd/client.ts";
+import { ALL_KEYS } from "../../../../apps/etcd/key-range.ts";
 import { openKv } from "../../../../cli/cluster/session.ts";
-import type { EtcdEntry } from "../../../../cli/etcd/client.ts";
-import { ALL_KEYS } from "../../../../cli/etcd/key-range.ts";
 import { Arrival, type ArrivalOptions } from "../../../../cli/import/arrival.ts";
 import { clientOptionsOf } from "../../../../cli/import/etcd-options.ts";
 import { readerOf } from "../../../../cli/import/files.ts";

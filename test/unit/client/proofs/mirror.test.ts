@@ -1,7 +1,7 @@
 /** The reader of mirrors, against honest and lying HTTP servers (protocol section 12, "Mirrors"). */
 import { gzipSync } from "node:zlib";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
-import type { Answer } from "../../../../cli/mirror/public-server.ts";
+import type { Answer } from "../../../../apps/mirror/public-server.ts";
 import { bytes, connectMirror, type MirrorFault, type MirrorOptions, verifyReceipt } from "../../../../client/index.ts";
 import { ANSWER_BYTES_MAX } from "../../../../client/proofs/download.ts";
 import { Mirror } from "../../../../client/proofs/mirror.ts";
@@ -10,7 +10,7 @@ import * as portable from "../../../../client/verify.ts";
 import { bytesOf, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { parseReceipt, type ReceiptParts, receiptText } from "../../../../protocol/proofs/receipt.ts";
 import { rangeOfKey } from "../../../../protocol/store/key-ranges.ts";
-import { SignedStore, type Site, site } from "../../cli/mirror/signed-store.ts";
+import { SignedStore, type Site, site } from "../../apps/mirror/signed-store.ts";
 import { Notary, WRITER } from "../../protocol/proofs/notary.ts";
 
 const HOUR_MS = 3_600_000;

@@ -1,0 +1,106 @@
+/** The folder of an audit's archive (docs/internals/archive-format.md): its files, and where its log ends. Only reads. */
+import { readdir } from "node:fs/promises";
+import { join } from "node:path";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { HistoryPoint } from "../../protocol/base/position.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { type ClusterFile, clusterOf, shortId } from "../../protocol/membership/cluster.ts";
+import { editsOf } from "../../protocol/membership/cluster-edits.ts";
+import { decidedBy, followed, type Link, ViewChain } from "../../protocol/membership/view-chain.ts";
+import { provenBatches } from "../../server/snapshot/history-proof.ts";
+import { historyIn, type LogFile, readLogFile } from "./log-file.ts";
+
+/** What contradicts the archive. */
+export const OTHER_HISTORY_FILE = "other-history.qlog";
+/** The snapshot from which the cluster was founded. */
+export const ORIGIN_FILE = "origin.qsnap";
+
+export function logName(number: number): string {
+  return `${String(number).padStart(8, "0")}.qlog`;
+}
+
+export function snapshotName(number: number): string {
+  return logName(number).replace(".qlog", ".qsnap");
+}
+
+/** Ascending. */
+export async function logNumbers(directory: string): Promise<number[]> {
+  const names = (await readdir(directory)).filter((name) => /^\d{8}\.qlog$/.test(name));
+  return names.map((name) => Number.parseInt(name, 10)).sort((a, b) => a - b);
+}
+
+/** The newest file whose beginning can be read. */
+export interface Tail {
+  readonly number: number;
+  readonly clusterFile: ClusterFile;
+  readonly chain: ViewChain;
+  readonly last: HistoryPoint;
+  readonly file: Pick<LogFile, "bytes" | "ended" | "flaw">;
+}
+
+/**
+ * Null if there is no such file. Of the log, only the last certificate is verified.
+ * @throws QuorateError CLUSTER_MISMATCH unless the archive is of `expected`, if that is given
+ */
+export async function tailOf(
+  crypto: Crypto,
+  directory: string,
+  { numbers, expected }: { readonly numbers: readonly number[]; readonly expected: ClusterFile | null },
+): Promise<Tail | null> {
+  for (const number of numbers.toReversed()) {
+    const { head, links, histories, bytes, ended, flaw } = await readLogFile(join(directory, logName(number)));
+    if (head?.start.number !== number) continue;
+    const { clusterFile, start } = head;
+    if (expected) requireCluster(crypto, directory, { found: clusterFile, expected });
+    const chain = followed(crypto, ViewChain.of(clusterOf(crypto, clusterFile).view), links);
+    if (isRejection(chain)) continue;
+    const newest = histories.at(-1);
+    const history = newest && historyIn(newest);
+    const last = newest ? history && provenBatches(crypto, chain, history).at(-1) : start;
+    const { instance, digest } = last || start;
+    const file = { bytes, ended, flaw: last ? flaw : ({ type: "damaged", text: "its end is not certified" } as const) };
+    return { number, clusterFile, chain, last: { instance, digest }, file };
+  }
+  return null;
+}
+
+function requireCluster(crypto: Crypto, directory: string, files: { found: ClusterFile; expected: ClusterFile }): void {
+  const [found, expected] = [clusterOf(crypto, files.found), clusterOf(crypto, files.expected)];
+  if (found.genesis === expected.genesis) return;
+  const why =
+    found.id === expected.id
+      ? `was made with another cluster file (${editsOf(files.found, files.expected)})`
+      : `is the archive of cluster ${shortId(found.id)}, not of ${shortId(expected.id)}`;
+  throw new QuorateError("CLUSTER_MISMATCH", `${directory} ${why}; name another folder, or its cluster with --cluster`);
+}
+
+/** h(instance), or null if no readable part of the archive has it. */
+export async function digestAt(
+  crypto: Crypto,
+  directory: string,
+  { chain, instance }: { readonly chain: ViewChain; readonly instance: number },
+): Promise<Digest | null> {
+  for (const number of (await logNumbers(directory)).toReversed()) {
+    const { head, histories } = await readLogFile(join(directory, logName(number)));
+    if (!head || head.start.instance > instance) continue;
+    if (head.start.instance === instance) return head.start.digest;
+    for (const content of histories) {
+      const history = historyIn(content);
+      if (!history || history.from + history.batches.length <= instance) continue;
+      return provenBatches(crypto, chain, history)[instance - history.from]?.digest ?? null;
+    }
+    return null;
+  }
+  return null;
+}
+
+/** The first link of `other` that ends a view otherwise than `chain` does. */
+export function rivalLink(crypto: Crypto, chain: ViewChain, other: ViewChain): Link | null {
+  const { cluster } = chain.genesis;
+  const rival = other.linksFrom(0).find((link, view) => {
+    const own = chain.linkFrom(view);
+    return own !== undefined && decidedBy(crypto, cluster, own) !== decidedBy(crypto, cluster, link);
+  });
+  return rival ?? null;
+}

@@ -1,0 +1,177 @@
+/**
+ * Executes batches as a replica does, and says who changed what (protocol section 12, "Audit"). Writers and times come
+ * from the batches, not from stamps, so they exist at every level.
+ */
+import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
+import type { Position } from "../../protocol/base/position.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import type { Cluster } from "../../protocol/membership/cluster.ts";
+import {
+  decodeAdministrationResult,
+  type SignedStatement,
+  statementDigest,
+} from "../../protocol/ordering/administration.ts";
+import type { Batch } from "../../protocol/ordering/batch.ts";
+import type { Request } from "../../protocol/ordering/request.ts";
+import { statementOf } from "../../server/service/administration.ts";
+import type { ExecutionContext, ServiceState, StoredState } from "../../server/service/contract.ts";
+import { Executor, foundingOf, type OrderedReply } from "../../server/service/executor.ts";
+import { KvService } from "../../server/service/kv-service.ts";
+import type { StoredChange, Version } from "../../server/service/store/contract.ts";
+
+interface Placed {
+  readonly instance: number;
+  /** The agreed time of the batch. */
+  readonly timeMs: number;
+  /** The position of its request in the batch. Only exact in a batch with a statement. */
+  readonly index: number;
+}
+
+export interface AuditedChange extends Placed {
+  readonly type: "change";
+  readonly key: string;
+  readonly revision: number;
+  /** Null if a lease ended. */
+  readonly writer: Digest | null;
+  /** The writer's name at that moment. */
+  readonly name: string | null;
+  /** The level gives the change a stamp. */
+  readonly stamped: boolean;
+  /** Null for a deletion. */
+  readonly put: (Pick<Version, "createRevision" | "version" | "lease"> & { readonly value: Uint8Array }) | null;
+}
+
+/** Signed by enough administrators, and without a stored result from an earlier batch. */
+export interface AuditedStatement extends Placed {
+  readonly type: "statement";
+  readonly statement: SignedStatement;
+  /** The client of the request. Anybody who has the signatures can send them, at any time. */
+  readonly sender: Digest;
+  /** Why it changed nothing, or null. */
+  readonly refusal: string | null;
+}
+
+export type Audited = AuditedChange | AuditedStatement;
+
+/** The state before the first batch of a replay. */
+export interface Base {
+  readonly revision: number;
+  /** The agreed time of the last batch that the state has. */
+  readonly timeMs: number;
+  /** The revision was made at this time or before it. */
+  readonly sinceMs: number;
+  readonly keys: Iterable<readonly [key: string, version: Version]>;
+}
+
+export interface ReplayOptions {
+  readonly crypto: Crypto;
+  readonly cluster: Cluster;
+  readonly stored: StoredState;
+  readonly applied: Position;
+}
+
+/** Knows the command that is being executed. */
+class ObservedService extends KvService {
+  running: { readonly command: Uint8Array; readonly client: Digest } | null = null;
+
+  override execute(command: Uint8Array, context: ExecutionContext): Uint8Array {
+    this.running = { command, client: context.client };
+    const result = super.execute(command, context);
+    this.running = null;
+    return result;
+  }
+}
+
+export class Replay {
+  /** The caller loads the stored entries, and writes the groups. */
+  readonly executor: Executor;
+  readonly #options: ReplayOptions;
+  #service: ObservedService | null = null;
+  /** Null between batches. */
+  #onChange: ((change: StoredChange) => void) | null = null;
+
+  constructor(options: ReplayOptions) {
+    const { crypto, cluster, stored, applied } = options;
+    const service = (state: ServiceState, level?: () => number): KvService => {
+      this.#service = new ObservedService(state, level);
+      return this.#service;
+    };
+    this.#options = options;
+    this.executor = new Executor({ crypto, ...foundingOf(cluster), stored, applied, service });
+    this.executor.listen({ wants: () => this.#onChange !== null, changed: (change) => this.#onChange?.(change) });
+  }
+
+  /** Valid until the next batch. */
+  base(): Base {
+    const { revision, applied, history } = this.executor;
+    const { timestampMs: timeMs } = applied;
+    const sinceMs = revision === 0 ? 0 : (history?.timeOf?.(revision) ?? timeMs);
+    return { revision, timeMs, sinceMs, keys: this.#service?.newestVersions() ?? [] };
+  }
+
+  /** In the order of execution. @throws QuorateError LEVEL_UNKNOWN */
+  execute(batch: Batch, digest: Digest): Audited[] {
+    const { executor } = this;
+    const { instance, timestampMs: timeMs, requests } = batch;
+    const statements = this.#newStatements(requests);
+    const stamped = executor.level >= SINCE.stamps;
+    const indexes = new Map(
+      statements.size === 0
+        ? []
+        : requests.flatMap(({ commands }, at) => commands.map((bytes) => [bytes, at] as const)),
+    );
+    const audited: Audited[] = [];
+    this.#onChange = ({ key, revision, version }) => {
+      const running = this.#service?.running;
+      const index = running ? (indexes.get(running.command) ?? 0) : requests.length;
+      const writer = running?.client ?? null;
+      const name = writer === null ? null : executor.names.get(writer);
+      const put = version && putOf(version);
+      audited.push({ type: "change", instance, timeMs, index, key, revision, writer, name, stamped, put });
+    };
+    const replies = executor.execute(batch, digest);
+    this.#onChange = null;
+    for (const [index, statement] of statements) {
+      const sender = (requests[index] as Request).client;
+      audited.push({
+        type: "statement",
+        instance,
+        timeMs,
+        index,
+        statement,
+        sender,
+        refusal: refusalIn(replies[index]),
+      });
+    }
+    return statements.size === 0 ? audited : audited.sort((a, b) => a.index - b.index);
+  }
+
+  /** By position. Any client can send a statement again, or send one with the names of others and false signatures. */
+  #newStatements(requests: readonly Request[]): Map<number, SignedStatement> {
+    const { crypto, cluster } = this.#options;
+    const statements = new Map<number, SignedStatement>();
+    const seen = new Set<Digest>();
+    for (const [index, request] of requests.entries()) {
+      const statement = statementOf(request);
+      if (statement === null || statement.type === "list") continue;
+      const digest = statementDigest(crypto, cluster.id, statement);
+      if (seen.has(digest) || this.executor.lookup(request) !== null || !this.executor.proven(request)) continue;
+      seen.add(digest);
+      statements.set(index, statement);
+    }
+    return statements;
+  }
+}
+
+function putOf(found: Version): AuditedChange["put"] {
+  const { createRevision, version, lease } = found;
+  return { createRevision, version, lease, value: copyOf(found.value()) };
+}
+
+function refusalIn(reply: OrderedReply | undefined): string | null {
+  if (reply?.status !== "OK" || !reply.result) return "it is for another cluster";
+  const result = decodeAdministrationResult(reply.result);
+  if (result.type === "overtaken") return "a later statement has overtaken it";
+  return result.type === "refused" ? result.message : null;
+}

@@ -1,0 +1,341 @@
+/**
+ * Verifies an archive from its first file to its last, and executes it (protocol section 12, "Audit"). Memory holds one
+ * file, and what a replica holds of the state; values are in a temporary folder.
+ *
+ * Invariants:
+ * 1. A batch is executed only if a certificate of its view proves it, and only on the state after the batch before it.
+ * 2. Without findings, every instance from the beginning of the archive to its end was executed.
+ * 3. A finding does not end the walk: it goes on at the next file, and executes again from the next snapshot.
+ */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { type Digest, latin1 } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { HistoryPoint, Position } from "../../protocol/base/position.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { type Cluster, clusterOf } from "../../protocol/membership/cluster.ts";
+import { decidedBy, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeBatch } from "../../protocol/ordering/batch.ts";
+import type { Certificate } from "../../protocol/ordering/messages.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { ProvenBatch } from "../../server/recovery/segments.ts";
+import { provenBatches } from "../../server/snapshot/history-proof.ts";
+import type { ScratchState } from "../../server/snapshot/scratch-state.ts";
+import { hasPresentKey } from "../../server/snapshot/standing.ts";
+import { verifySnapshot } from "../../server/snapshot/verify.ts";
+import { firstState, lackingFile } from "./first-state.ts";
+import { logName, OTHER_HISTORY_FILE, rivalLink, snapshotName, type Tail } from "./folder.ts";
+import { historyIn, readLogFile, type Start } from "./log-file.ts";
+import { type Audited, Replay } from "./replay.ts";
+
+/** The changes of the state go to the disk after this many bytes of batches. */
+const UNWRITTEN_BYTES_MAX = 4 * 1024 * 1024;
+
+export interface Finding {
+  readonly type: "gap" | "missing" | "damage" | "unproven" | "unexecuted" | "contradiction" | "former";
+  readonly text: string;
+  /** The instances of a gap, or those that were not executed. */
+  readonly from?: number;
+  readonly to?: number;
+}
+
+export interface Moment {
+  readonly instance: number;
+  readonly revision: number;
+  readonly timeMs: number;
+}
+
+/** The instances above `after` were executed up to `last`. */
+export interface Stretch {
+  readonly after: Moment;
+  readonly last: Moment;
+  /** It begins with a snapshot that replaced keys could have forged. */
+  readonly restsOnOldKeys: boolean;
+}
+
+export interface Visitor {
+  begin?(replay: Replay): void;
+  /** After each batch. False ends the walk. */
+  batch(audited: readonly Audited[], replay: Replay): boolean | Promise<boolean>;
+  end?(stretch: Stretch): void;
+  finding(finding: Finding): void;
+  /** Something that takes nothing from the proof, or that no archive can avoid. */
+  remark(text: string): void;
+}
+
+export interface Archive {
+  readonly crypto: Crypto;
+  readonly directory: string;
+  /** Of the files, ascending. What `kv audit follow` adds later is left out. */
+  readonly numbers: readonly number[];
+  readonly tail: Tail;
+  /** The views that are known without the archive. */
+  readonly known: ViewChain | null;
+}
+
+/** Known views come first: old keys cannot replace them. */
+export function viewsOf({ crypto, tail, known }: Archive): ViewChain {
+  if (!known) return tail.chain;
+  return known.newest.id >= tail.chain.newest.id || rivalLink(crypto, known, tail.chain) ? known : tail.chain;
+}
+
+/** @throws QuorateError LEVEL_UNKNOWN; STORAGE_FAILED if `scratchParent` has no room */
+export async function walk(archive: Archive, scratchParent: string, visitor: Visitor): Promise<void> {
+  const walking = new Walk(archive, scratchParent, visitor);
+  try {
+    await walking.run();
+  } finally {
+    await walking.close();
+  }
+}
+
+function momentOf({ executor: { applied, revision } }: Replay): Moment {
+  return { instance: applied.instance, revision, timeMs: applied.timestampMs };
+}
+
+function instancesText(from: number, to: number): string {
+  return from === to ? `instance ${from}` : `instances ${from} to ${to}`;
+}
+
+class Walk {
+  readonly #archive: Archive;
+  readonly #scratchParent: string;
+  readonly #visitor: Visitor;
+  readonly #cluster: Cluster;
+  readonly #chain: ViewChain;
+  /** The history digests that view links prove, by instance. */
+  readonly #linked = new Map<number, Digest>();
+  /** The end of the log so far. */
+  #at: HistoryPoint | null = null;
+  #running: { readonly replay: Replay; readonly state: ScratchState; readonly start: Omit<Stretch, "last"> } | null =
+    null;
+  #executed: Moment | null = null;
+  #unexecutedFrom: number | null = null;
+  #unwrittenBytes = 0;
+  /** Whether present keys prove `#at`. */
+  #isCurrent = true;
+  #stopped = false;
+  #hasFindings = false;
+
+  constructor(archive: Archive, scratchParent: string, visitor: Visitor) {
+    const { crypto, tail } = archive;
+    this.#archive = archive;
+    this.#scratchParent = scratchParent;
+    this.#visitor = visitor;
+    this.#cluster = clusterOf(crypto, tail.clusterFile);
+    this.#chain = viewsOf(archive);
+    for (const link of this.#chain.linksFrom(0)) {
+      this.#linked.set(link.instance - 1, link.previous).set(link.instance, decidedBy(crypto, this.#cluster.id, link));
+    }
+  }
+
+  async run(): Promise<void> {
+    const { crypto, directory, numbers, tail } = this.#archive;
+    await this.#otherHistory();
+    const rival = rivalLink(crypto, this.#chain, tail.chain);
+    if (rival) this.#find("contradiction", `its change of the view at instance ${rival.instance} is not the known one`);
+    let expected = 1;
+    for (const number of numbers) {
+      if (number > expected) {
+        const names =
+          number === expected + 1 ? `${logName(expected)} is` : `${logName(expected)} to ${logName(number - 1)} are`;
+        this.#find("missing", `${names} missing`);
+      }
+      await this.#file(number);
+      if (this.#stopped) return;
+      expected = number + 1;
+    }
+    await this.#interrupt();
+    if (tail.file.ended && !existsSync(join(directory, logName(tail.number + 1))) && tail.number + 1 === expected) {
+      this.#find("missing", `the files after ${logName(tail.number)} are missing`);
+    }
+    if (!this.#isCurrent) {
+      const why = `keys that view ${this.#chain.newest.id} does not have, and whoever kept them could have forged it`;
+      this.#find("former", `the end of the archive is proven only by ${why}; kv audit follow brings it up to date`);
+    }
+    // Auditors compare the end that the tail names, so it must be the end of what was executed.
+    if (!this.#hasFindings && this.#at?.instance !== tail.last.instance) {
+      const ends = `ends at instance ${tail.last.instance}, but other files go on to instance ${this.#at?.instance}`;
+      this.#find("damage", `${logName(tail.number)} ${ends}; kv audit follow brings it up to date`);
+    }
+  }
+
+  async close(): Promise<void> {
+    await this.#running?.state.close();
+    this.#running = null;
+  }
+
+  #find(type: Finding["type"], text: string, range?: { from: number; to: number }): void {
+    this.#hasFindings = true;
+    this.#visitor.finding({ type, text, ...range });
+  }
+
+  async #otherHistory(): Promise<void> {
+    const path = join(this.#archive.directory, OTHER_HISTORY_FILE);
+    if (!existsSync(path)) return;
+    const { head } = await readLogFile(path);
+    const where = head ? ` up to instance ${head.start.instance}` : "";
+    this.#find("contradiction", `kv audit follow was shown another history${where}; see ${OTHER_HISTORY_FILE}`);
+  }
+
+  async #file(number: number): Promise<void> {
+    const { crypto, directory, tail } = this.#archive;
+    const name = logName(number);
+    const isTail = number === tail.number;
+    const file = await readLogFile(join(directory, name), isTail ? tail.file.bytes : undefined);
+    const { head } = file;
+    const flaw = file.flaw ?? (isTail ? tail.file.flaw : null);
+    if (!head) return this.#find("damage", `${name}: ${flaw?.text}`);
+    if (head.start.number !== number || head.clusterFile.clusterId !== tail.clusterFile.clusterId) {
+      return this.#find("damage", `${name} is another file under this name`);
+    }
+    await this.#start(head.start);
+    let previous: HistoryPoint = head.start;
+    for (const content of file.histories) {
+      const history = historyIn(content);
+      const proven = history ? provenBatches(crypto, this.#chain, history) : [];
+      const from = `its log from instance ${previous.instance + 1} on`;
+      if (!history?.proof || proven.length === 0 || proven.length < history.batches.length) {
+        return this.#find("unproven", `${name}: no certificate of the members of that time proves ${from}`);
+      }
+      if (history.from !== previous.instance + 1 || history.previous !== previous.digest) {
+        return this.#find("contradiction", `${name}: ${from} does not continue what comes before it`);
+      }
+      for (const batch of proven) {
+        await this.#batch(batch);
+        if (this.#stopped) return;
+        previous = batch;
+      }
+      // Repeated instances below the end may be of another history, so their certificate says nothing about the end.
+      if (previous.instance === this.#at?.instance) this.#isCurrent = this.#hasPresentKeys(history.proof.certificate);
+    }
+    if (flaw?.type === "cut") this.#visitor.remark(`${name}: ${flaw.text}, as during a write or after a crash`);
+    else if (flaw) this.#find("damage", `${name}: ${flaw.text}`);
+  }
+
+  /** A file may repeat instances, if it was begun while the file before it was damaged. */
+  async #start(start: Start): Promise<void> {
+    const { number, instance, digest, snapshot } = start;
+    const at = this.#at;
+    if (at && instance < at.instance) return;
+    if (at && instance === at.instance && digest !== at.digest) await this.#contradiction(instance);
+    if (at && instance === at.instance && (this.#running || snapshot === null)) return;
+    await this.#interrupt();
+    const from = (at?.instance ?? 0) + 1;
+    if (instance >= from && (number > 1 || snapshot === null)) {
+      this.#find("gap", `the archive lacks ${instancesText(from, instance)}`, { from, to: instance });
+    }
+    this.#at = { instance, digest };
+    try {
+      if (snapshot !== null) await this.#fromSnapshot(start);
+      else if (instance === 0) await this.#fromFirstState(digest);
+    } catch (error) {
+      if (!(error instanceof QuorateError) || !["SNAPSHOT_INVALID", "CONFIG_INVALID"].includes(error.code)) throw error;
+      this.#find("damage", error.message);
+    }
+  }
+
+  async #fromFirstState(digest: Digest): Promise<void> {
+    if (digest !== this.#cluster.genesis)
+      return this.#find("damage", "the log does not begin with the cluster file in it");
+    const options = { ...this.#archive, clusterFile: this.#archive.tail.clusterFile };
+    const lacking = lackingFile(options);
+    if (lacking) return this.#find("missing", `${lacking} is missing, which has the cluster's first state`);
+    const state = await firstState(options, this.#scratchParent);
+    await this.#begin(state, { instance: 0, digest, timestampMs: 0 }, false);
+  }
+
+  async #fromSnapshot(start: Start): Promise<void> {
+    const { crypto, directory, tail } = this.#archive;
+    const name = snapshotName(start.number);
+    const file = join(directory, name);
+    if (!existsSync(file)) return this.#find("missing", `${name} is missing`);
+    const trusted = { clusterFile: tail.clusterFile, known: this.#chain };
+    const { summary, state } = await verifySnapshot({ file, crypto, ...trusted, scratchParent: this.#scratchParent });
+    const { instance, digest, timestampMs, revision, standing } = summary;
+    const fits = latin1(summary.sha256) === start.snapshot && instance === start.instance && digest === start.digest;
+    if (!fits || standing === "unproven") {
+      await state.close();
+      return this.#find("damage", `${name} is not the proven snapshot with which ${logName(start.number)} begins`);
+    }
+    const earlier = this.#executed;
+    if (earlier && (revision < earlier.revision || timestampMs < earlier.timeMs)) {
+      this.#find("contradiction", `${name} has a lower revision or an earlier time than the log before it`);
+    }
+    this.#isCurrent = standing === "current";
+    if (!this.#isCurrent) {
+      this.#visitor.remark(
+        `${name} is signed by keys that were replaced, and whoever kept them could have forged its content`,
+      );
+    }
+    await this.#begin(state, { instance, digest, timestampMs }, !this.#isCurrent);
+  }
+
+  async #begin(state: ScratchState, applied: Position, restsOnOldKeys: boolean): Promise<void> {
+    try {
+      const replay = new Replay({ crypto: this.#archive.crypto, cluster: this.#cluster, stored: state, applied });
+      for await (const [key, value] of state.entries()) replay.executor.load(key, value);
+      this.#running = { replay, state, start: { after: momentOf(replay), restsOnOldKeys } };
+      this.#visitor.begin?.(replay);
+    } catch (error) {
+      await state.close();
+      throw error;
+    }
+  }
+
+  async #batch(proven: ProvenBatch): Promise<void> {
+    const { instance, digest } = proven;
+    const at = this.#at as HistoryPoint;
+    if (instance < at.instance) return;
+    const known = instance === at.instance ? at.digest : (this.#linked.get(instance) ?? digest);
+    if (known !== digest) await this.#contradiction(instance);
+    if (instance === at.instance) return;
+    if (!(await this.#execute(proven))) this.#unexecutedFrom ??= instance;
+    this.#at = { instance, digest };
+  }
+
+  async #contradiction(instance: number): Promise<void> {
+    this.#find("contradiction", `quorums have signed two histories up to instance ${instance}`);
+    await this.#interrupt();
+  }
+
+  async #execute({ instance, digest, bytes }: ProvenBatch): Promise<boolean> {
+    if (!this.#running) return false;
+    const { replay, state } = this.#running;
+    const { executor } = replay;
+    const batch = decoded(() => decodeBatch(this.#archive.crypto, bytes));
+    const isPossible =
+      !isRejection(batch) && batch.instance === instance && batch.timestampMs >= executor.applied.timestampMs;
+    // The log itself may have ended the view whose keys go on to certify it.
+    if (!isPossible || executor.view.digest !== this.#chain.at(instance).digest) {
+      this.#find("contradiction", `no correct member has voted for the batch of instance ${instance}`);
+      await this.#interrupt();
+      return false;
+    }
+    this.#stopped = !(await this.#visitor.batch(replay.execute(batch, digest), replay));
+    this.#unwrittenBytes += bytes.length;
+    if (this.#unwrittenBytes < UNWRITTEN_BYTES_MAX) return true;
+    await state.write(executor.takeGroup()?.changes ?? []);
+    executor.groupDurable();
+    this.#unwrittenBytes = 0;
+    return true;
+  }
+
+  /** Ends the stretch that is being executed, or the one that cannot be. */
+  async #interrupt(): Promise<void> {
+    const [from, to] = [this.#unexecutedFrom, this.#at?.instance ?? 0];
+    this.#unexecutedFrom = null;
+    if (from !== null)
+      this.#find("unexecuted", `the archive has no state on which to execute ${instancesText(from, to)}`, { from, to });
+    if (!this.#running) return;
+    this.#executed = momentOf(this.#running.replay);
+    this.#visitor.end?.({ ...this.#running.start, last: this.#executed });
+    await this.close();
+  }
+
+  /** One correct vote proves the whole log below it. */
+  #hasPresentKeys({ view, votes }: Certificate): boolean {
+    const voters = { view: this.#chain.of(view) as View, newest: this.#chain.newest };
+    return votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= voters.newest.weakQuorum;
+  }
+}

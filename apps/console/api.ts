@@ -1,0 +1,77 @@
+/** The messages between the page of `kv ui` and its local server, as JSON. */
+
+import type { ClientRights } from "../../client/admin/administration.ts";
+import type { StatusAnswer } from "../../client/admin/replica-status.ts";
+import type { ProposalInfo } from "../../client/governance/proposal-info.ts";
+import type { Review } from "../../client/governance/review.ts";
+import type { ClusterFile } from "../../protocol/membership/cluster.ts";
+import type { LocalReplica } from "./conditions.ts";
+
+/** Answer to GET /api/cluster: what the page needs to connect to the replicas itself. */
+export interface ClusterAnswer {
+  readonly cluster: ClusterFile;
+  /** The content of a client's key file. Null if `kv ui` has only an administrator's key. */
+  readonly keyFile: string | null;
+  /** The options with which a command of `kv` reaches this cluster, quoted for a shell. */
+  readonly options: string;
+  /** The page must connect with wss:. */
+  readonly secure: boolean;
+  /** The verified views and addresses stored beside the cluster file, as base64. */
+  readonly views: string | null;
+  readonly addresses: string | null;
+}
+
+/** Answer to GET /api/status. */
+export interface StatusReport {
+  readonly replicas: readonly StatusAnswer[];
+  readonly parties: Parties;
+  /** Null unless a `kv dev` runs this cluster on this machine. */
+  readonly local: readonly LocalReplica[] | null;
+}
+
+/** Why something could not be read from a quorum. `release`: too many replicas are too old. `unknown`: no such proposal. */
+export interface ReadProblem {
+  readonly cause: "rights" | "release" | "quorum" | "unknown" | "other";
+  readonly text: string;
+}
+
+export type Read<T> = { readonly value: T; readonly problem: null } | { readonly problem: ReadProblem };
+
+/** A signing key or a client id, in hexadecimal digits, and the name that a quorum reports for it. */
+export interface Named {
+  readonly key: string;
+  readonly name: string | null;
+}
+
+/** From the newest verified view. */
+export interface Parties {
+  readonly members: readonly (Named & {
+    readonly replica: number;
+    readonly host: string;
+    readonly clientPort: number;
+  })[];
+  readonly administrators: readonly Named[];
+  readonly threshold: number;
+  /** False until a quorum has reported the names, which it cannot below level 6. */
+  readonly knowsNames: boolean;
+}
+
+/** Prefixes are quoted and escaped; the empty one is null. */
+export interface GrantLine extends Named, Pick<ClientRights, "state" | "expiresMs"> {
+  readonly read: readonly (string | null)[];
+  readonly write: readonly (string | null)[];
+}
+
+/** Value of GET /api/grants. */
+export interface Grants {
+  /** Every client has all rights. */
+  readonly open: boolean;
+  /** The first ones by name. */
+  readonly clients: readonly GrantLine[];
+  readonly count: number;
+}
+
+/** GET /api/proposals has one for each proposal, the newest first. GET /api/proposals/ID has the `ProposalInfo`. */
+export interface ProposalLine
+  extends Omit<ProposalInfo, "review" | "steps">,
+    Pick<Review, "title" | "note" | "notAfterMs"> {}

@@ -1,0 +1,147 @@
+/**
+ * The local server of `kv ui`. It hands the browser the page, the cluster file and a client's keys, with which the page
+ * reads and writes at the replicas itself. Status reports and governance are read here, with the user's own key.
+ */
+
+import { existsSync, readFileSync } from "node:fs";
+import { isIPv6 } from "node:net";
+import { resolve } from "node:path";
+import { askerOf } from "../../client/admin/admin-port.ts";
+import { isSecure } from "../../client/admin/network.ts";
+import type { ViewStore } from "../../client/connections/view-follower.ts";
+import { readIdentityFile } from "../../client/files/identity-file.ts";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
+import { knownMembers, viewStoreOf } from "../../client/files/known-cluster.ts";
+import { shellPath } from "../../protocol/config/shell-words.ts";
+import type { ClusterAnswer, StatusReport } from "./api.ts";
+import { answerChange, type DevControl, findDevControl } from "./dev-control.ts";
+import { GovernanceAnswers } from "./governance-answers.ts";
+import { type GuardedServer, json, LOOPBACK, openGuarded, text } from "./guarded-server.ts";
+import { pageKey } from "./page-key.ts";
+import { StatusReports } from "./status-reports.ts";
+
+const NO_DEV = "no kv dev runs this cluster on this machine";
+
+/** Served without the token: they contain no secrets. */
+const FILES: Readonly<Record<string, readonly [name: string, type: string]>> = {
+  "/": ["index.html", "text/html; charset=utf-8"],
+  "/main.js": ["main.js", "text/javascript; charset=utf-8"],
+  "/style.css": ["style.css", "text/css; charset=utf-8"],
+  "/icon.svg": ["icon.svg", "image/svg+xml"],
+};
+
+export interface ConsoleOptions {
+  readonly cluster: ClusterChoice;
+  /** The path of the key file of a client or an administrator. */
+  readonly identity: string;
+  /** 0 means any free port. */
+  readonly port: number;
+  /** Stores newer views beside the cluster file, if a replica has some. */
+  readonly follow: () => Promise<void>;
+}
+
+/** When this runs from source, the built page is in `dist`. */
+function pageFolder(): URL {
+  return new URL(import.meta.url.endsWith(".ts") ? "../../dist/apps/console/page/" : "./page/", import.meta.url);
+}
+
+/**
+ * The page may run only its own script, and connect only to this server and the replicas. Trusted types without any
+ * policy keep text from ever becoming HTML.
+ */
+export function contentPolicy(members: readonly { readonly host: string; readonly clientPort: number }[]): string {
+  const scheme = isSecure() ? "wss" : "ws";
+  // A policy cannot name IPv6 addresses, so it then allows WebSockets to all.
+  const named = members.some(({ host }) => isIPv6(host))
+    ? [`${scheme}:`]
+    : members.map(({ host, clientPort }) => `${scheme}://${host}:${clientPort}`);
+  return [
+    "default-src 'none'",
+    "script-src 'self'",
+    "style-src 'self'",
+    "img-src 'self'",
+    `connect-src 'self' ${named.join(" ")}`,
+    "base-uri 'none'",
+    "form-action 'none'",
+    "frame-ancestors 'none'",
+    "require-trusted-types-for 'script'",
+    "trusted-types 'none'",
+  ].join("; ");
+}
+
+/** @throws QuorateError PORT_IN_USE, CONFIG_INVALID, and the errors of `readIdentityFile` */
+export async function openConsole(options: ConsoleOptions): Promise<GuardedServer & { readonly url: string }> {
+  const { cluster, identity, port, follow } = options;
+  const store = viewStoreOf(cluster);
+  const own = await readIdentityFile(identity);
+  // Only the newest view says whether the key is an administrator's.
+  await follow();
+  const reports = new StatusReports(cluster, askerOf(cluster.file.clusterId, own), follow);
+  const governance = new GovernanceAnswers(cluster, own);
+  let policy = contentPolicy(await knownMembers(cluster));
+  const server = await openGuarded({
+    port,
+    open: (path) => {
+      const file = FILES[path];
+      if (!file) return null;
+      const [name, type] = file;
+      return { status: 200, type, body: readFileSync(new URL(name, pageFolder())) };
+    },
+    headers: () => ({ "Content-Security-Policy": policy, "Cross-Origin-Opener-Policy": "same-origin" }),
+    api: async (request) => {
+      const read = request.method === "GET" ? governance.answer(request.path) : null;
+      if (read) return json(await read);
+      switch (`${request.method} ${request.path}`) {
+        case "GET /api/cluster":
+          return json(await clusterAnswer(cluster, await pageKey(cluster, identity), store));
+        case "GET /api/status":
+          // This process, or another kv, may have stored a view with other members.
+          policy = contentPolicy(await knownMembers(cluster));
+          return json(await statusReport(cluster, reports));
+        case "POST /api/views":
+          await store.save(request.body);
+          policy = contentPolicy(await knownMembers(cluster));
+          return text(200, "saved");
+        default:
+          return await answerChange(request, async (replica, condition) => {
+            const control = devControlOf(cluster);
+            return control ? await control.change(replica, condition) : text(409, NO_DEV);
+          });
+      }
+    },
+  });
+  const close = async (): Promise<void> => {
+    await server.close();
+    await governance.close();
+  };
+  return { ...server, close, url: `http://${LOOPBACK}:${server.port}/#${server.token}` };
+}
+
+async function clusterAnswer(cluster: ClusterChoice, keyFile: string | null, store: ViewStore): Promise<ClusterAnswer> {
+  const stored = async (load: ViewStore["load"] | undefined): Promise<string | null> => {
+    try {
+      const bytes = await load?.();
+      return bytes ? Buffer.from(bytes).toString("base64") : null;
+    } catch {
+      // There is no such file until the membership changes.
+      return null;
+    }
+  };
+  return {
+    cluster: cluster.file,
+    keyFile,
+    options: `--cluster ${shellPath(resolve(cluster.path))}${isSecure() ? " --secure" : ""}`,
+    secure: isSecure(),
+    views: await stored(store.load),
+    addresses: await stored(store.loadAddresses),
+  };
+}
+
+async function statusReport(cluster: ClusterChoice, reports: StatusReports): Promise<StatusReport> {
+  const [report, local = null] = await Promise.all([reports.read(), devControlOf(cluster)?.replicas()]);
+  return { ...report, local };
+}
+
+function devControlOf(cluster: ClusterChoice): DevControl | null {
+  return existsSync(cluster.path) ? findDevControl(cluster.path) : null;
+}

@@ -1,0 +1,281 @@
+/**
+ * The page of `kv ui`. It connects to all replicas with the SDK, which checks each answer with a quorum. The local
+ * server supplies the status reports, which the page compares with each other, and what it has read about governance.
+ */
+import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
+import { quorumOf, weakQuorumOf } from "../../../protocol/ordering/view.ts";
+import type { ClusterAnswer, StatusReport } from "../api.ts";
+import type { LocalReplica } from "../conditions.ts";
+import { isOfKeys, placeIn } from "./address.ts";
+import { ClusterView } from "./cluster-view.ts";
+import { set, write } from "./dom.ts";
+import { Evidence } from "./evidence.ts";
+import { Series, Throughput } from "./figures.ts";
+import { GovernanceView } from "./governance/governance-view.ts";
+import { KeysView } from "./keys-view.ts";
+import { pictureOf } from "./picture.ts";
+import { measure } from "./probe.ts";
+import { Server, TokenMissing, takeToken, tokenIn } from "./server.ts";
+import { Stamps } from "./stamps.ts";
+import { VerifyView } from "./verify-view.ts";
+
+const INTERVAL_MS = 1_000;
+const HIDDEN_INTERVAL_MS = 10_000;
+const CONNECT_AGAIN_MS = 1_000;
+/** The browser needs some time to draw the first picture. */
+const DRAW_MS = 30;
+
+const NO_KEY =
+  "kv ui has only an administrator's key, which never enters the browser. To see keys, start it with --identity and the key of a client.";
+
+const byId = (id: string): HTMLElement => document.getElementById(id) as HTMLElement;
+
+function say(tone: string, headline: string, detail: string, serves = false): void {
+  set(byId("summary"), "class", serves ? `${tone} serves` : tone);
+  write(byId("headline"), headline);
+  write(byId("detail"), detail);
+}
+
+function failureText(error: Error): [headline: string, detail: string] {
+  if (error instanceof TokenMissing) return ["This page needs its token", error.message];
+  // The browser throws this error if nobody listens at the port.
+  if (error instanceof TypeError) return ["kv ui has ended", "Start it again, and open the address that it prints."];
+  return ["kv ui cannot read the states of the replicas", error.message];
+}
+
+function pause(milliseconds: number): Promise<void> {
+  return new Promise((resolve) => setTimeout(resolve, milliseconds));
+}
+
+function bytesOf(base64: string | null): Uint8Array | null {
+  return base64 === null ? null : Uint8Array.from(atob(base64), (character) => character.charCodeAt(0));
+}
+
+/** Gives the SDK the views that `kv` has verified, and hands newer ones back to `kv`. */
+function viewStore({ views, addresses }: ClusterAnswer, server: Server, unsaved: () => boolean): ViewStore {
+  return {
+    load: () => bytesOf(views),
+    loadAddresses: () => bytesOf(addresses),
+    async save(stored) {
+      await server.saveViews(stored);
+      // The content policy names only the members at the time of loading. So the page reloads, but not over typed text.
+      const reload = (): void => (unsaved() ? void setTimeout(reload, INTERVAL_MS) : location.reload());
+      reload();
+    },
+  };
+}
+
+/** From the cluster file, until the page is connected and knows the newest view. */
+function sizesOf({ cluster: { f, mode, members } }: ClusterAnswer) {
+  const sizes = { n: members.length, f, mode };
+  return { ...sizes, quorum: quorumOf(sizes), weakQuorum: weakQuorumOf(sizes) };
+}
+
+/** Anywhere on the page: otherwise the browser would leave the console to show the file. */
+function onDroppedFiles(take: (files: File[]) => void): void {
+  addEventListener("dragover", (event) => event.dataTransfer?.types.includes("Files") && event.preventDefault());
+  addEventListener("drop", (event) => {
+    const files = [...(event.dataTransfer?.files ?? [])];
+    if (files.length === 0) return;
+    event.preventDefault();
+    take(files);
+  });
+}
+
+class Page {
+  readonly #server: Server;
+  readonly #cluster: ClusterAnswer;
+  readonly #evidence = new Evidence();
+  readonly #throughput = new Throughput();
+  readonly #writeMs = new Series();
+  readonly #readMs = new Series();
+  readonly #view: ClusterView;
+  readonly #governance: GovernanceView;
+  readonly #verify: VerifyView;
+  #stamps: Stamps | null = null;
+  #kv: Kv<Uint8Array> | null = null;
+  #keys: KeysView | null = null;
+  #problem: string | null = null;
+  /** The page knows which replicas answer it, or that it cannot connect. */
+  #tried = false;
+  #report: StatusReport | null = null;
+  /** Reads that this page has sent to measure the latency. */
+  #reads = 0;
+  /** Consecutive writes of this page without an answer; null before the first write. */
+  #writesFailed: number | null = null;
+  /** The replicas that `kv dev` made lie. */
+  readonly #liars = new Set<number>();
+
+  constructor(server: Server, cluster: ClusterAnswer) {
+    this.#server = server;
+    this.#cluster = cluster;
+    this.#view = new ClusterView(cluster.cluster.mode, async (replica, condition) => {
+      const changed = server.change(replica, condition);
+      void this.#look();
+      await changed;
+      await this.#look();
+    });
+    byId("cluster-page").replaceChildren(this.#view.element);
+    this.#governance = new GovernanceView(server, cluster.options);
+    byId("governance-page").replaceChildren(this.#governance.element);
+    this.#verify = new VerifyView({
+      trusted: async () => ({ cluster: cluster.cluster, views: bytesOf((await server.cluster()).views) }),
+      names: (writers) => this.#names(writers),
+    });
+    byId("verify-page").replaceChildren(this.#verify.element);
+    onDroppedFiles((files) => {
+      location.hash = "#verify";
+      this.#verify.add(files);
+    });
+    write(byId("name"), `cluster ${cluster.cluster.clusterId.slice(0, 8)}`);
+    addEventListener("hashchange", () => this.#route());
+    // The browser asks the user before it closes or loads the page.
+    addEventListener("beforeunload", (event) => this.#keys?.unsaved && event.preventDefault());
+    document.addEventListener("visibilitychange", () => void (document.hidden || this.#look()));
+    this.#route();
+  }
+
+  async #names(writers: readonly string[]): Promise<ReadonlyMap<string, string>> {
+    const named = await Promise.all(writers.map(async (key) => ({ key, name: await this.#stamps?.nameOf(key) })));
+    const all = [...named, ...(this.#report?.parties.members ?? [])];
+    return new Map(all.flatMap(({ key, name }) => (name ? [[key, name]] : [])));
+  }
+
+  #route(): void {
+    const place = placeIn(location.hash);
+    const isKeys = isOfKeys(place);
+    const governed = isKeys || place.type === "cluster" || place.type === "verify" ? null : place;
+    set(byId("cluster-page"), "hidden", place.type !== "cluster");
+    set(byId("keys-page"), "hidden", !isKeys);
+    set(byId("governance-page"), "hidden", governed === null);
+    set(byId("verify-page"), "hidden", place.type !== "verify");
+    const current = `to-${isKeys ? "keys" : place.type === "proposal" ? "proposals" : place.type}`;
+    for (const link of document.querySelectorAll("nav a")) set(link, "aria-current", link.id === current && "page");
+    this.#governance.show(governed);
+    if (isKeys && this.#kv && this.#stamps && !this.#keys) {
+      this.#keys = new KeysView({ kv: this.#kv, cluster: this.#cluster.cluster, stamps: this.#stamps });
+      byId("keys-page").replaceChildren(this.#keys.element);
+    }
+    if (isKeys) this.#keys?.show(place);
+    else this.#keys?.hide();
+  }
+
+  /** Draws once before it connects, because connecting keeps the browser busy. */
+  async run(): Promise<void> {
+    await this.#look();
+    await pause(DRAW_MS);
+    await Promise.all([this.#watch(), this.#connect()]);
+  }
+
+  /** Tries until there is a quorum, then keeps measuring. */
+  async #connect(): Promise<void> {
+    const { cluster, keyFile, secure } = this.#cluster;
+    if (keyFile === null) {
+      this.#tried = true;
+      write(byId("keys-page"), NO_KEY);
+      return;
+    }
+    const identity = identityFromKeyFile(keyFile);
+    const views = viewStore(this.#cluster, this.#server, () => this.#keys?.unsaved === true);
+    while (!this.#kv) {
+      try {
+        this.#kv = await connect({ cluster, identity, views, secure, codec: bytes });
+        this.#stamps = new Stamps(this.#kv);
+        this.#problem = null;
+      } catch (error) {
+        this.#problem = (error as Error).message;
+        this.#tried = true;
+        write(byId("keys-page"), this.#problem);
+        await pause(CONNECT_AGAIN_MS);
+      }
+    }
+    this.#route();
+    // The first measurement is discarded, because the browser still compiles the code.
+    this.#reads++;
+    await measure(this.#kv);
+    for (;;) {
+      await this.#measure(this.#kv);
+      await pause(document.hidden ? HIDDEN_INTERVAL_MS : INTERVAL_MS);
+    }
+  }
+
+  async #measure(kv: Kv<Uint8Array>): Promise<void> {
+    this.#reads++;
+    const { readMs, writeMs, replies } = await measure(kv);
+    const nowMs = Date.now();
+    this.#readMs.add(readMs);
+    this.#writeMs.add(writeMs);
+    this.#writesFailed = writeMs === null ? (this.#writesFailed ?? 0) + 1 : 0;
+    this.#evidence.read(replies, kv.view.quorum, nowMs);
+    this.#evidence.connections(kv.replicas(), nowMs);
+    this.#tried = true;
+  }
+
+  async #watch(): Promise<void> {
+    for (;;) {
+      if (this.#report) this.#throughput.add(this.#report.replicas, this.#reads, Date.now());
+      await pause(document.hidden ? HIDDEN_INTERVAL_MS : INTERVAL_MS);
+      await this.#look();
+    }
+  }
+
+  /** Drops the evidence against a liar of `kv dev` once it was restarted normally. */
+  #forgetCured(local: readonly LocalReplica[], nowMs: number): void {
+    for (const { replica, condition } of local) {
+      if (condition === "lying") this.#liars.add(replica);
+      else if (this.#liars.delete(replica)) this.#evidence.forget(replica, nowMs);
+    }
+  }
+
+  async #look(): Promise<void> {
+    try {
+      this.#report = await this.#server.status();
+    } catch (error) {
+      // What the page has shown so far is old.
+      this.#report = null;
+      for (const { element } of [this.#view, this.#governance]) set(element, "hidden", true);
+      say("bad", ...failureText(error as Error));
+      return;
+    }
+    const { replicas: answers, local, parties } = this.#report;
+    const nowMs = Date.now();
+    this.#forgetCured(local ?? [], nowMs);
+    this.#evidence.reports(answers, nowMs);
+    const view = this.#kv?.view ?? sizesOf(this.#cluster);
+    const picture = pictureOf({
+      view,
+      answers,
+      local,
+      contradictions: this.#evidence.contradictions(view.weakQuorum, nowMs),
+      answering: this.#evidence.answering(nowMs),
+      problem: this.#problem,
+      writesFailed: this.#writesFailed,
+    });
+    // If no replica answers kv ui, they may still answer this page.
+    const isKnown = this.#tried || answers.some(({ status }) => status !== null);
+    if (isKnown) say(picture.tone, picture.headline, picture.detail, picture.serves);
+    const charts = {
+      writes: this.#throughput.writes.line,
+      reads: this.#throughput.reads.line,
+      writeMs: this.#writeMs.line,
+      readMs: this.#readMs.line,
+    };
+    this.#view.show(picture, charts, answers);
+    this.#view.showNames(parties.members);
+    this.#governance.observe({ parties, answers });
+    for (const { element } of [this.#view, this.#governance]) set(element, "hidden", false);
+  }
+}
+
+async function start(): Promise<void> {
+  const server = new Server(takeToken());
+  // The user has opened the address of kv ui again, in the same tab.
+  addEventListener("hashchange", () => tokenIn(location.hash) !== null && location.reload());
+  try {
+    await new Page(server, await server.cluster()).run();
+  } catch (error) {
+    say("bad", "The console cannot start", (error as Error).message);
+  }
+}
+
+void start();

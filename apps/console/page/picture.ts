@@ -1,0 +1,287 @@
+/**
+ * Says in words how the cluster is: a headline, a line for each replica, and what needs attention. All these texts come
+ * from here, so that tests can read them without a browser.
+ */
+
+import type { ReplicaStatus, StatusAnswer } from "../../../client/admin/replica-status.ts";
+import { cutOff, isVoting } from "../../../client/admin/serving.ts";
+import { credibleMaximum } from "../../../client/requests/quorum.ts";
+import type { View } from "../../../protocol/ordering/view.ts";
+import type { Condition, LocalReplica } from "../conditions.ts";
+import { ALARM_ADVICE } from "./alarm-advice.ts";
+import type { Contradiction, Kind } from "./evidence.ts";
+
+export type Tone = "good" | "busy" | "bad";
+
+export interface Row {
+  readonly replica: number;
+  readonly tone: Tone;
+  readonly leads: boolean;
+  /** What the replica does, and how far it lags. */
+  readonly state: string;
+  readonly revision: string;
+  /** Null unless `kv dev` runs the replica. */
+  readonly local: LocalReplica | null;
+}
+
+export interface Note {
+  /** A note with the same id is updated in place. */
+  readonly id: string;
+  readonly tone: Tone;
+  /** Null if the headline says it already. */
+  readonly title: string | null;
+  readonly text: string;
+  readonly todo: string | null;
+}
+
+export interface Picture {
+  readonly tone: Tone;
+  readonly headline: string;
+  readonly detail: string;
+  /** False if the cluster does not answer, or may answer wrongly. Every page of the console then shows the headline. */
+  readonly serves: boolean;
+  readonly rows: readonly Row[];
+  readonly notes: readonly Note[];
+}
+
+export interface Known {
+  readonly view: Pick<View, "n" | "f" | "quorum" | "weakQuorum" | "mode">;
+  readonly answers: readonly StatusAnswer[];
+  readonly local: readonly LocalReplica[] | null;
+  readonly contradictions: readonly Contradiction[];
+  /** The replicas that have lately answered this page itself. */
+  readonly answering: ReadonlySet<number>;
+  /** Why this page cannot connect. */
+  readonly problem: string | null;
+  /** Consecutive writes of this page without an answer; null before the first write. */
+  readonly writesFailed?: number | null;
+}
+
+/** One write may fail while the leader changes. */
+const WRITES_FAILED_MAX = 1;
+
+/** In instances. A smaller lag counts as up to date, because the reports are not from the same moment. */
+const LAG_SHOWN = 100;
+
+const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"];
+
+function word(count: number): string {
+  return NUMBERS[count] ?? String(count);
+}
+
+/** "replica 2", "replicas 1 and 2", "replicas 0, 1 and 2". */
+export function named(replicas: readonly number[]): string {
+  const last = replicas.at(-1);
+  if (replicas.length < 2) return `replica ${last}`;
+  return `replicas ${replicas.slice(0, -1).join(", ")} and ${last}`;
+}
+
+function capital(text: string): string {
+  return text.charAt(0).toUpperCase() + text.slice(1);
+}
+
+const CLAIMS: Readonly<Record<Kind, (found: Contradiction) => string>> = {
+  reads: ({ count }) =>
+    `Its answers to reads differ from those of a quorum. This page has noticed ${count === 1 ? "one wrong answer" : `${count} wrong answers`}.`,
+  frames: ({ count }) => `It has sent this page ${count === 1 ? "an invalid message" : `${count} invalid messages`}.`,
+  votes: ({ what, witnesses }) =>
+    `In instance ${what} it voted for another batch than the one that was decided. ${capital(named(witnesses))} reported this.`,
+  messages: ({ what, witnesses }) =>
+    `It has sent messages that no correct replica sends (${what}). ${capital(named(witnesses))} refused them.`,
+  history: ({ what, witnesses }) => `After instance ${what} its history differs from that of ${named(witnesses)}.`,
+};
+
+function liarNotes(known: Known): Note[] {
+  const liars = [...new Set(known.contradictions.map(({ replica }) => replica))];
+  return liars.map((replica) => {
+    const claims = known.contradictions.filter((found) => found.replica === replica);
+    return {
+      id: `liar ${replica}`,
+      tone: "bad",
+      title: `Replica ${replica} contradicts the others`,
+      text: claims.map((found) => CLAIMS[found.kind](found)).join(" "),
+      todo: "Its machine is faulty, or somebody else controls it. Stop the replica, and look at its log, its disk and its program.",
+    };
+  });
+}
+
+function alarmNotes({ answers }: Known): Note[] {
+  return answers.flatMap(({ replica, status }) =>
+    (status?.alarms ?? []).map(({ code, detail }) => {
+      const advice = ALARM_ADVICE[code]?.replaceAll("`", "");
+      return {
+        id: `alarm ${replica} ${code}`,
+        tone: "busy",
+        title: `Replica ${replica} has the alarm ${code}`,
+        text: `${capital(detail)}.`.replace(/\.\.$/, "."),
+        todo: advice === undefined ? null : `${capital(advice)}.`,
+      } as const;
+    }),
+  );
+}
+
+const STATES: Readonly<Record<string, string>> = {
+  voting: "up to date",
+  ready: "up to date",
+  abstaining: "does not vote yet after its start",
+  synchronizing: "changes the leader",
+  recalling: "asks the others about its votes",
+  recovering: "reads its journal",
+  "catching up": "fetches missing batches",
+  transferring: "fetches a checkpoint",
+  forgotten: "has lost its journal and does not vote",
+  following: "follows, but is not a member",
+  "disk full": "has no disk space",
+  draining: "is stopping",
+  halted: "has halted",
+};
+
+const CONDITIONS: Readonly<Record<Condition, string | null>> = {
+  running: null,
+  stopped: "stopped",
+  frozen: "frozen",
+  "cut off": "cut off from the others",
+  lying: "told to lie",
+};
+
+function stateText(
+  { replica, status, problem }: StatusAnswer,
+  { answering, own, lag }: { answering: ReadonlySet<number>; own: LocalReplica | null; lag: number },
+): string {
+  if (own?.changing) return "is changing…";
+  const condition = own && CONDITIONS[own.condition];
+  if (condition) return condition;
+  if (!status) return answering.has(replica) ? `no status: ${problem}` : (problem ?? "does not answer");
+  const state = status.state ?? "voting";
+  const does = STATES[state] ?? state;
+  if (lag < LAG_SHOWN) return does;
+  const behind = `${lag.toLocaleString("en")} instances behind`;
+  return state === "voting" ? behind : `${does}, ${behind}`;
+}
+
+function rowsOf(known: Known, leader: number | null): Row[] {
+  const { answers, answering, local, contradictions } = known;
+  // The highest instance that a correct replica has certainly executed.
+  const top = credibleMaximum(
+    known.view,
+    answers.flatMap(({ status }) => status?.executed ?? []),
+  );
+  return answers.map((answer) => {
+    const { replica, status } = answer;
+    const own = local?.find((each) => each.replica === replica) ?? null;
+    const lag = status ? Math.max(0, top - status.executed) : 0;
+    const lies = contradictions.some((found) => found.replica === replica);
+    const works = status !== null && (status.state ?? "voting") === "voting";
+    return {
+      replica,
+      tone: lies || !status ? "bad" : works && lag < LAG_SHOWN ? "good" : "busy",
+      leads: replica === leader && status !== null,
+      state: lies && !own?.changing ? "contradicts the others" : stateText(answer, { answering, own, lag }),
+      revision: status ? Number(status.revision).toLocaleString("en") : "",
+      local: own,
+    };
+  });
+}
+
+/** The leader that most replicas name. */
+export function leaderOf(answers: readonly StatusAnswer[]): number | null {
+  const votes = new Map<number, number>();
+  for (const { status } of answers)
+    if (status && active(status)) votes.set(status.leader, (votes.get(status.leader) ?? 0) + 1);
+  const [first] = [...votes].sort(([, a], [, b]) => b - a);
+  return first?.[0] ?? null;
+}
+
+function active({ state = "voting" }: ReplicaStatus): boolean {
+  return state !== "halted" && state !== "recovering";
+}
+
+function isDown(local: Known["local"], replica: number): boolean {
+  const own = local?.find((each) => each.replica === replica);
+  return own !== undefined && (own.changing || own.condition !== "running");
+}
+
+function toleranceText({ f, mode }: Known["view"], faulty: number): string {
+  const left = f - faulty;
+  const kind = mode === "cft" ? "crash" : "fail or even lie";
+  if (left <= 0) return faulty === 0 ? "No replica may fail." : "No other replica may fail now.";
+  const which = `${faulty > 0 ? "more " : ""}${left === 1 ? "replica" : "replicas"}`;
+  return `${capital(word(left))} ${which} may ${kind}, and every answer stays right.`;
+}
+
+/** "Replicas 1 and 2 do not vote. ", or nothing if there are no such replicas. */
+function doNot(replicas: readonly number[], what: string): string {
+  if (replicas.length === 0) return "";
+  return `${capital(named(replicas))} ${replicas.length === 1 ? "does" : "do"} not ${what}. `;
+}
+
+function connectionNotes({ problem }: Known): Note[] {
+  if (problem === null) return [];
+  const title = "This page cannot connect to the replicas";
+  return [{ id: "connection", tone: "busy", title, text: `${capital(problem)}.`, todo: null }];
+}
+
+export function pictureOf(known: Known): Picture {
+  const { view, answers, contradictions, answering } = known;
+  const leader = leaderOf(answers);
+  const rows = rowsOf(known, leader);
+  const notes = [...liarNotes(known), ...alarmNotes(known), ...connectionNotes(known)];
+  const liars = [...new Set(contradictions.map(({ replica }) => replica))];
+  const silent = answers
+    .filter(({ replica, status }) => !status && (isDown(known.local, replica) || !answering.has(replica)))
+    .map(({ replica }) => replica);
+  const late = rows.filter(({ tone }) => tone === "busy").map(({ replica }) => replica);
+  const idle = answers.filter(({ status }) => status && !isVoting(status)).map(({ replica }) => replica);
+  const faulty = new Set([...liars, ...silent, ...idle]).size;
+  const leads =
+    leader === null ? "" : silent.includes(leader) ? "The others choose a new leader. " : `Replica ${leader} leads. `;
+  const tolerance = toleranceText(view, faulty);
+  const say = (tone: Tone, headline: string, detail: string, serves = true): Picture => {
+    const others = notes.map((note) => (note.title === headline ? { ...note, title: null } : note));
+    return { tone, headline, detail, serves, rows, notes: others };
+  };
+  const apart = cutOff(answers, view);
+  const absent = silent.length + idle.length;
+  // An answered write proves more than any report.
+  if (view.n - absent - apart.length < view.quorum && known.writesFailed !== 0) {
+    const isApart = view.n - absent >= view.quorum;
+    const why = `${doNot(silent, "answer")}${doNot(idle, "vote")}${doNot(isApart ? apart : [], "reach enough others")}`;
+    const what = idle.length > 0 ? "Writes" : "Reads and writes";
+    const detail = `${why}${what} need ${view.quorum} of ${view.n} replicas, so they wait.`;
+    return say("bad", "The cluster has no quorum", detail, false);
+  }
+  const liarsMax = view.mode === "cft" ? 0 : view.f;
+  if (liars.length > liarsMax) {
+    const verb = liars.length === 1 ? "contradicts" : "contradict";
+    const cluster = view.mode === "cft" ? "a cluster in crash mode" : "this cluster";
+    const tolerated = liarsMax === 0 ? "none" : word(liarsMax);
+    const detail = `${capital(named(liars))} ${verb} the others, and ${cluster} tolerates ${tolerated}. Its answers may be wrong.`;
+    return say("bad", "More replicas lie than this cluster tolerates", detail, false);
+  }
+  if (known.problem !== null || (known.writesFailed ?? 0) > WRITES_FAILED_MAX) {
+    const detail =
+      "The replicas report a quorum. Check the way from this browser to their ports for clients, and the rights of your key.";
+    return say("bad", "The cluster does not answer this page", detail, false);
+  }
+  if (liars.length > 0) {
+    const verb = liars.length === 1 ? "contradicts" : "contradict";
+    return say(
+      "bad",
+      `${capital(named(liars))} ${verb} the others`,
+      `A quorum agrees, so every answer is still right. ${leads}${tolerance}`,
+    );
+  }
+  if (silent.length > 0) {
+    const verb = silent.length === 1 ? "does" : "do";
+    return say("bad", `${capital(named(silent))} ${verb} not answer`, `Reads and writes go on. ${leads}${tolerance}`);
+  }
+  if (late.length > 0) {
+    const verb = late.length === 1 ? "is" : "are";
+    return say(
+      "busy",
+      `${capital(named(late))} ${verb} not up to date`,
+      `Reads and writes go on. ${leads}${tolerance}`,
+    );
+  }
+  return say("good", `All ${word(view.n)} replicas agree`, `${leads}${tolerance}`);
+}

@@ -1,0 +1,92 @@
+/** What the console shows when it compares two versions of a key. */
+import fc from "fast-check";
+import { expect, test } from "vitest";
+import { differenceOf } from "../../../../apps/console/page/difference.ts";
+
+const SIGNS = { equal: " ", removed: "-", added: "+" };
+const bytes = (value: string | Uint8Array) => (typeof value === "string" ? new TextEncoder().encode(value) : value);
+
+/** The summary, then the rows, with the changed part of each in «». */
+function shown(from: string | Uint8Array, to: string | Uint8Array): string[] {
+  const { summary, rows } = differenceOf(bytes(from), bytes(to));
+  const lines = rows.map((row) => {
+    if (row.type === "gap") return `(${row.text})`;
+    const [before, changed, after] = row.parts;
+    return `${row.place}${SIGNS[row.type]}${before}${changed && `«${changed}»`}${after}`;
+  });
+  return [summary, ...lines];
+}
+
+const numbered = (count: number) => Array.from({ length: count }, (_, at) => `line ${at + 1}\n`);
+
+test("text: the changed lines with three around them", () => {
+  const older = numbered(20).join("");
+  expect(shown(older, older)).toEqual(["The values are equal."]);
+  expect(shown(older, older.replace("line 10\n", "line ten\nmore\n"))).toEqual([
+    "1 line removed, 2 added.",
+    "(6 equal lines)",
+    ...["7 line 7", "8 line 8", "9 line 9", "10-line «10»", "10+line «ten»", "11+more"],
+    ...["12 line 11", "13 line 12", "14 line 13"],
+    "(7 more equal lines)",
+  ]);
+  expect(shown("", "a\n")).toEqual(["0 lines removed, 1 added.", "1+a"]);
+});
+
+test("the rows of any two short texts give both texts back", () => {
+  const lines = fc.array(fc.constantFrom("a", "b", "ab", "😀", "😁"), { maxLength: 4 });
+  fc.assert(
+    fc.property(lines, lines, (older, newer) => {
+      fc.pre(older.join() !== newer.join());
+      const { rows } = differenceOf(bytes(older.join("\n")), bytes(newer.join("\n")));
+      const without = (type: string) =>
+        rows.flatMap((row) => (row.type === type || row.type === "gap" ? [] : [row.parts.join("")]));
+      expect([without("added"), without("removed")]).toEqual([older, newer]);
+    }),
+  );
+});
+
+test("what cannot be seen is shown: line ends, a last newline, direction marks; a character stays whole", () => {
+  expect(shown("a\r\nb", "a\nb\n").slice(1)).toEqual(["1-a«␍»", "1+a", "2 b", "3+"]);
+  expect(shown("pay", "p\u202eay").at(-1)).toBe("1+p«\\u{202e}»ay");
+  expect(shown("x😀", "x😁").at(-1)).toBe("1+x«😁»");
+});
+
+test("JSON in one line is indented, and its numbers, strings and repeated names stay as they are", () => {
+  const json = (last: number) => `{"id":1234567890123456789${last},"id":[ ],"s":"a, \\"{b}\\""}`;
+  expect(shown(json(0), json(1))).toEqual([
+    "1 line removed, 1 added. The JSON is indented here.",
+    ...["1 {", '2-  "id": 1234567890123456789«0»,', '2+  "id": 1234567890123456789«1»,'],
+    ...['3   "id": [],', '4   "s": "a, \\"{b}\\""', "5 }"],
+  ]);
+  expect(shown('{"a":1}', '{"a": 1}')).toEqual([
+    expect.stringContaining("only in white space"),
+    '1-{"a":1}',
+    '1+{"a":« »1}',
+  ]);
+});
+
+test("bytes: the rows around the difference, with their offsets", () => {
+  const older = new Uint8Array(1024 * 1024);
+  const newer = older.with(100_001, 0x41);
+  expect(shown(older, newer)).toEqual([
+    "1048576 bytes became 1048576. The first 100001 and the last 948574 are equal.",
+    "99992 00 00 00 00 00 00 00 00  ········",
+    "100000-00 «00 00 00 00 00 00 00  ··»······",
+    "100000+00 «41 00 00 00 00 00 00  ·A»······",
+    "100008 00 00 00 00 00 00 00 00  ········",
+  ]);
+  expect(shown(older, "text")[0]).toContain("Only 4096 bytes from the first difference on are shown");
+});
+
+test("the largest values give few and short rows, and say what is left out", () => {
+  const [summary, ...rows] = shown(numbered(100_000).join(""), numbered(100_000).reverse().join(""));
+  expect([summary, rows.length, rows.at(-1)]).toEqual([
+    expect.stringMatching(/^Too many/),
+    302,
+    "(99850 more added lines)",
+  ]);
+  const half = "x".repeat(750_000);
+  expect(shown(`${half}1${half}`, `${half}2${half}`).at(-1)).toMatch(/^1\+…x{120}«2»x{120}…$/);
+  const nested = (inner: string) => `${"[".repeat(2_000)}"${half}",${inner}${"]".repeat(2_000)}`;
+  expect(shown(nested("1"), nested("2")).join("\n").length).toBeLessThan(2_000);
+});

@@ -1,0 +1,177 @@
+/** The parts of the console that need no browser: addresses, values of any bytes, folders, stages of an instance, figures. */
+import fc from "fast-check";
+import { describe, expect, test } from "vitest";
+import { addressOf, placeIn } from "../../../../apps/console/page/address.ts";
+import { roundUp, shortNumber, Throughput } from "../../../../apps/console/page/figures.ts";
+import { parentOf, readFolder } from "../../../../apps/console/page/folders.ts";
+import { journeyOf } from "../../../../apps/console/page/stages.ts";
+import { bytesIn, lineOf, shownValue } from "../../../../apps/console/page/value-text.ts";
+import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
+import type { Entry } from "../../../../client/base/kv-types.ts";
+import { hex, prefixEndBytes, utf8 } from "../../../../protocol/base/bytes.ts";
+
+const anyBytes = fc.uint8Array({ maxLength: 64 });
+
+test("an address names any key, also one that is not text", () => {
+  fc.assert(
+    fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), (key) => {
+      expect(placeIn(addressOf({ type: "key", key }))).toEqual({ type: "key", key });
+      expect(placeIn(addressOf({ type: "keys", prefix: key }))).toEqual({ type: "keys", prefix: key });
+    }),
+  );
+  expect(["", "#x", "#key/%", "#keys"].map((hash) => placeIn(hash).type)).toEqual([
+    "cluster",
+    "cluster",
+    "cluster",
+    "keys",
+  ]);
+});
+
+describe("values", () => {
+  test("what is shown and saved again is the same bytes", () => {
+    const survives = (value: Uint8Array): void => void expect(bytesIn(shownValue(value))).toEqual(value);
+    fc.assert(fc.property(anyBytes, survives));
+    fc.assert(fc.property(fc.string(), (text) => void expect(bytesIn(shownValue(utf8(text)))).toEqual(utf8(text))));
+  });
+
+  test("text is text, and everything else is hexadecimal", () => {
+    expect(shownValue(utf8("ä\n<b>"))).toEqual({ form: "text", text: "ä\n<b>" });
+    expect(shownValue(utf8("a\r\nb\r\n"))).toEqual({ form: "crlf", text: "a\nb\n" });
+    expect(shownValue(utf8("a\rb"))).toEqual({ form: "cr", text: "a\nb" });
+    expect(shownValue(utf8("a\r\nb\n"))).toEqual({ form: "mixed", text: "a\u240d\nb\n" });
+    const lineEnds = fc.string({ unit: fc.constantFrom("a", "\r", "\n", "\u240d") });
+    fc.assert(fc.property(lineEnds, (text) => void expect(bytesIn(shownValue(utf8(text)))).toEqual(utf8(text))));
+    expect(shownValue(Uint8Array.of(0, 255))).toMatchObject({ form: "hex", text: "00 ff", complete: true });
+    expect(shownValue(new Uint8Array(5_000))).toMatchObject({ form: "hex", complete: false });
+    expect(bytesIn({ form: "hex", text: "0" })).toBe(null);
+    expect(bytesIn({ form: "hex", text: "zz" })).toBe(null);
+  });
+
+  test("a line of a list is short and has no control characters", () => {
+    expect(lineOf(Uint8Array.of(0x61, 0, 0xff))).toBe("a\\x00\\xff");
+    expect(lineOf(utf8("a\nb"))).toBe("a⏎b");
+    expect(lineOf(utf8("ä".repeat(300)), 10)).toBe(`${"ä".repeat(10)}…`);
+  });
+});
+
+describe("folders", () => {
+  const storeOf = (names: readonly string[]) => {
+    const keys = [...names].sort();
+    let pages = 0;
+    return {
+      pages: () => pages,
+      async page({
+        from,
+        to,
+        limit = 0,
+        continuation,
+      }: Record<string, never> & { from?: Uint8Array; to?: Uint8Array; limit?: number; continuation?: string }) {
+        pages++;
+        const first = continuation ?? (from ? Buffer.from(from).toString("latin1") : "");
+        const end = to ? Buffer.from(to).toString("latin1") : "\xff\xff";
+        const all = keys.filter((key) => key >= first && key < end);
+        const entries = all.slice(0, limit).map((key) => ({ key, keyBytes: utf8(key) }) as Entry<Uint8Array>);
+        return { entries, revision: 1n, continuation: all[limit] ?? null };
+      },
+    };
+  };
+  const namesOf = async (store: ReturnType<typeof storeOf>, prefix: string, wanted = 50) => {
+    const { items, more } = await readFolder(store as never, utf8(prefix), wanted);
+    const names = items.map((item) =>
+      Buffer.from(item.type === "folder" ? item.prefix : item.entry.keyBytes).toString(),
+    );
+    return { names, more };
+  };
+
+  test("many keys in one folder are one line, and are skipped", async () => {
+    const many = Array.from({ length: 1_000 }, (_, index) => `bench/${String(index).padStart(4, "0")}`);
+    const store = storeOf([...many, "a", "config/x", "config/y/z", "zebra"]);
+    expect(await namesOf(store, "")).toEqual({ names: ["a", "bench/", "config/", "zebra"], more: false });
+    expect(store.pages()).toBeLessThan(6);
+    expect(await namesOf(store, "config/")).toEqual({ names: ["config/x", "config/y/"], more: false });
+    expect(await namesOf(store, "conf")).toEqual({ names: ["config/"], more: false });
+    expect(await namesOf(store, "bench/", 120)).toMatchObject({ names: many.slice(0, 120), more: true });
+    expect(await namesOf(store, "nothing")).toEqual({ names: [], more: false });
+  });
+
+  test("the end of a prefix, and the folder above", () => {
+    expect(hex(prefixEndBytes(Uint8Array.of(1, 255)) as Uint8Array)).toBe("02");
+    expect(prefixEndBytes(Uint8Array.of(255))).toBe(null);
+    const parents = ["a/b/c", "a/b/", "a/", "/", "a", ""].map((prefix) => parentOf(utf8(prefix)));
+    expect(parents).toEqual(["a/b/", "a/", "", "", "", ""].map(utf8));
+  });
+});
+
+describe("one instance on its way", () => {
+  const steps = (instance: number, writes: Record<string, number>) => ({
+    instance,
+    leader: 0,
+    requests: 2,
+    writes,
+    accepts: { "0": 900, "1": 1_000 },
+    otherVotes: [1],
+    decidedUs: 1_100,
+    executedUs: 1_200,
+  });
+  const of = (replica: number, ...kept: object[]) => ({ replica, status: { steps: kept } }) as unknown as StatusAnswer;
+
+  test("shows the newest instance that all replicas report, with its stages in order", () => {
+    const writes = { "0": 100, "1": 200 };
+    const journey = journeyOf([
+      of(0, steps(5, writes), steps(6, writes)),
+      of(1, steps(5, writes)),
+      { ...of(2), status: null },
+    ]);
+    expect(journey).toMatchObject({ instance: 5, leader: 0, requests: 2, endUs: 1_200 });
+    expect(journey?.lanes[0]?.bars).toEqual([
+      { stage: "PROPOSE", fromUs: 0, toUs: 100 },
+      { stage: "WRITE", fromUs: 100, toUs: 900 },
+      { stage: "ACCEPT", fromUs: 900, toUs: 1_200 },
+    ]);
+    expect(journey?.lanes[0]?.arrivals).toContainEqual({ from: 1, stage: "WRITE", atUs: 200, other: true });
+    expect(journey?.lanes[2]).toMatchObject({ bars: [], text: "did not report this instance" });
+  });
+
+  test("crash mode has no WRITE", () => {
+    const [lane] = journeyOf([of(0, steps(5, {}))])?.lanes ?? [];
+    expect(lane?.bars.map(({ stage }) => stage)).toEqual(["PROPOSE", "ACCEPT"]);
+  });
+
+  test("nothing is shown before the first report", () => {
+    expect(journeyOf([of(0)])).toBe(null);
+  });
+});
+
+test("numbers for labels", () => {
+  expect([0.3, 1, 3, 70, 501, 1_000].map(roundUp)).toEqual([0.5, 1, 5, 100, 1_000, 1_000]);
+  expect([0, 0.123, 12.34, 1_234.5].map(shortNumber)).toEqual(["0", "0.12", "12.3", "1,235"]);
+});
+
+test("the chart of reads does not show the reads of the page itself, also when a report is older than the last one", () => {
+  const throughput = new Throughput();
+  const report = (unordered: number): StatusAnswer[] => {
+    const usual = {
+      cluster: "",
+      view: 0,
+      regency: 0,
+      leader: 0,
+      decided: 1,
+      executed: 1,
+      revision: "1",
+      historyDigest: "",
+    };
+    const status = { replica: 0, ...usual, requests: { admitted: 0, unordered } };
+    return [{ replica: 0, host: "127.0.0.1", adminPort: 1, status, problem: null }];
+  };
+  const seen = [
+    { all: 1, own: 1 },
+    { all: 1, own: 2 },
+    { all: 3, own: 3 },
+    { all: 14, own: 4 },
+    // The replicas have started again.
+    { all: 0, own: 5 },
+    { all: 5, own: 6 },
+  ];
+  for (const [second, { all, own }] of seen.entries()) throughput.add(report(all), own, 1_000 * second);
+  expect(throughput.reads.line).toEqual([0, 0, 10, 0, 4]);
+});

@@ -1,0 +1,251 @@
+/** What the console says about a cluster: who leads, who lags, who contradicts the others and in what. */
+import { readFileSync } from "node:fs";
+import { describe, expect, test } from "vitest";
+import { ALARM_ADVICE } from "../../../../apps/console/page/alarm-advice.ts";
+import { Evidence } from "../../../../apps/console/page/evidence.ts";
+import { type Known, named, pictureOf } from "../../../../apps/console/page/picture.ts";
+import type { ReplicaStatus, StatusAnswer } from "../../../../client/admin/replica-status.ts";
+
+const DIGEST = "ab".repeat(32);
+const VIEW = { n: 4, f: 1, quorum: 3, weakQuorum: 2, mode: "bft" } as const;
+
+function answer(replica: number, status: Partial<ReplicaStatus> | null = {}): StatusAnswer {
+  const about = { replica, host: "127.0.0.1", adminPort: 1 };
+  if (!status) return { ...about, status: null, problem: "not running" };
+  const usual = { cluster: "", view: 0, regency: 0, leader: 0, decided: 900, executed: 900, revision: "1234" };
+  return { ...about, status: { replica, ...usual, historyDigest: DIGEST, state: "voting", ...status }, problem: null };
+}
+
+function known(answers: readonly StatusAnswer[], extra: Partial<Known> = {}): Known {
+  return { view: VIEW, answers, local: null, contradictions: [], answering: new Set(), problem: null, ...extra };
+}
+
+const everybody = [0, 1, 2, 3].map((replica) => answer(replica));
+
+describe("the headline", () => {
+  test("all is well", () => {
+    expect(pictureOf(known(everybody))).toMatchObject({
+      tone: "good",
+      headline: "All four replicas agree",
+      detail: "Replica 0 leads. One replica may fail or even lie, and every answer stays right.",
+      notes: [],
+    });
+  });
+
+  test("one replica is silent; two are too many", () => {
+    const one = [...everybody.slice(0, 3), answer(3, null)];
+    expect(pictureOf(known(one))).toMatchObject({ tone: "bad", headline: "Replica 3 does not answer" });
+    const two = [answer(0, null), ...one.slice(1)];
+    const { headline, detail } = pictureOf(known(two));
+    expect(headline).toBe("The cluster has no quorum");
+    expect(detail).toMatch(/^Replicas 0 and 3 do not answer\. Reads and writes need 3 of 4 replicas/);
+  });
+
+  test("a replica whose admin port is closed still answers this page", () => {
+    const one = [...everybody.slice(0, 3), answer(3, null)];
+    const { headline, rows } = pictureOf(known(one, { answering: new Set([3]) }));
+    expect(headline).not.toContain("does not answer");
+    expect(rows[3]).toMatchObject({ state: "no status: not running" });
+  });
+
+  test("without any report, the page does not say who leads", () => {
+    const answers = everybody.map(({ replica }) => answer(replica, null));
+    expect(pictureOf(known(answers, { answering: new Set([0, 1, 2, 3]) }))).toMatchObject({
+      headline: "All four replicas agree",
+      detail: "One replica may fail or even lie, and every answer stays right.",
+    });
+  });
+
+  test("replicas that run but are cut off from each other are no quorum", () => {
+    const peers = [true, false, false].map((connected) => ({ connected }));
+    expect(pictureOf(known(everybody.map(({ replica }) => answer(replica, { peers }))))).toMatchObject({
+      serves: false,
+      detail: expect.stringContaining("Replicas 0, 1, 2 and 3 do not reach enough others."),
+    });
+  });
+
+  test("the page's own writes count more than reports", () => {
+    const nobody = everybody.map(({ replica }) => answer(replica, null));
+    expect(pictureOf(known(nobody, { writesFailed: 0 })).serves).toBe(true);
+    expect(pictureOf(known(everybody, { writesFailed: 1 })).serves).toBe(true);
+    expect(pictureOf(known(everybody, { writesFailed: 2 }))).toMatchObject({
+      serves: false,
+      headline: "The cluster does not answer this page",
+    });
+  });
+
+  test("a replica that does not vote counts like one that failed", () => {
+    const one = [...everybody.slice(0, 3), answer(3, { state: "recalling" })];
+    expect(pictureOf(known(one))).toMatchObject({
+      headline: "Replica 3 is not up to date",
+      detail: "Reads and writes go on. Replica 0 leads. No other replica may fail now.",
+    });
+    expect(pictureOf(known([...one.slice(0, 2), answer(2, null), ...one.slice(3)]))).toMatchObject({
+      headline: "The cluster has no quorum",
+      detail: "Replica 2 does not answer. Replica 3 does not vote. Writes need 3 of 4 replicas, so they wait.",
+    });
+  });
+
+  test("a leader that is silent does not lead any more", () => {
+    const { detail } = pictureOf(known([answer(0, null), ...everybody.slice(1)]));
+    expect(detail).toContain("The others choose a new leader.");
+  });
+
+  test("names the replicas that lag, and by how much", () => {
+    const { headline, rows } = pictureOf(known([...everybody.slice(0, 3), answer(3, { executed: 400 })]));
+    expect(headline).toBe("Replica 3 is not up to date");
+    expect(rows[3]).toMatchObject({ tone: "busy", state: "500 instances behind" });
+  });
+
+  test("a replica that claims to be far ahead does not make the others late", () => {
+    const { headline, rows } = pictureOf(known([answer(0, { executed: 2 ** 50 }), ...everybody.slice(1)]));
+    expect(headline).toBe("All four replicas agree");
+    expect(rows[1]).toMatchObject({ state: "up to date" });
+  });
+
+  test("a page that cannot connect says why", () => {
+    const { headline, notes } = pictureOf(known(everybody, { problem: "this identity may not be a client" }));
+    expect(headline).toBe("The cluster does not answer this page");
+    expect(notes).toMatchObject([
+      { title: "This page cannot connect to the replicas", text: "This identity may not be a client." },
+    ]);
+  });
+
+  test("an alarm comes with what to do about it", () => {
+    const alarms = [{ code: "DISK_LOW", detail: "12 MiB are free", sinceMs: 0 }];
+    const { notes } = pictureOf(known([answer(0, { alarms }), ...everybody.slice(1)]));
+    expect(notes).toMatchObject([
+      {
+        title: "Replica 0 has the alarm DISK_LOW",
+        text: "12 MiB are free.",
+        todo: "Make room on the disk, or delete keys and then run kv compact.",
+      },
+    ]);
+  });
+});
+
+test("replicas are named in plain words", () => {
+  expect([[2], [1, 2], [0, 1, 3]].map(named)).toEqual(["replica 2", "replicas 1 and 2", "replicas 0, 1 and 3"]);
+});
+
+test("the advice for each alarm is that of the table in docs/operating/troubleshooting.md", () => {
+  const page = readFileSync(new URL("../../../../docs/operating/troubleshooting.md", import.meta.url), "utf8");
+  const [, table = ""] =
+    /\n## Answer an alarm\n(.*?)\n## /s.exec(page.replace(/\[([\w.]+)\]\(.*?\)/g, "docs/operating/$1")) ?? [];
+  const rows = [...table.matchAll(/^\| ([A-Z_]+) \| .* \| (.*) \|$/gm)].map(([, code, todo]) => [code, todo]);
+  expect(rows.length).toBeGreaterThan(8);
+  expect(ALARM_ADVICE).toEqual(Object.fromEntries(rows));
+});
+
+describe("contradictions", () => {
+  const steps = (otherVotes: number[], instance = 7): Partial<ReplicaStatus> => ({
+    steps: [
+      {
+        instance,
+        leader: 0,
+        timestampMs: 1,
+        digest: DIGEST,
+        requests: 1,
+        writes: {},
+        accepts: {},
+        otherVotes,
+        decidedUs: 5,
+        executedUs: 6,
+      },
+    ],
+  });
+
+  test("a wrong answer to this page needs no witness", () => {
+    const evidence = new Evidence();
+    const replies = [0, 1, 2, 3].map((replica) => ({ replica, answer: replica === 2 ? "b" : "a" }));
+    evidence.read(replies, 3, 1_000);
+    const contradictions = evidence.contradictions(2, 1_000);
+    expect(contradictions).toMatchObject([{ replica: 2, kind: "reads", count: 1 }]);
+    const { headline, notes, rows } = pictureOf(known(everybody, { contradictions }));
+    expect(headline).toBe("Replica 2 contradicts the others");
+    expect(notes[0]).toMatchObject({ title: null, text: expect.stringContaining("one wrong answer") });
+    expect(rows[2]).toMatchObject({ tone: "bad", state: "contradicts the others" });
+  });
+
+  test("in crash mode one lying replica is too many", () => {
+    const evidence = new Evidence();
+    const replies = [0, 1, 2].map((replica) => ({ replica, answer: replica === 2 ? "b" : "a" }));
+    evidence.read(replies, 2, 1_000);
+    const view = { n: 3, f: 1, quorum: 2, weakQuorum: 1, mode: "cft" } as const;
+    const contradictions = evidence.contradictions(1, 1_000);
+    const { headline, detail } = pictureOf(known(everybody.slice(0, 3), { view, contradictions }));
+    expect(headline).toBe("More replicas lie than this cluster tolerates");
+    expect(detail).toMatch(/^Replica 2 contradicts the others, and a cluster in crash mode tolerates none\./);
+  });
+
+  test("without a quorum of equal answers nobody is blamed", () => {
+    const evidence = new Evidence();
+    evidence.read(
+      [0, 1, 2, 3].map((replica) => ({ replica, answer: String(replica % 2) })),
+      3,
+      0,
+    );
+    expect(evidence.contradictions(2, 0)).toEqual([]);
+  });
+
+  test("one replica alone cannot accuse another one, but W replicas can", () => {
+    const evidence = new Evidence();
+    evidence.reports(everybody, 0);
+    evidence.reports([answer(0, steps([3])), ...everybody.slice(1)], 0);
+    expect(evidence.contradictions(2, 0)).toEqual([]);
+    evidence.reports([answer(0), answer(1, steps([3])), answer(2), answer(3)], 0);
+    expect(evidence.contradictions(2, 0)).toMatchObject([{ replica: 3, kind: "votes", witnesses: [0, 1], what: "7" }]);
+  });
+
+  test("votes from before the page was opened do not count", () => {
+    const evidence = new Evidence();
+    const report = (instance: number) => {
+      evidence.reports(
+        [0, 1, 2].map((replica) => answer(replica, steps([3], instance))),
+        0,
+      );
+      return evidence.contradictions(2, 0);
+    };
+    expect(report(7)).toEqual([]);
+    expect(report(7)).toEqual([]);
+    expect(report(8)).toMatchObject([{ replica: 3, kind: "votes", what: "8" }]);
+  });
+
+  test("faults from before the page was opened do not count, and delays never do", () => {
+    const evidence = new Evidence();
+    const report = (count: number) => {
+      const faults = ["WRITE_SIGNATURE", "REQUEST_OVERDUE"].map((code) => ({ replica: 1, code, count }));
+      evidence.reports([answer(0, { faults }), answer(1), answer(2, { faults }), answer(3)], 0);
+    };
+    report(5);
+    expect(evidence.contradictions(2, 0)).toEqual([]);
+    report(7);
+    expect(evidence.contradictions(2, 0)).toMatchObject([
+      { replica: 1, kind: "messages", what: "WRITE_SIGNATURE", count: 4, witnesses: [0, 2] },
+    ]);
+  });
+
+  test("another history after the same instance", () => {
+    const evidence = new Evidence();
+    evidence.reports([...everybody.slice(0, 3), answer(3, { historyDigest: "cd".repeat(32) })], 0);
+    expect(evidence.contradictions(2, 0)).toMatchObject([{ replica: 3, kind: "history", witnesses: [0, 1, 2] }]);
+  });
+
+  test("expire after a minute, or when the replica was restarted", () => {
+    const evidence = new Evidence();
+    const lie = (nowMs = 0): void => {
+      const replies = [0, 1, 2, 3].map((replica) => ({ replica, answer: replica ? "a" : "b" }));
+      evidence.read(replies, 3, nowMs);
+    };
+    lie();
+    expect(evidence.contradictions(2, 60_000)).toHaveLength(1);
+    expect(evidence.contradictions(2, 60_001)).toEqual([]);
+    lie();
+    evidence.forget(0, 0);
+    // The others may still report what the replica did before.
+    lie(9_999);
+    expect(evidence.contradictions(2, 9_999)).toEqual([]);
+    lie(10_000);
+    expect(evidence.contradictions(2, 10_000)).toHaveLength(1);
+  });
+});

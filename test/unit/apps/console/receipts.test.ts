@@ -1,0 +1,47 @@
+/** Which receipt the console takes for a version, and what it says if there is none. */
+import { expect, test } from "vitest";
+import { receiptName, receiptOf, whyNoReceipts } from "../../../../apps/console/page/receipts.ts";
+import { QuorateError, type Receipt, type ReceiptOptions } from "../../../../client/browser.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { Notary, put } from "../../protocol/proofs/notary.ts";
+
+const notary = new Notary();
+const key = utf8("color");
+
+/** A store at revision 9 that has compacted up to 5. Its key was written in revisions 2, 3 and 7. */
+function connection({ level = 6, mode = notary.file.mode } = {}) {
+  const receipt = async ({ revision = 9n, changesAfter = revision }: ReceiptOptions = {}): Promise<Receipt> => {
+    if (changesAfter < 5n) throw new QuorateError("COMPACTED", "compacted");
+    const entries = [put("color", "red", { modRevision: revision < 7n ? 3 : 7 })];
+    const text = notary.receipt(notary.keys({ revision: Number(revision), entries }));
+    return { text, revision, timeMs: 0, view: 0, signers: [], evidence: null };
+  };
+  return { kv: { level: async () => level, receipt }, cluster: { ...notary.file, mode } };
+}
+
+test("a version gets the receipt of its own revision, or else of the last one that had it", async () => {
+  const signed = async (revision: bigint, next: bigint | null) =>
+    (await receiptOf(connection(), { type: "put", key, revision, next })).revision;
+  expect([await signed(7n, null), await signed(3n, 7n)]).toEqual([7n, 6n]);
+});
+
+test.each([
+  ["a compacted version", "put", 2n, 3n],
+  ["a version that was replaced while the page showed it as the newest", "put", 3n, null],
+  ["a deletion whose change is compacted", "delete", 5n, 7n],
+] as const)("%s gets no receipt", async (_, type, revision, next) => {
+  await expect(receiptOf(connection(), { type, key, revision, next })).rejects.toThrow("can get no receipt");
+});
+
+test("crash mode and a low level are named", async () => {
+  expect(await whyNoReceipts(connection())).toBeNull();
+  expect(await whyNoReceipts(connection({ level: 5 }))).toContain("need level 6");
+  expect(await whyNoReceipts(connection({ mode: "cft" }))).toContain("crash mode");
+});
+
+test("no key makes a path, a hidden file or another extension", () => {
+  const names = ["../a/b.exe", "\u202e", "x".repeat(4_096)].map((text) =>
+    receiptName({ key: utf8(text), revision: 4n }),
+  );
+  expect(names).toEqual(["a-b-exe-4.receipt", "key-4.receipt", `${"x".repeat(80)}-4.receipt`]);
+});

@@ -1,0 +1,133 @@
+/**
+ * The API server for etcd's clients over fake replicas that run the real service. Requests are written as in etcd's JSON, and go through
+ * the definitions of the messages, as requests of real clients do.
+ */
+import type { Type } from "protobufjs";
+import { partsOf } from "../../../../apps/etcd/encoded-entries.ts";
+import { etcdErrorOf } from "../../../../apps/etcd/errors.ts";
+import { messageOf } from "../../../../apps/etcd/json-messages.ts";
+import { Leader } from "../../../../apps/etcd/leader.ts";
+import { Monitoring } from "../../../../apps/etcd/monitoring.ts";
+import { type ReplicaReport, Reports } from "../../../../apps/etcd/reports.ts";
+import { routeOf, routesOf } from "../../../../apps/etcd/routes.ts";
+import { servicesOf } from "../../../../apps/etcd/services.ts";
+import { Store } from "../../../../apps/etcd/store.ts";
+import type { FakeClock } from "../../client/fake-replicas.ts";
+import { answerOf } from "../../client/fixture.ts";
+import { connectedToService } from "../../client/real-store.ts";
+
+const ADDRESS = "127.0.0.1:2379";
+/** Of the time of the test: a few answers need a second request. */
+const ANSWER_MS = 500;
+
+// biome-ignore lint/suspicious/noExplicitAny: tests look into answers of many types.
+export type Answer = any;
+
+/** Keys and values are text in tests. */
+export const base64 = (text: string): string => Buffer.from(text).toString("base64");
+
+/** Encodes and decodes an answer, and turns bytes into text and 64-bit numbers into numbers. */
+function shown(type: Type, answer: object): Answer {
+  const decoded = type.toObject(type.decode(Buffer.concat(partsOf(type, answer))), { longs: Number, defaults: true });
+  const readable = (value: unknown): unknown => {
+    if (Buffer.isBuffer(value)) return value.toString();
+    if (Array.isArray(value)) return value.map(readable);
+    if (typeof value !== "object" || value === null) return value;
+    return Object.fromEntries(Object.entries(value).map(([name, each]) => [name, readable(each)]));
+  };
+  return readable(decoded);
+}
+
+export interface ApiServer {
+  readonly clock: FakeClock;
+  /** Answers one request, such as `call("etcdserverpb.KV/Range", { key: base64("a") })`. */
+  call(path: string, request?: object, options?: Asking): Promise<Answer>;
+  stream(path: string, options?: Asking): Stream;
+  /** Gets a page such as `/health?serializable=true`. */
+  page(url: string): Promise<Answer>;
+  readonly store: Store;
+}
+
+interface Asking {
+  readonly requiresLeader?: boolean;
+  /** Cancels a call that is no stream. */
+  readonly signal?: AbortSignal;
+}
+
+/** A call with a stream of requests and answers. */
+export interface Stream {
+  readonly answers: Answer[];
+  /** Resolves when the call has ended. */
+  readonly ended: Promise<unknown>;
+  send(request: object): Promise<void>;
+  cancel(): void;
+}
+
+/** `reports` is what the replicas report about themselves. */
+export async function startApiServer(
+  reported: readonly ReplicaReport[] | Promise<never> = [],
+  service?: Awaited<ReturnType<typeof connectedToService>>,
+): Promise<ApiServer> {
+  const { clock, kv } = service ?? (await connectedToService());
+  const store = new Store(kv, async () => kv, clock);
+  const reports = new Reports(async () => reported);
+  const leader = new Leader(store, clock);
+  const routes = routesOf(servicesOf(store, "http", reports), leader);
+  const monitoring = new Monitoring({ store, reports, leader, routes });
+  const handlerOf = (path: string) => routeOf(routes, `/${path}`);
+  return {
+    clock,
+    store,
+    async page(url) {
+      const [path = "", query] = url.split("?");
+      const page = monitoring.page(path, new URLSearchParams(query));
+      await clock.advance(6_000);
+      return page;
+    },
+    async call(path, json = {}, { requiresLeader = false, signal = new AbortController().signal } = {}) {
+      const { handler, request, response } = handlerOf(path);
+      if (handler.streams) throw new Error(`${path} is a stream`);
+      const message = messageOf(request, json);
+      const answering = handler.answer(message, { signal, address: ADDRESS, requiresLeader });
+      const answer = await answerOf(clock, answering, ANSWER_MS).catch((error) => {
+        throw etcdErrorOf(error);
+      });
+      return shown(response, answer);
+    },
+    stream(path, { requiresLeader = false } = {}) {
+      const { handler, request, response } = handlerOf(path);
+      if (!handler.streams) throw new Error(`${path} is no stream`);
+      const gone = new AbortController();
+      const waiting: object[] = [];
+      let wake = (): void => undefined;
+      async function* requests(): AsyncGenerator<never> {
+        while (!gone.signal.aborted) {
+          const next = waiting.shift();
+          if (next) yield messageOf(request, next);
+          else
+            await new Promise<void>((resolve) => {
+              wake = resolve;
+            });
+        }
+      }
+      const answers: Answer[] = [];
+      const send = async (answer: object): Promise<void> => void answers.push(shown(response, answer));
+      const ended = handler
+        .answer(requests(), { signal: gone.signal, address: ADDRESS, requiresLeader, send })
+        .catch((error) => error);
+      return {
+        answers,
+        ended,
+        async send(message) {
+          waiting.push(message);
+          wake();
+          await clock.advance(200);
+        },
+        cancel() {
+          gone.abort(new Error("cancelled"));
+          wake();
+        },
+      };
+    },
+  };
+}

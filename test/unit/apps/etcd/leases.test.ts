@@ -1,0 +1,123 @@
+/** etcd's services for leases, locks, elections and maintenance (docs/reference/etcd.md), over the real key-value service. */
+import Long from "long";
+import { expect, test } from "vitest";
+import { LeaseService } from "../../../../apps/etcd/lease-service.ts";
+import { HARDENING_LEVEL } from "../../../support/levels.ts";
+import { answerOf, opened } from "../../client/fixture.ts";
+import { connectedToService } from "../../client/real-store.ts";
+import { type ApiServer, base64, startApiServer } from "./fixture.ts";
+
+const grant = (apiServer: ApiServer, request: object) => apiServer.call("etcdserverpb.Lease/LeaseGrant", request);
+const timeToLive = (apiServer: ApiServer, ID: number) =>
+  apiServer.call("etcdserverpb.Lease/LeaseTimeToLive", { ID, keys: true });
+
+test("a lease has the id that the client chooses, and keeps its keys until it ends", async () => {
+  const apiServer = await startApiServer();
+  expect(await grant(apiServer, { ID: 5, TTL: 60 })).toMatchObject({ ID: 5, TTL: 60, error: "" });
+  expect(await grant(apiServer, { TTL: 1 })).toMatchObject({ TTL: 5, ID: expect.any(Number) });
+  await expect(grant(apiServer, { ID: 5, TTL: 60 })).rejects.toThrow("etcdserver: lease already exists");
+  await expect(grant(apiServer, { TTL: 9_000_000_001 })).rejects.toThrow("etcdserver: too large lease TTL");
+  await apiServer.call("etcdserverpb.KV/Put", { key: base64("a"), lease: 5 });
+  expect(await timeToLive(apiServer, 5)).toMatchObject({ grantedTTL: 60, keys: ["a"] });
+  expect((await apiServer.call("etcdserverpb.Lease/LeaseLeases")).leases).toHaveLength(2);
+
+  const stream = apiServer.stream("etcdserverpb.Lease/LeaseKeepAlive");
+  await stream.send({ ID: 5 });
+  await stream.send({ ID: 6 });
+  expect(stream.answers).toMatchObject([
+    { ID: 5, TTL: 60 },
+    { ID: 6, TTL: 0 },
+  ]);
+  stream.cancel();
+
+  expect(await apiServer.call("etcdserverpb.Lease/LeaseRevoke", { ID: 5 })).toMatchObject({ header: { revision: 2 } });
+  expect(await timeToLive(apiServer, 5)).toMatchObject({ TTL: -1, keys: [] });
+  await expect(apiServer.call("etcdserverpb.Lease/LeaseRevoke", { ID: 5 })).rejects.toThrow(
+    "etcdserver: requested lease not found",
+  );
+});
+
+test("a lock goes to the next client when it is released", async () => {
+  const apiServer = await startApiServer();
+  for (const ID of [16, 17]) await grant(apiServer, { ID, TTL: 60 });
+  const lock = (lease: number) => apiServer.call("v3lockpb.Lock/Lock", { name: base64("l"), lease });
+  expect(await lock(16)).toMatchObject({ key: "l/10" });
+  // The same lease has the lock already.
+  expect(await lock(16)).toMatchObject({ key: "l/10" });
+  const second = lock(17).catch((error: Error) => error.message);
+  expect(await second).toContain("still pending");
+  await apiServer.call("v3lockpb.Lock/Unlock", { key: base64("l/10") });
+  expect(await lock(17)).toMatchObject({ key: "l/11" });
+});
+
+test("the id of an ended lease does not give a client the lock of another client that has chosen this id", async () => {
+  const service = await connectedToService(() => HARDENING_LEVEL);
+  const kv = await answerOf(service.clock, opened(service.cluster, service.clock));
+  const [former, owner] = [await startApiServer([], service), await startApiServer([], { ...service, kv })];
+  const lock = (apiServer: ApiServer) => apiServer.call("v3lockpb.Lock/Lock", { name: base64("l"), lease: 16 });
+  await grant(former, { ID: 16, TTL: 60 });
+  await former.call("etcdserverpb.Lease/LeaseRevoke", { ID: 16 });
+  await grant(owner, { ID: 16, TTL: 60 });
+  expect(await lock(owner)).toMatchObject({ key: "l/10" });
+  await expect(lock(former)).rejects.toThrow("etcdserver: requested lease not found");
+});
+
+test("a lock without a key cannot be released", async () => {
+  const apiServer = await startApiServer();
+  await expect(apiServer.call("v3lockpb.Lock/Unlock", {})).rejects.toThrow("key is not provided");
+});
+
+test("a renewal that fails ends the call of a client that only waits", async () => {
+  const store = { newestHeader: async () => ({}), repeat: () => Promise.reject(new Error("no quorum")) };
+  async function* once() {
+    yield { ID: Long.ONE };
+    await new Promise(() => undefined);
+  }
+  const call = { signal: new AbortController().signal, address: "", send: async () => undefined };
+  await expect(new LeaseService(store as never).leaseKeepAlive(once(), call as never)).rejects.toThrow("no quorum");
+});
+
+test("a leader announces values until it resigns", async () => {
+  const apiServer = await startApiServer();
+  await grant(apiServer, { ID: 16, TTL: 60 });
+  const election = (call: string, request: object) => apiServer.call(`v3electionpb.Election/${call}`, request);
+  const name = base64("e");
+  await expect(election("Leader", { name })).rejects.toThrow("election: no leader");
+  const { leader } = await election("Campaign", { name, lease: 16, value: base64("one") });
+  expect(leader).toEqual({ name: "e", key: "e/10", rev: 1, lease: 16 });
+  const held = { ...leader, name, key: base64(leader.key) };
+  const stream = apiServer.stream("v3electionpb.Election/Observe");
+  await stream.send({ name });
+  await election("Proclaim", { leader: held, value: base64("two") });
+  await apiServer.clock.advance(200);
+  expect(stream.answers.map(({ kv }) => kv.value)).toEqual(["one", "two"]);
+  expect(await election("Leader", { name })).toMatchObject({ kv: { value: "two", lease: 16 } });
+  await election("Resign", { leader: held });
+  await expect(election("Proclaim", { leader: held })).rejects.toThrow("election: not leader");
+  stream.cancel();
+  await stream.ended;
+});
+
+test("the API server is the only member, and its hash depends only on the entries", async () => {
+  const apiServer = await startApiServer();
+  const { members } = await apiServer.call("etcdserverpb.Cluster/MemberList");
+  expect(members).toMatchObject([{ name: "quorate", clientURLs: ["http://127.0.0.1:2379"], isLearner: false }]);
+  const hashAt = async (revision: number) =>
+    (await apiServer.call("etcdserverpb.Maintenance/HashKV", { revision })).hash;
+  const hashes = [];
+  for (const value of ["1", "2"]) {
+    await apiServer.call("etcdserverpb.KV/Put", { key: base64("a"), value: base64(value) });
+    hashes.push(await hashAt(0));
+  }
+  expect(hashes[0]).not.toBe(hashes[1]);
+  expect(await hashAt(1)).toBe(hashes[0]);
+  expect(await apiServer.call("etcdserverpb.Maintenance/Hash")).toMatchObject({ hash: hashes[1] });
+  expect(await apiServer.call("etcdserverpb.Maintenance/Status")).toMatchObject({
+    raftIndex: 2,
+    leader: members[0].ID,
+  });
+  expect(await apiServer.call("etcdserverpb.Maintenance/Defragment")).toEqual({ header: null });
+  expect(await apiServer.call("etcdserverpb.Auth/AuthStatus")).toMatchObject({ enabled: false });
+  await expect(apiServer.call("etcdserverpb.Auth/Authenticate")).rejects.toThrow("authentication is not enabled");
+  expect(await apiServer.call("grpc.health.v1.Health/Check")).toEqual({ status: 1 });
+});

@@ -1,0 +1,41 @@
+import { expect, test } from "vitest";
+import { PreviousEntries } from "../../../../apps/etcd/previous-entries.ts";
+import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
+
+const change = (revision: number, version: number, value: string | Uint8Array | null, createRevision = 1) => ({
+  key: utf8("a"),
+  revision,
+  value: typeof value === "string" ? utf8(value) : value,
+  createRevision: version === 0 ? 0 : createRevision,
+  version,
+  lease: EMPTY,
+});
+
+test("an entry comes from memory only if it is the one directly before the change", async () => {
+  const read: number[] = [];
+  const entries = new PreviousEntries(async (_, revision) => {
+    read.push(revision);
+    return null;
+  });
+  expect(await entries.before(change(1, 1, "1"))).toBeNull();
+  expect(await entries.before(change(2, 2, "2"))).toMatchObject({ value: utf8("1"), modRevision: 1 });
+  expect(read).toEqual([]);
+  // Version 3 was not seen, the key was deleted, and then created again.
+  await entries.before(change(5, 4, "4"));
+  await entries.before(change(6, 0, null));
+  await entries.before(change(8, 2, "2", 7));
+  await entries.before(change(12, 3, "3", 10));
+  expect(read).toEqual([4, 5, 7, 11]);
+});
+
+test("memory is limited", async () => {
+  const read: number[] = [];
+  const entries = new PreviousEntries(async (_, revision) => {
+    read.push(revision);
+    return null;
+  });
+  await entries.before(change(1, 1, new Uint8Array(17 * 1024 * 1024)));
+  await entries.before(change(2, 2, "2"));
+  await entries.before(change(3, 3, "3"));
+  expect(read).toEqual([1]);
+});
