@@ -1,7 +1,14 @@
 /** `kv audit check`: executes an archive again, names what is wrong with it, and judges receipts by it. */
 
-import { type Judgement, NoteJudge } from "../../apps/audit/note-judge.ts";
-import { type Archive, type Finding, type Moment, type Stretch, viewsOf } from "../../apps/audit/walk.ts";
+import {
+  type Archive,
+  type Finding,
+  type Judgement,
+  type Moment,
+  NoteJudge,
+  type Stretch,
+  viewsOf,
+} from "../../apps/audit/index.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { fingerprintOf } from "../../protocol/governance/charter.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";

@@ -1,8 +1,6 @@
 /** `kv audit follow`: joins the follower to the real cluster, the archive's folder and the terminal. */
 import { dirname, join } from "node:path";
-import { charterIn, lackingFile } from "../../apps/audit/first-state.ts";
-import { ORIGIN_FILE, rivalLink } from "../../apps/audit/folder.ts";
-import { ArchiveWriter } from "../../apps/audit/writer.ts";
+import { ArchiveWriter, charterIn, lackingFile, ORIGIN_FILE, rivalLink } from "../../apps/audit/index.ts";
 import { askerOf } from "../../client/admin/admin-port.ts";
 import { storedViews, type ViewStore } from "../../client/connections/view-follower.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";

@@ -8,8 +8,8 @@
  * 4. Nothing is added after a proven contradiction.
  */
 import { setTimeout as pause } from "node:timers/promises";
-import { OTHER_HISTORY_FILE, rivalLink } from "../../apps/audit/folder.ts";
-import type { ArchiveWriter, OtherHistory } from "../../apps/audit/writer.ts";
+import type { ArchiveWriter, OtherHistory } from "../../apps/audit/index.ts";
+import { OTHER_HISTORY_FILE, rivalLink } from "../../apps/audit/index.ts";
 import { DENIED } from "../../client/admin/admin-port.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { HISTORY_BATCHES_MAX, HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";

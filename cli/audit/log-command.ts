@@ -1,7 +1,7 @@
 /** `kv audit log`: prints the changes and statements in an archive while it executes them, oldest first. */
 
-import type { Audited, AuditedChange, AuditedStatement, Replay } from "../../apps/audit/replay.ts";
-import { type Archive, viewsOf } from "../../apps/audit/walk.ts";
+import type { Audited, AuditedChange, AuditedStatement, Replay } from "../../apps/audit/index.ts";
+import { type Archive, viewsOf } from "../../apps/audit/index.ts";
 import type { LeaseId } from "../../client/base/lease.ts";
 import { describeStatement } from "../../client/governance/describe.ts";
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";

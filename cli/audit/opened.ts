@@ -1,7 +1,6 @@
 /** Opens an archive for a command that reads it, with the views beside the named cluster file. Asks no replica. */
 import { join } from "node:path";
-import { logName, logNumbers, tailOf } from "../../apps/audit/folder.ts";
-import { type Archive, type Visitor, walk } from "../../apps/audit/walk.ts";
+import { type Archive, logName, logNumbers, tailOf, type Visitor, walk } from "../../apps/audit/index.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { nodeCrypto as crypto } from "../../protocol/crypto/node.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";

@@ -6,7 +6,6 @@
 import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { Command } from "commander";
-import { openDevControl } from "../../apps/console/dev-control.ts";
 import { knownMembers, knownView } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
@@ -146,6 +145,7 @@ async function runCluster(options: {
     onEnded: (id, exit, { retired, log }) => io.stdout.write(retired ? retiredText(id) : downText(id, exit, log)),
   });
   const asked = stopRequest();
+  const { openDevControl } = await import("../../apps/console/index.ts");
   let control: Awaited<ReturnType<typeof openDevControl>> | null = null;
   try {
     const ready = await Promise.race([replicas.startAll(), asked.signal]);

@@ -3,10 +3,8 @@
  * option, because every program that reaches the API server has all rights of its key.
  */
 import { Command, Option } from "commander";
-import type { MoveLeader } from "../../apps/etcd/administration.ts";
-import type { ApiServerOptions } from "../../apps/etcd/api-server.ts";
-import { loadEtcd } from "../../apps/etcd/load.ts";
-import type { ReplicaReport } from "../../apps/etcd/reports.ts";
+import type { ApiServerOptions, MoveLeader, ReplicaReport } from "../../apps/etcd/index.ts";
+import { loadEtcd } from "../../apps/etcd/index.ts";
 import { newestFile } from "../../client/files/known-cluster.ts";
 import { isLoopback } from "../../files/this-machine.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

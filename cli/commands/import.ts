@@ -2,8 +2,7 @@
 
 import { createReadStream, statSync } from "node:fs";
 import { Command, Option } from "commander";
-import { below } from "../../apps/etcd/key-range.ts";
-import { loadEtcd } from "../../apps/etcd/load.ts";
+import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";

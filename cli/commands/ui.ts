@@ -47,7 +47,7 @@ export function uiCommand(io: Io): Command {
 async function serveConsole(io: Io, globals: Globals, { port, open }: UiOptions): Promise<void> {
   const cluster = chooseCluster(globals);
   const identity = chooseIdentity(globals, cluster);
-  const { openConsole } = await import("../../apps/console/console-server.ts");
+  const { openConsole } = await import("../../apps/console/index.ts");
   const server = await openConsole({ cluster, identity, port, follow: () => followViews(globals, io, cluster) });
   try {
     await interruptible(async ({ asked }) => {

@@ -1,8 +1,8 @@
 /** How `kv import --from-etcd` reaches etcd, and what it says when it cannot. Options and variables follow etcdctl. */
 import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
-import type { EtcdClientOptions } from "../../apps/etcd/client.ts";
-import { type EtcdError, status } from "../../apps/etcd/errors.ts";
+import type { EtcdClientOptions } from "../../apps/etcd/index.ts";
+import { type EtcdError, status } from "../../apps/etcd/index.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 

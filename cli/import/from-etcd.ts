@@ -5,8 +5,7 @@
  * - The copy succeeds only if a second reading of both sides finds each copied key equal.
  */
 
-import type { EtcdClient, EtcdEntry } from "../../apps/etcd/client.ts";
-import type { Bounds } from "../../apps/etcd/key-range.ts";
+import type { Bounds, EtcdClient, EtcdEntry } from "../../apps/etcd/index.ts";
 import { bytesOf, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";

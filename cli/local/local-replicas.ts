@@ -6,7 +6,7 @@
  */
 import { platform } from "node:os";
 import { join } from "node:path";
-import type { Changeable, Condition, LocalReplica } from "../../apps/console/conditions.ts";
+import type { Changeable, Condition, LocalReplica } from "../../apps/console/index.ts";
 import { isExit, type ReplicaExit, type ReplicaProcess, siblingProgram, startReplica } from "./replica-process.ts";
 
 export interface LocalReplicasEvents {

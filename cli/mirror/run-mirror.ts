@@ -3,11 +3,17 @@
  * does: it keeps serving, and reports each new kind of problem once.
  */
 
-import { clusterSource } from "../../apps/mirror/cluster-source.ts";
-import { type FollowerOptions, follow } from "../../apps/mirror/follower.ts";
-import { type Head, MirroredKeys } from "../../apps/mirror/mirrored-keys.ts";
-import { type PublicServer, servePublic } from "../../apps/mirror/public-server.ts";
-import { answerOf, type Served } from "../../apps/mirror/routes.ts";
+import {
+  answerOf,
+  clusterSource,
+  type FollowerOptions,
+  follow,
+  type Head,
+  MirroredKeys,
+  type PublicServer,
+  type Served,
+  servePublic,
+} from "../../apps/mirror/index.ts";
 import { systemClock } from "../../client/base/clock.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";

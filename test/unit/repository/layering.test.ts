@@ -5,7 +5,7 @@ import { dirname, join, normalize, relative } from "node:path";
 import { describe, expect, it } from "vitest";
 
 const root = join(import.meta.dirname, "../../..");
-const tops = ["protocol", "files", "storage", "client", "cli", "server", "examples", "test"];
+const tops = ["protocol", "files", "storage", "client", "apps", "cli", "server", "examples", "test"];
 
 function sources(directory: string): string[] {
   return readdirSync(join(root, directory), { recursive: true, withFileTypes: true })
@@ -31,7 +31,6 @@ const layers = [
   "recovery",
   "network",
   "snapshot",
-  "audit",
   "requests",
   "proofs",
   "archive",
@@ -45,14 +44,15 @@ const layers = [
 const pure = ["server/consensus", "server/service", "server/recovery"];
 const shared = ["protocol", "files", "storage"];
 
-/** The layer of a repository path: each folder of the server counts on its own, and so does its config.ts. */
+/** The layer of a repository path: each app and each folder of the server counts on its own, as does server/config.ts. */
 function layerOf(path: string): string {
   const [first, second, third] = path.split("/");
-  if (first !== "server") return first ?? "";
+  if (first !== "server" && first !== "apps") return first ?? "";
   if (path === "server/config.ts") return path;
   return third === undefined ? first : `${first}/${second}`;
 }
 
+/** The layers and single files that each layer may import. */
 const allowed: Record<string, readonly string[]> = {
   protocol: ["protocol"],
   files: ["protocol", "files"],
@@ -66,7 +66,12 @@ const allowed: Record<string, readonly string[]> = {
     ]),
   ),
   server: [...shared, "server", "server/config.ts", ...layers],
+  "apps/audit": [...shared, "server/service", "server/recovery", "server/snapshot", "apps/audit"],
+  "apps/console": ["protocol", "files", "client", "server/network/admin/admin-access.ts", "apps/console"],
+  "apps/etcd": ["protocol", "files", "client", "apps/etcd"],
+  "apps/mirror": ["protocol", "files", "client", "apps/mirror"],
   cli: [
+    ...["audit", "console", "etcd", "mirror"].map((app) => `apps/${app}/index.ts`),
     "protocol",
     "files",
     "client",
@@ -82,7 +87,7 @@ function violations(text: string, file: string): string[] {
   const rights = allowed[layer];
   if (!rights) return [];
   return importedFiles(file, text)
-    .filter((target) => !rights.includes(layerOf(target)))
+    .filter((target) => !rights.includes(layerOf(target)) && !rights.includes(target))
     .map((target) => `${file} imports ${target}`);
 }
 
@@ -111,13 +116,11 @@ const subFolders: Record<string, readonly string[]> = {
   cli: [
     "commands",
     "mirror",
-    "ui",
     "audit",
     "receipt",
     "party",
     "proposal",
     "import",
-    "etcd",
     "bench",
     "view",
     "snapshot",
@@ -159,12 +162,14 @@ describe("layering", () => {
     expect(
       violations('import { x } from "../../ports/clock.ts";', "server/consensus/ordering/ordering.ts"),
     ).toHaveLength(1);
+    expect(violations('import { x } from "../apps/etcd/store.ts";', "cli/main.ts")).toHaveLength(1);
+    expect(violations('import { x } from "../etcd/index.ts";', "apps/mirror/routes.ts")).toHaveLength(1);
     expect(violations('import { x } from "../process/host.ts";', "server/replica/driver.ts")).toHaveLength(1);
     expect(violations('import { x } from "../replica/driver.ts";', "server/process/host.ts")).toEqual([]);
   });
 
-  it("knows every folder of the server", () => {
-    const found = new Set([...files.keys()].map(layerOf).filter((layer) => layer.startsWith("server/")));
+  it("knows every app and every folder of the server", () => {
+    const found = new Set([...files.keys()].map(layerOf).filter((layer) => layer.includes("/")));
     expect([...found].filter((layer) => !(layer in allowed))).toEqual([]);
   });
 
@@ -248,7 +253,7 @@ describe("style", () => {
 
   it("files are kebab-case and named after what they hold", () => {
     const odd = [...files.keys()].filter(
-      (file) => !/^(?:[a-z0-9-]+\/)*[a-z0-9-]+(?:\.property|\.long)?(?:\.test)?\.(?:ts|mjs)$/.test(file),
+      (file) => !/^(?:[a-z0-9-]+\/)*[a-z0-9-]+(?:\.property)?(?:\.test)?\.(?:ts|mjs)$/.test(file),
     );
     expect(odd).toEqual([]);
     const vague = [...files.keys()].filter((file) => /(?:utils?|common|helpers?|manager)\.ts$/.test(file));
