@@ -1,11 +1,11 @@
 /**
- * Answers other replicas' requests for batches, log, checkpoints and their own votes (protocol sections 4 and 6).
+ * Answers other replicas' requests for batches, log, offers and their own votes (protocol sections 4 and 6).
  * Former and future members get answers too; membership/audience.ts limits them.
  *
  * Invariant: nobody gets the same answer more often than a correct replica would ask, because answers are large.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Synchronization } from "./leader-change/synchronization.ts";
 import type { Ordering } from "./ordering/ordering.ts";
@@ -54,28 +54,7 @@ export class Serving {
     return Math.min(lastDecided.instance, durableUpTo);
   }
 
-  /** False if the message asks for no data. */
-  receive(from: ReplicaId, message: Message): boolean {
-    switch (message.type) {
-      case "FETCH_BATCH":
-        this.#batch(from, message);
-        return true;
-      case "FETCH_HISTORY":
-        this.#history(from, message);
-        return true;
-      case "FETCH_OFFER":
-        this.#offer(from, message);
-        return true;
-      case "FETCH_MANIFEST":
-      case "FETCH_CHUNK":
-        this.#context.emit({ type: "serveImage", to: from, message });
-        return true;
-      default:
-        return false;
-    }
-  }
-
-  #batch(to: ReplicaId, message: MessageOf<"FETCH_BATCH">): void {
+  onFetchBatch(to: ReplicaId, message: MessageOf<"FETCH_BATCH">): void {
     const { instance, digest, view } = message;
     const batch = this.#ordering.chain.candidate(instance, digest)?.bytes;
     const regency = this.#regency.number;
@@ -94,14 +73,14 @@ export class Serving {
     return true;
   }
 
-  #history(to: ReplicaId, message: MessageOf<"FETCH_HISTORY">): void {
+  onFetchHistory(to: ReplicaId, message: MessageOf<"FETCH_HISTORY">): void {
     const upTo = Math.min(message.to, this.#decided);
     if (message.from > 0 && message.from <= upTo) {
       this.#context.emit({ type: "serveHistory", to, from: message.from, upTo });
     }
   }
 
-  #offer(to: ReplicaId, { rootsFrom }: MessageOf<"FETCH_OFFER">): void {
+  onFetchOffer(to: ReplicaId, { rootsFrom }: MessageOf<"FETCH_OFFER">): void {
     const { nowUs } = this.#context;
     if (nowUs - (this.#offeredUs.get(to) ?? Number.NEGATIVE_INFINITY) < OFFER_INTERVAL_US) return;
     const remembered = this.#voteRecovery.factsFor(to);

@@ -3,8 +3,7 @@
  * to say what they remember of its votes, and those without a journal do not answer. If too few can, the cluster cannot
  * begin: at a first start without the data directories of kv init, or with no disk mounted.
  */
-import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { decodeMessage } from "../../protocol/ordering/messages.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { CoreState } from "../replica/core.ts";
 import type { HostView } from "./host-view.ts";
@@ -46,11 +45,9 @@ export class FoundingWatch {
     });
   }
 
-  /** Sees every message of another replica. An OFFER shows that its sender has a journal. */
-  received(from: ReplicaId, payload: Uint8Array): void {
-    if (this.#begun) return;
-    const message = decodeMessage(payload);
-    if (!isRejection(message) && message.type === "OFFER") this.#remembering.add(from);
+  /** An OFFER shows that its sender has a journal. */
+  onOffer(from: ReplicaId): void {
+    this.#remembering.add(from);
   }
 
   /** Expected twice a second. Does nothing once the verdict is known. */

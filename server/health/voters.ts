@@ -6,9 +6,9 @@
  */
 
 import { bytesOf } from "../../protocol/base/bytes.ts";
-import { isRejection } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
-import { decodeMessage, encodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
+import type { MessageFor } from "../../protocol/ordering/message-routes.ts";
+import { encodeMessage, type MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Links } from "../network/base/contract.ts";
 import type { Alarm } from "../ports/alarm.ts";
@@ -17,8 +17,6 @@ import type { HostView, Stage } from "./host-view.ts";
 import { stateOf } from "./replica-state.ts";
 import { RoundTrips } from "./round-trips.ts";
 
-/** Longer messages are not decoded here. */
-const HEALTH_BYTES_MAX = 32;
 /**
  * A member silent for this many looks is frozen or cut off. Looks, unlike a clock, stand still while this process does.
  */
@@ -52,21 +50,19 @@ export class Voters {
     return this.#alarm;
   }
 
-  /** Sees every message of another replica. True for a HEALTH or TIMING, which nobody else needs. */
-  received(from: ReplicaId, payload: Uint8Array): boolean {
+  /** Any message shows that its sender is alive. */
+  heard(from: ReplicaId): void {
     const said = this.#said.get(from);
     if (said) said.look = this.#looks;
-    if (payload.length > HEALTH_BYTES_MAX) return false;
-    const message = decodeMessage(payload);
-    if (isRejection(message)) return false;
+  }
+
+  receive(from: ReplicaId, message: MessageFor<"health">): void {
     if (message.type === "TIMING") {
       this.#onTiming(from, message);
-      return true;
+      return;
     }
-    if (message.type !== "HEALTH") return false;
     const differs = message.genesis !== this.#genesis;
     this.#said.set(from, { votes: message.votes && !differs, differs, look: this.#looks });
-    return true;
   }
 
   #onTiming(from: ReplicaId, timing: MessageOf<"TIMING">): void {

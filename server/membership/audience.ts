@@ -6,6 +6,7 @@
  */
 import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import { decidedBy, type ViewChain } from "../../protocol/membership/view-chain.ts";
+import { ROUTES } from "../../protocol/ordering/message-routes.ts";
 import { type Message, type MessageOf, statusStatement } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { Links } from "../network/base/contract.ts";
@@ -43,10 +44,10 @@ export class Audience {
   /**
    * The message as it is to be handled, or null. A removed member cannot make this replica read or take checkpoints.
    */
-  heard(from: ReplicaId, message: Message): Message | null {
+  permitted(from: ReplicaId, message: Message): Message | null {
     if (!this.#removals.has(from)) return message;
     if (message.type === "FETCH_OFFER") return { ...message, rootsFrom: 0 };
-    return message.type === "FETCH_HISTORY" || message.type === "FETCH_BATCH" ? message : null;
+    return ROUTES[message.type].senders === "peers" ? message : null;
   }
 
   send(to: ReplicaId, message: Message): void {

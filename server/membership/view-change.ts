@@ -47,12 +47,11 @@ export class ViewChange {
     this.#view = parts.cluster.view;
   }
 
-  /** Handles view links and messages of other views. True if the core does not need the message. */
-  receive(from: ReplicaId, message: Message): boolean {
+  /** Sees every message, because each names the view of its sender. */
+  receive(from: ReplicaId, message: Message): void {
     const { answer, longer } = this.#parts.views.receive(from, message, this.#view.id);
     if (longer) this.follow();
     if (answer) this.#replica.send(from, answer);
-    return message.type === "LINKS" || message.type === "FETCH_LINKS";
   }
 
   follow(): void {

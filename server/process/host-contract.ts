@@ -1,9 +1,11 @@
 /** The parts of a host (host.ts), the events that its stages receive, and how a stage ends. */
 
 import type { Garbage } from "../../files/garbage.ts";
+import type { Rejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OpenStorage, Storage } from "../../storage/base/contract.ts";
@@ -30,7 +32,7 @@ export interface Peers {
 }
 
 export interface LinkListener {
-  onMessage(from: ReplicaId, payload: Uint8Array): void;
+  onMessage(from: ReplicaId, message: Message | Rejection, bytes: number): void;
   onConnected(peer: ReplicaId): void;
   onDisconnected(peer: ReplicaId): void;
 }

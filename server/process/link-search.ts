@@ -3,9 +3,7 @@
  * 7). The members of that state's view still have them. Until they arrive, the replica takes no part in a view older
  * than the newest in its journal.
  */
-import { keepable } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
-import { decodeMessage } from "../../protocol/ordering/messages.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Views } from "../membership/views.ts";
 import { say } from "../network/links/say.ts";
@@ -30,8 +28,7 @@ export async function fetchLinks(options: {
   });
   const links = await openLinks(
     {
-      onMessage: (from, payload) => {
-        const message = decodeMessage(keepable(payload));
+      onMessage: (from, message) => {
         if (!isRejection(message)) views.receive(from, message, view.id);
         if (views.chain.newest.id >= upTo) arrived(true);
       },

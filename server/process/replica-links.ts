@@ -1,7 +1,10 @@
 /** The links of a replica in one view: whom it dials, and where messages, faults and lost links go. */
 
+import { keepable } from "../../protocol/base/bytes.ts";
+import { isRejection } from "../../protocol/base/errors.ts";
 import { overruled } from "../../protocol/membership/address-list.ts";
-import { encodeMessage } from "../../protocol/ordering/messages.ts";
+import { isFor } from "../../protocol/ordering/message-routes.ts";
+import { decodeMessage, type Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
 import type { FoundingWatch } from "../health/founding-watch.ts";
@@ -27,7 +30,7 @@ export interface AtView {
 }
 
 /** Accepts proven view links from every sender, even one that is no member. */
-function chainFor(views: Views, heard: (payload: Uint8Array) => void): ChainPort {
+function chainFor(views: Views, heard: (message: Message) => void): ChainPort {
   return {
     newest: () => views.chain.newest.id,
     from: (viewId) => views.encodedFrom(viewId),
@@ -35,7 +38,7 @@ function chainFor(views: Views, heard: (payload: Uint8Array) => void): ChainPort
     take: (links) => {
       const { proven, all } = views.leadingOn(links);
       const { id } = views.chain.newest;
-      if (proven.length > 0) heard(encodeMessage({ type: "LINKS", view: id, regency: 0, links: [...proven] }));
+      if (proven.length > 0) heard({ type: "LINKS", view: id, regency: 0, links: [...proven] });
       return all;
     },
   };
@@ -60,12 +63,16 @@ export function linksOptions(
     identity: keys.of(view),
     members: [...view.members, ...others].map(dialledAt(config, views.chain, view)),
     listen: { host: listen.host, port: listen.peerPort },
-    chain: chainFor(views, (links) => listener.onMessage(self, links)),
+    chain: chainFor(views, (links) => listener.onMessage(self, links, 0)),
     events: {
       onMessage: (from, payload) => {
-        if (voters.received(from, payload)) return;
-        founding.received(from, payload);
-        listener.onMessage(from, payload);
+        const message = decodeMessage(keepable(payload));
+        voters.heard(from);
+        if (!isRejection(message)) {
+          if (isFor("health", message)) return voters.receive(from, message);
+          if (message.type === "OFFER") founding.onOffer(from);
+        }
+        listener.onMessage(from, message, payload.length);
       },
       onConnected: (peer) => {
         connected(peer, true);

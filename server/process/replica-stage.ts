@@ -76,9 +76,9 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   try {
     links = await parts.openLinks(
       {
-        onMessage: (from, payload) => {
-          if (replica.core.behind) garbage?.passed(payload.length);
-          replica.onMessage(from, payload);
+        onMessage: (from, message, bytes) => {
+          if (replica.core.behind) garbage?.passed(bytes);
+          replica.onMessage(from, message);
         },
         onConnected: (peer) => replica.onConnected(peer),
         onDisconnected: () => undefined,

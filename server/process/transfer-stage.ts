@@ -2,11 +2,10 @@
  * The stage in which a replica fetches a state from the members of the newest known view (protocol section 6).
  * Meanwhile it gives others only what they need for their start: view links, and what it remembers of their votes.
  */
-import { keepable } from "../../protocol/base/bytes.ts";
-import { isRejection } from "../../protocol/base/errors.ts";
+import { isRejection, type Rejection } from "../../protocol/base/errors.ts";
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
-import { decodeMessage, type Message } from "../../protocol/ordering/messages.ts";
+import type { Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Storage } from "../../storage/base/contract.ts";
 import { removalsUpTo, retirementWithoutState } from "../membership/retirement.ts";
@@ -83,7 +82,13 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
   });
   const removals = removalsUpTo(views.chain, view);
   const retirement = retirementWithoutState(removals.get(self), view);
-  const received = (from: ReplicaId, message: Message): void => {
+  const onMessage = (from: ReplicaId, message: Message | Rejection, bytes: number): void => {
+    garbage?.passed(bytes);
+    if (isRejection(message)) {
+      fault(from, message.code);
+      links?.punish(from, message.code);
+      return;
+    }
     const { answer, longer } = views.receive(from, message, view.id);
     if (answer) send(from, answer);
     if (longer) options.viewsGrew();
@@ -95,16 +100,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
   const mustEncrypt = storedLevel(storage.state) >= SINCE.encryption;
   links = await openLinks(
     {
-      onMessage: (from, payload) => {
-        garbage?.passed(payload.length);
-        const message = decodeMessage(keepable(payload));
-        if (!isRejection(message)) {
-          received(from, message);
-          return;
-        }
-        fault(from, message.code);
-        links?.punish(from, message.code);
-      },
+      onMessage,
       onConnected: (peer) => transfer.onConnected(peer),
       onDisconnected: (peer) => transfer.onDisconnected(peer),
     },

@@ -22,6 +22,7 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, type QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { SignatureCheck, ViewAt } from "../../protocol/ordering/certificate.ts";
+import { ROUTES } from "../../protocol/ordering/message-routes.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { Attempt, type Ending } from "./attempt.ts";
@@ -205,7 +206,7 @@ export class StateTransfer {
     const { view, self } = this.#options;
     if (from === self || !memberOf(view, from)) return;
     // From another view, only messages that carry their own proof count.
-    if (message.view !== view.id && !["HISTORY", "MANIFEST", "CHUNK"].includes(message.type)) return;
+    if (message.view !== view.id && ROUTES[message.type].senders !== "members") return;
     const attempt = this.#attempt;
     switch (message.type) {
       case "OFFER":

@@ -8,7 +8,8 @@ import { SINCE } from "../../protocol/base/levels.ts";
 import { STATUS_INSTANCES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import { holdsUpgrade } from "../../protocol/ordering/batch.ts";
-import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
+import { type MessageFor, ROUTES } from "../../protocol/ordering/message-routes.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
 import { Caution } from "../consensus/forwarding/caution.ts";
 import { Forwarding } from "../consensus/forwarding/forwarding.ts";
@@ -333,13 +334,13 @@ export class Core {
     this.#context.emit({ type: "stopping", messages: upgrades ? null : messages });
   }
 
-  #receive(from: ReplicaId, message: Message): Rejection | null {
-    if (this.#serving.receive(from, message)) return null;
-    if (!memberOf(this.#context.view, from)) return reject("ignore", "NOT_A_MEMBER");
-    // HISTORY and BATCH prove their batches, so the view of their sender does not matter.
-    const ours = message.view === this.#context.view.id;
-    if (!ours && message.type !== "HISTORY" && message.type !== "BATCH") return null;
-    if (ours) this.#suspicion.heard(from, this.#context.nowUs);
+  #receive(from: ReplicaId, message: MessageFor<"core">): Rejection | null {
+    const { senders } = ROUTES[message.type];
+    if (senders === "view" || senders === "members") {
+      if (!memberOf(this.#context.view, from)) return reject("ignore", "NOT_A_MEMBER");
+      if (message.view === this.#context.view.id) this.#suspicion.heard(from, this.#context.nowUs);
+      else if (senders === "view") return null;
+    }
     switch (message.type) {
       case "WRITE":
       case "ACCEPT":
@@ -358,10 +359,6 @@ export class Core {
         return null;
       case "FORWARD":
         return this.#forwarding.onForward(from, message);
-      case "HEALTH": // For health/voters.ts.
-      case "TIMING":
-      case "REPLY_MACS": // The driver handles this message (requests/reply-collector.ts).
-        return null;
       case "CLOCK":
         this.#context.clocks.heard(from, message.wallMs, this.#context.nowUs);
         return null;
@@ -389,19 +386,18 @@ export class Core {
       case "ROOT":
         this.#context.emit({ type: "root", from, message });
         return null;
-      case "MANIFEST":
-      case "CHUNK":
-        // For a transfer that has ended.
-        return null;
       case "FETCH_BATCH":
+        this.#serving.onFetchBatch(from, message);
+        return null;
       case "FETCH_HISTORY":
+        this.#serving.onFetchHistory(from, message);
+        return null;
       case "FETCH_OFFER":
+        this.#serving.onFetchOffer(from, message);
+        return null;
       case "FETCH_MANIFEST":
       case "FETCH_CHUNK":
-        return null;
-      case "LINKS":
-      case "FETCH_LINKS":
-        // The driver knows the chain of views.
+        this.#context.emit({ type: "serveImage", to: from, message });
         return null;
       default:
         return assertNever(message);

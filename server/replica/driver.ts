@@ -7,12 +7,13 @@
  *
  * Intake, execution, archive, view change and shutdown call the driver directly, each through an interface of its own.
  */
-import { type Digest, keepable } from "../../protocol/base/bytes.ts";
-import { assertNever, isRejection, QuorateError } from "../../protocol/base/errors.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { assertNever, isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { CollectorHint } from "../../protocol/gateway/capabilities.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
-import { decodeMessage, type Message, type MessageOf } from "../../protocol/ordering/messages.ts";
+import { isFor } from "../../protocol/ordering/message-routes.ts";
+import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import { leaderOf, memberOf, type ReplicaId } from "../../protocol/ordering/view.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 import { Archive } from "../archive/archive.ts";
@@ -242,18 +243,17 @@ export class Driver {
   // ---- inputs
 
   /** `from` is authenticated. */
-  onMessage(from: ReplicaId, payload: Uint8Array): void {
-    const decoded = decodeMessage(keepable(payload));
+  onMessage(from: ReplicaId, decoded: Message | Rejection): void {
     if (isRejection(decoded)) {
       this.#parts.observer.fault("message", from, decoded.code);
       this.#links?.punish(from, decoded.code);
       return;
     }
-    if (this.#viewChange.receive(from, decoded)) return;
-    const message = this.audience.heard(from, decoded);
+    this.#viewChange.receive(from, decoded);
+    const message = this.audience.permitted(from, decoded);
     if (!message) return;
-    if (message.type === "REPLY_MACS") this.#collect(from, message);
-    else {
+    if (isFor("replies", message)) this.#collect(from, message);
+    else if (isFor("core", message)) {
       this.steps.received(from, message);
       this.input({ type: "message", from, message });
     }

@@ -226,7 +226,7 @@ export class ScriptedCluster {
 
   #arrive({ link, message }: Sent): void {
     const [from, to] = link.split(">").map(Number) as [number, number];
-    this.core.input(this.replica(to), { type: "message", from, message });
+    this.core.receive(this.replica(to), from, message);
     this.#complete();
   }
 

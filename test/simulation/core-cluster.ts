@@ -7,6 +7,7 @@
 
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { isFor } from "../../protocol/ordering/message-routes.ts";
 import { encodeMessage, type Message } from "../../protocol/ordering/messages.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import type { Mode, View } from "../../protocol/ordering/view.ts";
@@ -162,6 +163,10 @@ export class CoreCluster {
   /** Correct and not a twin, so that what it does is checked. */
   trusted(slot: number): boolean {
     return !this.#untrusted.has(slot);
+  }
+
+  receive(replica: SimulatedReplica, from: number, message: Message): void {
+    if (isFor("core", message)) this.input(replica, { type: "message", from, message });
   }
 
   input(replica: SimulatedReplica, input: Input): void {
@@ -439,7 +444,7 @@ export class CoreCluster {
     const replica = this.replicas[to] as SimulatedReplica;
     const sender = this.replicas[from] as SimulatedReplica;
     if (replica.up) this.#options.attackers?.get(to)?.observe(sender.id, message);
-    this.input(replica, { type: "message", from: sender.id, message });
+    this.receive(replica, sender.id, message);
   }
 
   /** What attackers held back long enough, and what they send unasked. */

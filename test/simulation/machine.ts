@@ -593,11 +593,9 @@ export class Machine {
         fingerprint(payload),
         () => `${from} > ${this.name}  received ${short(payload)}`,
       );
-      if (this.attacker) {
-        const message = decodeMessage(payload);
-        if (!isRejection(message)) this.attacker.observe(from, message);
-      }
-      listener.onMessage(from, payload);
+      const message = decodeMessage(payload);
+      if (!isRejection(message)) this.attacker?.observe(from, message);
+      listener.onMessage(from, message, payload.length);
     }
   }
 

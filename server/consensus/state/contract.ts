@@ -8,6 +8,7 @@ import type { QuorateError } from "../../../protocol/base/errors.ts";
 import type { Link } from "../../../protocol/membership/view-chain.ts";
 import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
+import type { MessageFor } from "../../../protocol/ordering/message-routes.ts";
 import type { Certificate, Equivocation, Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -45,7 +46,7 @@ export type CoreRecord =
 export type ResultCosts = ReadonlyMap<Digest, number>;
 
 export type Input =
-  | { readonly type: "message"; readonly from: ReplicaId; readonly message: Message }
+  | { readonly type: "message"; readonly from: ReplicaId; readonly message: MessageFor<"core"> }
   /** Directly from its client, and authenticated (server/requests/intake.ts). */
   | { readonly type: "request"; readonly request: Request; readonly envelope: Uint8Array; readonly replier: number }
   /** `nowUs` is monotonic. */

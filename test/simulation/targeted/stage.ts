@@ -160,7 +160,7 @@ export class Stage {
 
   /** `from` says this to `to`, who takes it in at once. */
   say(from: ReplicaId, to: ReplicaId, message: Message): void {
-    this.cluster.input(this.replica(to), { type: "message", from, message });
+    this.cluster.receive(this.replica(to), from, message);
   }
 
   /** A liar says this to each of them. */

@@ -5,7 +5,7 @@ import type { Identity } from "../../../protocol/crypto/identity.ts";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";
 import { encodeLink, type Link } from "../../../protocol/membership/view-chain.ts";
 import { certificateChecks } from "../../../protocol/ordering/certificate.ts";
-import { encodeMessage, type Message, statusStatement, writeStatement } from "../../../protocol/ordering/messages.ts";
+import { type Message, statusStatement, writeStatement } from "../../../protocol/ordering/messages.ts";
 import { faultsTolerated, type Mode, memberOf, type ReplicaId, type View } from "../../../protocol/ordering/view.ts";
 import type { Driver } from "../../../server/replica/driver.ts";
 import { Administrator, addressAt, administratorIn } from "../administration.ts";
@@ -292,7 +292,7 @@ describe("7: views change under load", () => {
     for (const { id, identity } of keysEver(at.world.views)) {
       const member = memberOf(at.world.view, id);
       if (member && identityOfMember(member) === identity) continue;
-      at.world.machines[4]?.replica?.onMessage(id, encodeMessage(status(at.world, identity, { view, regency: 50 })));
+      at.world.machines[4]?.replica?.onMessage(id, status(at.world, identity, { view, regency: 50 }));
     }
     await at.world.run({ untilUs: at.world.nowUs + 3 * SECOND_US });
     expect(statusAt(at.world, 4)).toEqual({ view, regency });
@@ -440,7 +440,7 @@ describe("7: views change under load", () => {
     await changed(at, { type: "setAddress", id: 1, address: addressAt("x") });
     const link = chain()?.linkFrom(0) as Link;
     expect(link.instance - 1).toBe(decided);
-    last?.replica?.onMessage(0, encodeMessage({ type: "LINKS", view: 1, regency: 0, links: [encodeLink(link)] }));
+    last?.replica?.onMessage(0, { type: "LINKS", view: 1, regency: 0, links: [encodeLink(link)] });
     await world.run({ untilUs: world.nowUs + 5 * SECOND_US });
     expect(last?.host?.views.chain.newest.id).toBe(1);
     expect(last?.replica?.core.state.view).toBe(1);

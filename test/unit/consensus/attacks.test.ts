@@ -29,7 +29,7 @@ function requestOf(client: string, sequence = 1, bytes = 1): Request {
 }
 
 function hear(cluster: CoreCluster, at: number, from: number, message: Message): void {
-  cluster.input(replica(cluster, at), { type: "message", from, message });
+  cluster.receive(replica(cluster, at), from, message);
 }
 
 describe("section 5: who blames a leader", () => {

@@ -341,9 +341,9 @@ describe("section 5: leader change in crash mode", () => {
   it("one STOP is joined, Q install", () => {
     const cluster = started(5);
     const stop: MessageOf<"STOP"> = { type: "STOP", view: 0, regency: 1, named: [] };
-    cluster.input(replica(cluster, 1), { type: "message", from: 4, message: stop });
+    cluster.receive(replica(cluster, 1), 4, stop);
     expect(replica(cluster, 1).core.state).toMatchObject({ wantedRegency: 1, regency: 0 });
-    cluster.input(replica(cluster, 1), { type: "message", from: 3, message: stop });
+    cluster.receive(replica(cluster, 1), 3, stop);
     expect(replica(cluster, 1).core.state).toMatchObject({ wantedRegency: 1, regency: 1 });
   });
 

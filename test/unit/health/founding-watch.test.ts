@@ -1,22 +1,7 @@
 /** A cluster whose data directories are missing says that it cannot begin (protocol section 4, "Lost journal"). */
 import { expect, test } from "vitest";
-import { encodeMessage, type MessageOf } from "../../../protocol/ordering/messages.ts";
 import { FoundingWatch, type Look } from "../../../server/health/founding-watch.ts";
 import { GENESIS, viewOfSize } from "../archive/fixture.ts";
-
-const OFFER: MessageOf<"OFFER"> = {
-  type: "OFFER",
-  view: 0,
-  regency: 0,
-  wanted: 0,
-  decided: 0,
-  newest: null,
-  yourWrite: null,
-  logFirst: 0,
-  logBytes: 0,
-  checkpoints: [],
-  roots: [],
-};
 
 /** How replica 0 of four, without its journal, sees the others after so many milliseconds. */
 const at = (nowMs: number, decided: readonly (number | undefined)[], core: Partial<Look["core"]> = {}): Look => ({
@@ -41,10 +26,10 @@ test("nobody remembers anything: that is said when the others have been silent f
 
 test("one that remembers is too few, two are enough", () => {
   const watch = new FoundingWatch(0, ignored);
-  watch.received(1, encodeMessage(OFFER));
+  watch.onOffer(1);
   watch.look(at(0, [0, 0, 0, 0]));
   expect(watch.look(at(9_000, [0, 0, 0, 0]))).toEqual(LOST);
-  watch.received(2, encodeMessage(OFFER));
+  watch.onOffer(2);
   expect(watch.look(at(9_000, [0, 0, 0, 0]))).toBe("unknown");
   expect(watch.look(at(9_000, [0, 0, 0, 0], { heard: true }))).toBe("begun");
 });

@@ -1,6 +1,6 @@
 /** Who counts as a voter for /readyz. */
 import { expect, test, vi } from "vitest";
-import { decodeMessage, encodeMessage } from "../../../protocol/ordering/messages.ts";
+import { decodeMessage } from "../../../protocol/ordering/messages.ts";
 import type { HostView } from "../../../server/health/host-view.ts";
 import { Voters } from "../../../server/health/voters.ts";
 import type { Links } from "../../../server/network/base/contract.ts";
@@ -36,8 +36,8 @@ function watched() {
     for (let look = 0; look < 2 * seconds; look++, nowMs += 500) voters.look(host, nowMs);
     return voters.hindrance(host.stage);
   };
-  const hear = (from: number, votes: boolean, genesis = GENESIS): boolean =>
-    voters.received(from, encodeMessage({ type: "HEALTH", view: 2 ** 32 - 1, regency: 2 ** 32 - 1, votes, genesis }));
+  const hear = (from: number, votes: boolean, genesis = GENESIS): void =>
+    voters.receive(from, { type: "HEALTH", view: 2 ** 32 - 1, regency: 2 ** 32 - 1, votes, genesis });
   const voting = (): number[] => [1, 2, OLD, 4].filter((peer) => voters.votes(peer, links));
   return { voters, links, state, replica, sent, pass, hear, voting };
 }
@@ -62,24 +62,25 @@ test("a replica votes once it has told the others, and tells them when it cannot
 test("a member counts while it says so and is not silent; one of an earlier release while it is connected", () => {
   const { voters, pass, hear, voting } = watched();
   expect(voting()).toEqual([OLD]);
-  expect([hear(1, true), hear(2, false)]).toEqual([true, true]);
+  hear(1, true);
+  hear(2, false);
   expect(voting()).toEqual([1, OLD]);
   pass(4);
-  expect(voters.received(1, encodeMessage({ type: "ASK", view: 0, regency: 0 }))).toBe(false);
+  voters.heard(1);
   pass(4);
   expect(voting()).toEqual([1, OLD]);
   pass(2);
   expect(voting()).toEqual([OLD]);
 });
 
-test("the longest TIMING is measured or returned at once, and goes no further", () => {
+test("a TIMING is measured or returned at once", () => {
   const { voters, sent, pass } = watched();
   pass(0.5);
   const [, { nonce }] = sent[1] as [number, { nonce: number }];
   const most = { type: "TIMING", view: 2 ** 32 - 1, regency: 2 ** 32 - 1, nonce: 2 ** 53 - 1 } as const;
   sent.length = 0;
-  for (const from of [1, 1, 2]) expect(voters.received(from, encodeMessage({ ...most, echo: false }))).toBe(true);
-  voters.received(1, encodeMessage({ ...most, nonce, echo: true }));
+  for (const from of [1, 1, 2]) voters.receive(from, { ...most, echo: false });
+  voters.receive(1, { ...most, nonce, echo: true });
   expect(sent).toEqual([[1, { ...most, echo: true }]]);
   expect([1, 2].map((peer) => voters.roundTrips.milliseconds(peer))).toEqual([expect.any(Number), null]);
 });

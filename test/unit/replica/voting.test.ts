@@ -1,7 +1,7 @@
 /** When the driver may leave out the tick after an input (`Core.voting`). */
 import { expect, test } from "vitest";
 import { encodeBatch } from "../../../protocol/ordering/batch.ts";
-import type { Message } from "../../../protocol/ordering/messages.ts";
+import type { MessageFor } from "../../../protocol/ordering/message-routes.ts";
 import type { Effect } from "../../../server/consensus/state/contract.ts";
 import { CoreCluster, type SimulatedReplica } from "../../simulation/core-cluster.ts";
 
@@ -13,7 +13,8 @@ function follower() {
   cluster.request();
   cluster.settle(4);
   const { core } = cluster.replicas[3] as SimulatedReplica;
-  const receive = (from: number, message: Message): readonly Effect[] => core.step({ type: "message", from, message });
+  const receive = (from: number, message: MessageFor<"core">): readonly Effect[] =>
+    core.step({ type: "message", from, message });
   const instance = core.lastDecided + 1;
   const batch = encodeBatch({ instance, timestampMs: core.time.nowMs, requests: [] });
   const propose = (): readonly Effect[] => receive(0, { type: "PROPOSE", ...PLACE, instance, batch, envelopes: [] });

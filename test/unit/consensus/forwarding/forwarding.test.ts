@@ -44,7 +44,7 @@ function replicaOf(id: number) {
     cluster.input(replica, { type: "request", request, envelope: WITH_MACS, replier: 0 });
   const forward = ({ bytes: request }: Request, members: readonly number[], envelope = WITH_MACS): void => {
     const message = { type: "FORWARD", view: 0, regency: 0, request, envelope } as const;
-    for (const from of members) cluster.input(replica, { type: "message", from, message });
+    for (const from of members) cluster.receive(replica, from, message);
   };
   return { cluster, core: replica.core, queue: replica.core.queue, send, forward };
 }

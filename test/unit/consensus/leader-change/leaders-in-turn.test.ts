@@ -75,7 +75,7 @@ describe("section 5, leaders in turn", () => {
     const cluster = new CoreCluster({ n: 4, rotation: 1, seed: 1 });
     const { core } = replica(cluster, 0);
     const stop: Message = { type: "STOP", view: 0, regency: 1, named: [] };
-    const hear = (from: number): void => cluster.input(replica(cluster, 0), { type: "message", from, message: stop });
+    const hear = (from: number): void => cluster.receive(replica(cluster, 0), from, stop);
     const resigning = leaderOf(cluster.view, 0, 3);
     hear(resigning);
     expect(core.state.wantedRegency, "not its turn, nor the next").toBe(0);
@@ -94,7 +94,7 @@ describe("section 5, leaders in turn", () => {
     const { bytes, key } = cluster.request({ to: [] });
     const hear = (from: number, envelope: Uint8Array): void => {
       const message: Message = { type: "FORWARD", view: 0, regency: 0, request: bytes, envelope };
-      cluster.input(replica(cluster, 0), { type: "message", from, message });
+      cluster.receive(replica(cluster, 0), from, message);
     };
     hear(1, SIGNED);
     hear(2, ENVELOPE);
@@ -111,7 +111,7 @@ describe("section 5, leaders in turn", () => {
     const { bytes } = cluster.request({ to: [leader] });
     for (const from of [0, 1, 2]) {
       const message: Message = { type: "FORWARD", view: 0, regency: 0, request: bytes, envelope: ENVELOPE };
-      if (from !== leader) cluster.input(replica(cluster, 3), { type: "message", from, message });
+      if (from !== leader) cluster.receive(replica(cluster, 3), from, message);
     }
     cluster.settle(4);
     expect(cluster.misbehaviour).toContainEqual({ at: 3, replica: leader, code: "PROPOSE_UNSIGNED" });

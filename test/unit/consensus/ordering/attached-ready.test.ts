@@ -31,7 +31,7 @@ test.each([
   const timestampMs = Math.floor(cluster.nowUs / 1000);
   const batch = encodeBatch({ instance: 1, timestampMs, requests: [join().bytes], attaches });
   const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [ENVELOPE] };
-  cluster.input(cluster.replicas[1] as SimulatedReplica, { type: "message", from: 0, message });
+  cluster.receive(cluster.replicas[1] as SimulatedReplica, 0, message);
   expect(cluster.suspicions).toEqual(invalid ? [{ at: 1, reason: "PROPOSE_LEVEL" }] : []);
 });
 

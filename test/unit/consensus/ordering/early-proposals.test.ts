@@ -169,7 +169,7 @@ test.each([
   flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
   const { timestampMs } = batchOf(2) as Batch;
   const early = { ...sent("PROPOSE", 3)[0], envelopes: [] } as MessageOf<"PROPOSE">;
-  const tell = (from: number, message: Message): void => cluster.input(replica(3), { type: "message", from, message });
+  const tell = (from: number, message: Message): void => cluster.receive(replica(3), from, message);
   const place = { view: 0, regency: 0, instance: 2 };
   const batch = encodeBatch({ instance: 2, timestampMs: timestampMs + 1, requests: [] });
   const other = { cluster: CLUSTER, instance: 2, previous: cluster.decided.get(1) as Digest };

@@ -29,7 +29,7 @@ function watched() {
   cluster.settle();
   const send = (...writes: Write[]): void => {
     for (const message of writes) {
-      cluster.input(cluster.replicas[1] as SimulatedReplica, { type: "message", from: LIAR, message });
+      cluster.receive(cluster.replicas[1] as SimulatedReplica, LIAR, message);
     }
   };
   return { cluster, found, send };

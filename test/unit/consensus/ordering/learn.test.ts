@@ -22,7 +22,7 @@ it("4.7: what is learned from the log is journaled in order, also when waiting m
   expect(late.core.lastDecided).toBe(0);
   for (const { from, message } of missed) {
     if (message.type === "PROPOSE" || (message.type === "ACCEPT" && message.instance > 1)) {
-      cluster.input(late, { type: "message", from, message });
+      cluster.receive(late, from, message);
     }
   }
   cluster.settle(10);

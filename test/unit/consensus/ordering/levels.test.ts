@@ -153,7 +153,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     const forged = upgradeTo(1, { seed: utf8("somebody else") });
     const batch = encodeBatch({ instance, timestampMs, requests: [forged.bytes], upgrades: true });
     const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance, batch, envelopes: [ENVELOPE] };
-    cluster.input(replica(cluster, 1), { type: "message", from: 0, message });
+    cluster.receive(replica(cluster, 1), 0, message);
     expect(cluster.suspicions).toEqual([{ at: 1, reason: "PROPOSE_UPGRADE" }]);
   });
 
@@ -183,7 +183,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     const cluster = clusterOf({ mode, n, level });
     const batch = encodeBatch({ instance: 1, timestampMs: Math.floor(cluster.nowUs / 1000), requests: [], outlined });
     const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [] };
-    cluster.input(replica(cluster, 1), { type: "message", from: 0, message });
+    cluster.receive(replica(cluster, 1), 0, message);
     expect(cluster.suspicions).toEqual(suspicions);
   });
 });

@@ -279,7 +279,7 @@ describe("section 4: what a replica may have forgotten", () => {
     const cluster = started({ n: 4 });
     const said = () => [...cluster.links.values()].flat().filter(({ type }) => type === "STOP").length;
     // Its leader gives up.
-    cluster.input(replica(cluster, 2), { type: "message", from: 0, message: stop(1) });
+    cluster.receive(replica(cluster, 2), 0, stop(1));
     expect([said(), replica(cluster, 2).disk.wanted], "nothing is said before it is on disk").toEqual([0, 0]);
     cluster.journalOne(replica(cluster, 2));
     expect([said(), replica(cluster, 2).disk.wanted]).toEqual([3, 1]);
@@ -287,7 +287,7 @@ describe("section 4: what a replica may have forgotten", () => {
     cluster.restart(2);
     const { core } = replica(cluster, 2);
     expect([core.state.wantedRegency, core.offerFacts.wanted]).toEqual([0, 1]);
-    for (const id of [1, 2]) cluster.input(replica(cluster, id), { type: "message", from: 3, message: stop(1) });
+    for (const id of [1, 2]) cluster.receive(replica(cluster, id), 3, stop(1));
     expect([1, 2].map((id) => replica(cluster, id).core.state.wantedRegency)).toEqual([0, 1]);
   });
 
@@ -339,7 +339,7 @@ describe("section 4: what a replica may have forgotten", () => {
     };
     const cluster = started({ n: 4, liar: watch });
     run(cluster, 3);
-    for (const id of OTHERS) cluster.input(replica(cluster, id), { type: "message", from: 3, message: stop(1) });
+    for (const id of OTHERS) cluster.receive(replica(cluster, id), 3, stop(1));
     cluster.input(replica(cluster, 0), { type: "draining" });
     cluster.settle(40);
     run(cluster, 3);
@@ -350,7 +350,7 @@ describe("section 4: what a replica may have forgotten", () => {
     const nothing = { logFirst: 0, logBytes: 0, checkpoints: [], roots: [] };
     const yourWrite = { regency, instance, digest, signature };
     const offer: Message = { type: "OFFER", ...place, ...nothing, yourWrite };
-    for (const id of OTHERS) cluster.input(replica(cluster, 3), { type: "message", from: id, message: offer });
+    for (const id of OTHERS) cluster.receive(replica(cluster, 3), id, offer);
     cluster.settle(4);
     expect(replica(cluster, 3).core.state).toMatchObject({ forgotten: false, heard: true });
   });
@@ -396,7 +396,7 @@ describe("section 4: what a replica may have forgotten", () => {
     cluster.settle(4);
     const [shower] = cluster.replicas as [SimulatedReplica];
     for (const id of [1, 2, 3]) {
-      cluster.input(shower, { type: "message", from: id, message: { type: "FETCH_OFFER", ...PLACE, rootsFrom: 0 } });
+      cluster.receive(shower, id, { type: "FETCH_OFFER", ...PLACE, rootsFrom: 0 });
     }
     cluster.settle(4);
     expect(cluster.replicas.map(({ core }) => core.state.forgotten)).toEqual([false, false, false, false]);
@@ -468,7 +468,7 @@ describe("section 4: what a replica may have forgotten", () => {
       return effects;
     };
     cluster.tick(60_000);
-    for (const id of OTHERS) cluster.input(replica(cluster, id), { type: "message", from: 0, message: stop(1) });
+    for (const id of OTHERS) cluster.receive(replica(cluster, id), 0, stop(1));
     cluster.settle(60);
     run(cluster, 3);
     cluster.input(replica(cluster, cluster.replicas[0]?.core.state.leader ?? 0), { type: "draining" });
