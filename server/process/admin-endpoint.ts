@@ -16,8 +16,6 @@ const RETRY_MS = 5_000;
 
 export interface AdminEndpointOptions extends Omit<AdminOptions, "listen"> {
   readonly logger: DriverLogger;
-  /** Between attempts to open a port. */
-  readonly retryMs?: number;
 }
 
 export class AdminEndpoint {
@@ -83,7 +81,7 @@ export class AdminEndpoint {
   }
 
   #tryLater(): void {
-    this.#retry = setTimeout(() => void this.#try(false), this.#options.retryMs ?? RETRY_MS);
+    this.#retry = setTimeout(() => void this.#try(false), RETRY_MS);
   }
 
   async close(): Promise<void> {
@@ -95,6 +93,6 @@ export class AdminEndpoint {
 }
 
 function openAt(options: AdminEndpointOptions, listen: Listen): Promise<Admin> {
-  const { logger: _logger, retryMs: _retryMs, ...rest } = options;
+  const { logger: _logger, ...rest } = options;
   return openAdmin({ ...rest, listen });
 }

@@ -1,7 +1,8 @@
 /** `npm run sim`: its exit codes and the one command that replays a failure. */
-import { spawn } from "node:child_process";
+import { fork, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
+import { type Report, runSeed } from "../run.ts";
 
 const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
 const FAILURES = [
@@ -41,5 +42,16 @@ describe("npm run sim", () => {
     expect(text).toMatch(/virtual to real time \d+ to 1/);
     expect(text).toMatch(/[1-9]\d* instances decided/);
     expect(text).toContain("0 failures");
+  });
+
+  it("gives the same run in a worker process, whatever ran there before", async () => {
+    const child = fork(new URL("../worker.ts", import.meta.url), { execArgv: ["--import", "tsx"] });
+    const elsewhere = (seed: number): Promise<Report> =>
+      new Promise((resolve) => {
+        child.once("message", (report) => resolve(report as Report));
+        child.send({ task: { seed } });
+      });
+    for (const seed of [21, 4]) expect(await elsewhere(seed)).toEqual(await runSeed({ seed }));
+    child.disconnect();
   });
 });

@@ -3,8 +3,7 @@ import { SEARCH_MS_MAX, SOAK, searched } from "../../support/soak.ts";
 import { runCoreSchedule } from "../core-schedules.ts";
 import { scheduleName, scheduleOf } from "../schedule-random.ts";
 
-const FIXED = searched(300);
-const FRESH = 20;
+const FIXED = searched(300, 30);
 
 /** The schedule as a failure names it: its seed replays it. */
 function run(seed: number): ReturnType<typeof runCoreSchedule> {
@@ -50,12 +49,6 @@ describe("schedules of real cores: safe while anything fails, live once at most 
     expect(changed).toBeGreaterThan(FIXED / 2);
     expect(lied).toBeGreaterThan(FIXED / 3);
     expect(turns).toBeGreaterThan(FIXED / 8);
-  });
-
-  it(`${FRESH} fresh seeds`, () => {
-    const from = Math.floor(Math.random() * 1_000_000_000);
-    console.log(`core schedules ${from} to ${from + FRESH - 1}`);
-    for (let seed = from; seed < from + FRESH; seed++) run(seed);
   });
 
   it("the same schedule has the same trace; another last piece changes it from there", () => {

@@ -1,6 +1,7 @@
 /** The message delays of puts and gets over distance, in virtual time (protocol section 4, "Distance"). */
 import { expect, it } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
+import { variants } from "../../support/soak.ts";
 import { runSeed } from "../run.ts";
 import { type Distances, DistantWorld } from "../service/distant-world.ts";
 import { judgeService, SHARES, serviceWorld } from "../service/judge.ts";
@@ -64,7 +65,7 @@ it("the first get of a session takes one round trip, however long that is", asyn
   expect(await roundTrips({ rttMs: 200 }, 1, first)).toBeLessThan(1.05);
 });
 
-it.each(["writes now and then", "counts, ordered"] as const)(
+it.each(variants(["writes now and then"], ["counts, ordered"]))(
   "others keep their share beside a client that %s",
   async (client) => {
     const plan = { seed: 1, n: 4, f: 1, mode: "bft", rotation: 0, delayUs: 25_000, sessions: 1 } as const;

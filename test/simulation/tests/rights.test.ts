@@ -1,25 +1,26 @@
 /** A lying client under an administrator's hand, in whole simulated worlds with faults (protocol section 2, "Rights"). */
 import { expect, test } from "vitest";
+import { searched } from "../../support/soak.ts";
 import { drawOddPlan, drawPlan } from "../plan.ts";
 import { runSeed } from "../run.ts";
 import { rights } from "../targeted/rights.ts";
 
 test("no command runs without the right to its keys, whatever breaks meanwhile", async () => {
   const counts: Record<string, number> = {};
-  for (let seed = 1; seed <= 12; seed++) {
+  for (let seed = 1; seed <= searched(12, 2); seed++) {
     const plan = { ...drawOddPlan(seed), mallory: true, rights: true };
     const report = await runSeed({ seed, plan });
     expect(report.failure, `seed ${seed}`).toBeNull();
     for (const [name, count] of Object.entries(report.counts)) counts[name] = (counts[name] ?? 0) + count;
   }
   // Else nothing was granted, or nothing tried.
-  expect(counts["registrar: orders executed"]).toBeGreaterThan(20);
-  expect(counts["mallory: NOT_PERMITTED"]).toBeGreaterThan(5);
+  expect(counts["registrar: orders executed"]).toBeGreaterThan(searched(20, 3));
+  expect(counts["mallory: NOT_PERMITTED"]).toBeGreaterThan(searched(5, 0));
 }, 240_000);
 
 test("from level 2 on a client with limited rights learns and changes nothing of others", async () => {
   const counts: Record<string, number> = {};
-  for (let seed = 1; seed <= 6; seed++) {
+  for (let seed = 1; seed <= searched(6, 1); seed++) {
     const plan = { ...drawPlan(seed), mallory: true, rights: true, storeUs: 0 };
     const report = await runSeed({ seed, plan });
     expect(report.failure, `seed ${seed}`).toBeNull();
@@ -31,5 +32,5 @@ test("from level 2 on a client with limited rights learns and changes nothing of
 }, 240_000);
 
 test("execution agrees with a naive model of grants, revocations and time", () => {
-  for (let seed = 1; seed <= 60; seed++) rights(seed);
+  for (let seed = 1; seed <= searched(60); seed++) rights(seed);
 });

@@ -1,11 +1,12 @@
 import { expect, it } from "vitest";
+import { searched } from "../../support/soak.ts";
 import { seeded } from "../random.ts";
 import { mirrored, PARTITIONS, ROLES, runScenario, scenarioName, scenarioOf, scenarios } from "../twins.ts";
 
 it("a random sample of Twins: two of one identity break nothing, and the rest goes on without one of them", () => {
   const random = seeded(2);
   let early = 0;
-  for (let drawn = 0; drawn < 200; drawn++) {
+  for (let drawn = 0; drawn < searched(200); drawn++) {
     const scenario = {
       twin: random.pick(ROLES),
       partitions: Array.from({ length: 4 }, () => random.below(PARTITIONS)),
@@ -19,13 +20,13 @@ it("a random sample of Twins: two of one identity break nothing, and the rest go
       throw new Error(`replay it: npm run sim -- --twins --scenario ${name} --trace`, { cause: error });
     }
   }
-  expect(early).toBeGreaterThan(200);
+  expect(early).toBeGreaterThan(searched(200));
 });
 
 it("and where leaders take turns", () => {
   const random = seeded(3);
   let early = 0;
-  for (let drawn = 0; drawn < 100; drawn++) {
+  for (let drawn = 0; drawn < searched(100); drawn++) {
     const scenario = {
       twin: random.pick([0, 1, 2, 3]),
       partitions: Array.from({ length: 4 }, () => random.below(PARTITIONS)),
@@ -38,7 +39,7 @@ it("and where leaders take turns", () => {
       throw new Error(`replay it: npm run sim -- --twins --scenario ${name} --trace`, { cause: error });
     }
   }
-  expect(early).toBeGreaterThan(100);
+  expect(early).toBeGreaterThan(searched(100));
 });
 
 it("the same scenario has the same trace, and its name is all that a replay needs", () => {

@@ -8,6 +8,7 @@ import { certificateChecks } from "../../../protocol/ordering/certificate.ts";
 import { type Message, statusStatement, writeStatement } from "../../../protocol/ordering/messages.ts";
 import { faultsTolerated, type Mode, memberOf, type ReplicaId, type View } from "../../../protocol/ordering/view.ts";
 import type { Driver } from "../../../server/replica/driver.ts";
+import { variants } from "../../support/soak.ts";
 import { Administrator, addressAt, administratorIn } from "../administration.ts";
 import { AgreementChecker } from "../checkers/agreement.ts";
 import { StateRootsChecker } from "../checkers/state-roots.ts";
@@ -166,7 +167,7 @@ describe("7: the present view decides who may lose a disk", () => {
   }
 
   const CASES = (["bft", "cft"] as const).flatMap((mode) =>
-    [16, 1_000].flatMap((checkpointPeriod) => [0, 1].map((id) => ({ mode, checkpointPeriod, id }))),
+    [16, 1_000].flatMap((checkpointPeriod) => variants([1], [0]).map((id) => ({ mode, checkpointPeriod, id }))),
   );
 
   it.each(CASES)("from one to four: %o votes again", async ({ id, ...sizes }) => {

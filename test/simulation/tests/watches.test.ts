@@ -8,6 +8,7 @@ import { open } from "../../../client/open.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";
 import { STORE_LEVEL } from "../../support/levels.ts";
+import { variants } from "../../support/soak.ts";
 import { Administrator } from "../administration.ts";
 import { identityOf } from "../crypto.ts";
 import { WALL_START_MS } from "../machine.ts";
@@ -86,7 +87,7 @@ class Watched {
   }
 }
 
-test.each([1, 2])(
+test.each(variants([2], [1]))(
   "a watch tells every change once and in order, whatever breaks (seed %i)",
   async (seed) => {
     const world = worldOf(seed);

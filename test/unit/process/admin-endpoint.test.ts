@@ -1,8 +1,9 @@
 /** The admin port of a replica that moves (docs/operating/members.md, `kv view set-address`). */
 import { type AddressInfo, createServer, type Server } from "node:net";
-import { expect, test } from "vitest";
+import { beforeEach, expect, test, vi } from "vitest";
 import type { AdminOptions } from "../../../server/network/admin/admin.ts";
 import { AdminEndpoint } from "../../../server/process/admin-endpoint.ts";
+import { fakeTimers } from "../../support/virtual-time.ts";
 import { until } from "../network/links/tcp-harness.ts";
 
 const host = "127.0.0.1";
@@ -24,19 +25,22 @@ async function takenPort(): Promise<{ taken: Server; port: number }> {
   return { taken, port: (taken.address() as AddressInfo).port };
 }
 
+beforeEach(() => fakeTimers("Timeout"));
+
 test("a port that is taken is tried again, once it is said; meanwhile the one before answers", async () => {
   const { taken, port } = await takenPort();
   const lines: string[] = [];
   const say = (_detail: object, message: string) => lines.push(message);
   const logger = { info: say, warn: say, error: say };
-  const endpoint = await AdminEndpoint.open({ routes, logger, retryMs: 20 }, { host, port: 0 });
+  const endpoint = await AdminEndpoint.open({ routes, logger }, { host, port: 0 });
   try {
     const before = Number(new URL(endpoint.url).port);
     await endpoint.move({ host, port });
     expect([await answers(before), lines]).toEqual([true, [`the admin port stays at ${endpoint.url} for now`]]);
-    await new Promise((resolve) => setTimeout(resolve, 200));
+    await vi.advanceTimersByTimeAsync(5_000);
     expect([await answers(before), lines.length]).toEqual([true, 1]);
     await new Promise((resolve) => taken.close(resolve));
+    await vi.advanceTimersByTimeAsync(5_000);
     await until(() => lines.at(-1) === "the admin port has moved", "the move");
     expect([await answers(port), await answers(before)]).toEqual([true, false]);
   } finally {
@@ -47,12 +51,12 @@ test("a port that is taken is tried again, once it is said; meanwhile the one be
 
 test("told to go elsewhere while it waits for a port, it does not go back there", async () => {
   const { taken, port } = await takenPort();
-  const endpoint = await AdminEndpoint.open({ routes, logger: SILENT, retryMs: 20 }, { host, port: 0 });
+  const endpoint = await AdminEndpoint.open({ routes, logger: SILENT }, { host, port: 0 });
   try {
     const { url } = endpoint;
     await Promise.all([endpoint.move({ host, port }), endpoint.move({ host, port: 0 })]);
     await new Promise((resolve) => taken.close(resolve));
-    await new Promise((resolve) => setTimeout(resolve, 100));
+    await vi.advanceTimersByTimeAsync(5_000);
     expect([endpoint.url, await answers(port)]).toEqual([url, false]);
   } finally {
     taken.close();
@@ -62,11 +66,11 @@ test("told to go elsewhere while it waits for a port, it does not go back there"
 
 test("who closes it before ends the tries", async () => {
   const { taken, port } = await takenPort();
-  const endpoint = await AdminEndpoint.open({ routes, logger: SILENT, retryMs: 20 }, { host, port: 0 });
+  const endpoint = await AdminEndpoint.open({ routes, logger: SILENT }, { host, port: 0 });
   await endpoint.move({ host, port });
   await endpoint.close();
   await new Promise((resolve) => taken.close(resolve));
-  await new Promise((resolve) => setTimeout(resolve, 100));
+  await vi.advanceTimersByTimeAsync(5_000);
   expect(await answers(port)).toBe(false);
 });
 
@@ -75,7 +79,7 @@ test("a first address that is not there yet is tried again, and the replica does
   const say = (_detail: object, message: string) => lines.push(message);
   const logger = { info: say, warn: say, error: say };
   // Reserved for documentation: no machine has it.
-  const endpoint = await AdminEndpoint.open({ routes, logger, retryMs: 20 }, { host: "192.0.2.9", port: 7002 });
+  const endpoint = await AdminEndpoint.open({ routes, logger }, { host: "192.0.2.9", port: 7002 });
   try {
     expect([endpoint.url, lines]).toEqual([
       "http://192.0.2.9:7002/",

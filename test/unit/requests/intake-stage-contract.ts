@@ -294,7 +294,10 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       for (let count = 0; count < 50; count++) stage.submit(connection, client.send());
       await stage.stage.close();
       const judged = stage.outcomes.length;
-      await new Promise((resolve) => setTimeout(resolve, 50));
+      // Work of the closed stage would have ended before that of a later one.
+      const later = started();
+      later.submit(later.connect(client), client.send());
+      await later.words(1);
       expect(stage.outcomes.length).toBe(judged);
     });
   });

@@ -63,7 +63,9 @@ describe("update", () => {
       if (calls++ === 0) await numbers.put("n", 10);
       return (value ?? 0) + 1;
     });
-    expect(await awaited(increment, clock)).toEqual({ value: 11, revision: 2n });
+    // The pause between two attempts uses the system's clock.
+    await expect.poll(() => clock.advance(100).then(() => calls)).toBe(2);
+    expect(await answerOf(clock, increment, 100)).toEqual({ value: 11, revision: 2n });
     expect(calls).toBe(2);
   });
 
@@ -77,16 +79,3 @@ describe("update", () => {
     expect(await answerOf(clock, kv.get("n"), 100)).toBeNull();
   });
 });
-
-/** The pause between two tries runs on real time. */
-async function awaited<T>(promise: Promise<T>, clock: { advance(ms: number): Promise<void> }): Promise<T> {
-  let done = false;
-  void promise.finally(() => {
-    done = true;
-  });
-  while (!done) {
-    await clock.advance(20);
-    await new Promise((resolve) => setTimeout(resolve, 1));
-  }
-  return promise;
-}

@@ -1,5 +1,5 @@
 /** The client's WebSockets on Node (client/transports/transport-ws.ts), against servers of `ws` and uWebSockets.js and against broken servers. */
-import { hash, randomBytes } from "node:crypto";
+import { hash } from "node:crypto";
 import { mkdtempSync, rmSync } from "node:fs";
 import https from "node:https";
 import net, { type AddressInfo } from "node:net";
@@ -13,6 +13,7 @@ import { webSockets } from "../../../../client/transports/transport-ws.ts";
 import { FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import type { Member } from "../../../../protocol/ordering/view.ts";
 import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
+import { randomBytes } from "../../../support/random.ts";
 import { madeCertificate } from "../../network/certificates.ts";
 
 const PATIENT = { timeout: 60_000 };
@@ -226,7 +227,7 @@ describe("opening", () => {
     const port = await rawServer(async (socket, accepting) => {
       socket.setNoDelay(true);
       for (const byte of Buffer.concat([Buffer.from(accepting), serverFrame(OPCODES.BINARY, GREETING)])) {
-        await new Promise((resolve) => socket.write(Uint8Array.of(byte), () => setTimeout(resolve, 1)));
+        await new Promise((resolve) => socket.write(Uint8Array.of(byte), () => setImmediate(resolve)));
       }
     });
     await dial(port).received(1);

@@ -271,7 +271,7 @@ describe("admin", () => {
     request.end();
     await waiting;
     request.destroy();
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await get("/livez");
     answer("late");
     expect((await get("/livez")).status).toBe(200);
     expect(errors).toEqual([]);

@@ -1,4 +1,6 @@
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { syncBuiltinESMExports } from "node:module";
+import hooks from "node:perf_hooks";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import { Metrics } from "../../../../server/network/admin/metrics.ts";
 
 describe("metrics", () => {
@@ -81,14 +83,21 @@ describe("metrics", () => {
   test("a blocked event loop shows as lag, and the next scrape is without it", async () => {
     const maxLag = async () =>
       Number((await lines()).find((line) => line.startsWith("quorate_nodejs_eventloop_lag_max"))?.split(" ")[1]);
-    const blocked = async () => {
-      await new Promise((resolve) => setTimeout(resolve, 1_100));
-      Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 1_200);
-      await new Promise((resolve) => setTimeout(resolve, 10));
-      return maxLag();
-    };
-    await expect.poll(blocked, { timeout: 20_000 }).toBeGreaterThan(0.5);
-    await expect.poll(maxLag, { timeout: 20_000, interval: 300 }).toBeLessThan(0.25);
+    const periods = Object.assign(hooks.createHistogram(), { enable: vi.fn(), disable: vi.fn() });
+    const monitor = vi.spyOn(hooks, "monitorEventLoopDelay").mockReturnValue(periods);
+    // prom-client gets a histogram of its own.
+    monitor.mockReturnValueOnce(Object.assign(hooks.createHistogram(), { enable: vi.fn(), disable: vi.fn() }));
+    syncBuiltinESMExports();
+    metrics.close();
+    metrics = new Metrics();
+    await lines();
+    monitor.mockRestore();
+    syncBuiltinESMExports();
+    expect(periods.enable).toHaveBeenCalled();
+    periods.record(1_200e6);
+    expect(await maxLag()).toBeCloseTo(0.7);
+    periods.record(500e6);
+    expect(await maxLag()).toBeCloseTo(0);
   });
 
   test("labels an attacker can vary are bounded, and every rejection is still counted", async () => {

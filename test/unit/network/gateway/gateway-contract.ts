@@ -1,7 +1,7 @@
 /** The suite that every carrier of the client gateway must pass (server/network/base/contract.ts, client-session.ts). */
 
 import { connect as dialTcp, type Socket } from "node:net";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import WebSocket from "ws";
 import type { Transport } from "../../../../client/base/ports.ts";
 import { encrypting } from "../../../../client/transports/encryption.ts";
@@ -30,6 +30,7 @@ import {
 import type { ClientConnection, Gateway, GatewayEvents } from "../../../../server/network/base/contract.ts";
 import { type GatewayLimits, PLAIN_REASON } from "../../../../server/network/gateway/client-session.ts";
 import { openGateway } from "../../../../server/network/gateway/gateway.ts";
+import { fakeTimers } from "../../../support/virtual-time.ts";
 import type { MadeCertificate } from "../certificates.ts";
 import { freePort } from "../free-port.ts";
 import { until } from "../links/tcp-harness.ts";
@@ -656,10 +657,12 @@ export function gatewayContract(
     });
 
     test("who does not authenticate in time is closed, who did stays", async () => {
-      // Not so short that the good one would be late on a busy machine.
+      fakeTimers("Interval", "performance");
       await openWith({ handshakeMs: 2_000 });
       const good = await login(1);
       const silent = open();
+      await silent.hello();
+      vi.advanceTimersByTime(2_500);
       expect(await silent.closed()).toBe(CLOSE_CODES.UNAUTHENTICATED);
       expect(server.codes()).toEqual(["HANDSHAKE_TIMEOUT"]);
       good.socket.send(request("x"));

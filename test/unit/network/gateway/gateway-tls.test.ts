@@ -88,8 +88,7 @@ test("a request may come byte by byte; who sends nothing, or garbage after the f
   };
   const slow = dial();
   for (const part of ["G", "ET / HT", "TP/1.1\r\nHost: a\r\n\r\n"]) {
-    slow.write(part);
-    await new Promise((resolve) => setTimeout(resolve, 20));
+    await new Promise((resolve) => slow.write(part, () => setImmediate(resolve)));
   }
   await until(() => slow.answer.startsWith("HTTP/1.1 426"), "the answer to a slow request");
   const [silent, garbage] = [dial(), dial()];
@@ -110,7 +109,7 @@ test("connections that are reset at any moment harm nobody", async () => {
   for (let round = 0; round < 10; round++) {
     const secure = connectTls({ port, host: "127.0.0.1", ca: first.cert }).on("error", () => undefined);
     if (round % 2 === 0) await new Promise((resolve) => secure.once("secureConnect", resolve));
-    else await new Promise((resolve) => setTimeout(resolve, round));
+    else for (let turn = 0; turn < round; turn++) await new Promise(setImmediate);
     secure.destroy();
   }
   expect(await hello(`wss://127.0.0.1:${port}/`, first.cert)).toBeGreaterThan(32);

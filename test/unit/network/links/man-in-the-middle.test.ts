@@ -3,7 +3,6 @@
  * links, gateways and clients, with a program between them on loopback.
  */
 import { connect, createServer, type Socket } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import { describe, expect, onTestFinished, test } from "vitest";
 import WebSocket, { WebSocketServer } from "ws";
 import { systemClock } from "../../../../client/base/clock.ts";
@@ -248,7 +247,6 @@ describe("between a client that connects for the first time and a replica", () =
     // The client may send a request only when it is ready.
     expect([ready, send()]).toEqual([succeeds, succeeds]);
     if (succeeds) await until(() => requests.length > 0, "the request");
-    else await sleep(50);
     expect(requests).toEqual(succeeds ? ["secret"] : []);
     expect(connection.encrypted).toBe(succeeds);
     expect(Buffer.concat(middle.seen).includes("secret")).toBe(false);

@@ -1,11 +1,11 @@
 /** Links of the chain of views brought to replicas that know nobody any more (protocol section 7), and lies in their place. */
-import { type AddressInfo, connect, createServer, type Socket } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { type AddressInfo, connect, createServer, Socket } from "node:net";
+import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { Writer } from "../../../../protocol/base/layout.ts";
 import { LINK_BYTES_MAX, LINKS_PER_ANSWER_MAX, WIRE_VERSION } from "../../../../protocol/base/limits.ts";
 import type { ChainPort, PeerAddress } from "../../../../server/network/links/presentation.ts";
+import { fakeTimers } from "../../../support/virtual-time.ts";
 import { Recorder } from "./links-contract.ts";
 import { CLUSTER, TcpHarness, until } from "./tcp-harness.ts";
 
@@ -15,10 +15,6 @@ const GONE = 3;
 /** Are members now; of each pair the lower id dials. */
 const LOWER = 0;
 const HIGHER = 2;
-/** Time for several looks of those that have a `silenceMs` of 100. */
-const LOOKS_MS = 200;
-/** Long enough that a link is not lost because the machine is busy; there are several looks in it. */
-const LINKED_SILENCE_MS = 1_000;
 /** Not so short that somebody who speaks at once would be late on a busy machine. */
 const HANDSHAKE_MS = 1_500;
 const MAGIC = 0x5142_5631;
@@ -148,23 +144,32 @@ test("large links come a few at a time, until all are there", async () => {
   expect(chain.offered.map((links) => links.length)).toEqual([4, 4]);
 });
 
+function dialsWithin(ms: number): number {
+  const dials = vi.spyOn(Socket.prototype, "connect");
+  onTestFinished(() => dials.mockRestore());
+  vi.advanceTimersByTime(ms);
+  return dials.mock.calls.length;
+}
+
 test("nothing is brought where the cluster is in its first view", async () => {
   const members = [harness.member(SLEEPER), harness.member(HIGHER)];
-  await harness.start(HIGHER, new Recorder(), { members, chain: new Chain(0), limits: { silenceMs: 100 } });
-  await sleep(LOOKS_MS);
-  expect(chain.offered).toEqual([]);
+  fakeTimers("Interval");
+  const theirs = new Chain(0);
+  await harness.start(HIGHER, new Recorder(), { members, chain: theirs, limits: { silenceMs: 100 } });
+  expect(dialsWithin(200)).toBe(0);
+  theirs.grow(2);
+  expect(dialsWithin(200)).toBe(1);
 });
 
 test("nothing is brought to somebody with a link", async () => {
   const members = [harness.member(SLEEPER), harness.member(GONE)];
   const theirs = { chain: new Chain(0), seen: new Recorder() };
-  const limits = { silenceMs: LINKED_SILENCE_MS };
+  const limits = { silenceMs: 100 };
+  fakeTimers("Interval");
   await harness.start(GONE, theirs.seen, { members, chain: theirs.chain, limits });
   await until(() => seen.count(`+${GONE}`) + theirs.seen.count(`+${SLEEPER}`) === 2, "a link");
   theirs.chain.grow(7);
-  await sleep(LINKED_SILENCE_MS);
-  // If the link was lost meanwhile, there was something to bring.
-  expect(theirs.seen.count(`-${SLEEPER}`) > 0 || chain.offered.length === 0).toBe(true);
+  expect(dialsWithin(75)).toBe(0);
 });
 
 test("who has nothing new is sent away without a fault", async () => {

@@ -1,6 +1,5 @@
-import { connect, createServer, type Server, type Socket } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { connect, createServer, type Server, Socket } from "node:net";
+import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { GCM_MARK } from "../../../../protocol/crypto/frame-cipher.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
@@ -15,6 +14,7 @@ import {
   peerSecret,
 } from "../../../../server/network/links/handshake.ts";
 import { nonceOf, VOCABULARY } from "../../../../server/network/links/vocabulary.ts";
+import { fakeTimers } from "../../../support/virtual-time.ts";
 import { linksContract, Recorder } from "./links-contract.ts";
 import { CLUSTER, TcpHarness, until } from "./tcp-harness.ts";
 
@@ -223,17 +223,16 @@ describe.each<[string, () => Uint8Array]>([
   test("a slow handshake is cut at the deadline, whether silent or dripping", async () => {
     await victim.close();
     seen = new Recorder();
-    // Not so short that the honest member, too, would be late on a busy machine.
-    victim = await harness.start(VICTIM, seen, { limits: { handshakeMs: 1_500 } });
+    victim = await harness.start(VICTIM, seen, { limits: { handshakeMs: 60_000 } });
     await until(() => victim.connected().includes(HONEST), "honest again");
+    fakeTimers("Timeout");
     const silent = await raw();
     const dripping = await raw();
-    const drip = setInterval(() => dripping.socket.write(Uint8Array.of(0)), 600);
-    try {
-      await until(() => silent.closed() && dripping.closed(), "both cut");
-    } finally {
-      clearInterval(drip);
-    }
+    await until(() => {
+      dripping.socket.write(Uint8Array.of(0));
+      vi.advanceTimersByTime(40_000);
+      return silent.closed() && dripping.closed();
+    }, "both cut");
     await faultsAre("LINK_TIMEOUT", "LINK_TIMEOUT");
     await healthy();
   });
@@ -367,18 +366,18 @@ describe.each<[string, () => Uint8Array]>([
   test("a link that falls silent is dropped, one that talks is not", async () => {
     await victim.close();
     seen = new Recorder();
+    fakeTimers("Interval");
     victim = await harness.start(VICTIM, seen, { limits: { silenceMs: 200 } });
     await until(() => victim.connected().includes(HONEST), "honest again");
-    const beat = setInterval(() => {
+    const { closed } = await authenticated();
+    await until(() => victim.connected().includes(LIAR), "the link");
+    for (let beat = 1; beat <= 5; beat++) {
       honest.send(VICTIM, Buffer.from("beat"));
       honest.flush();
-    }, 20);
-    try {
-      const { closed } = await authenticated();
-      await until(closed, "dropped");
-    } finally {
-      clearInterval(beat);
+      await until(() => seen.messages.length === beat, "the beat");
+      vi.advanceTimersByTime(50);
     }
+    await until(closed, "dropped");
     expect(seen.faults).toMatchObject([{ from: LIAR, code: "LINK_TIMEOUT" }]);
     expect(seen.count(`-${HONEST}`)).toBe(0);
   });
@@ -392,9 +391,14 @@ describe.each<[string, () => Uint8Array]>([
         reports.push({ peer, ...last });
       }
     }
-    await harness.start(LIAR, new Reporting(), { limits: { silenceMs: 40 } });
-    await until(() => reports.length > 0, "a report");
-    await sleep(200);
+    await honest.close();
+    fakeTimers("Interval");
+    const dials = vi.spyOn(Socket.prototype, "connect");
+    onTestFinished(() => dials.mockRestore());
+    const members = [harness.member(LIAR), harness.member(VICTIM)];
+    await harness.start(LIAR, new Reporting(), { members, limits: { silenceMs: 40 } });
+    await until(() => dials.mock.calls.length > 1, "a redial");
+    vi.advanceTimersByTime(1_000);
     expect(reports).toEqual([{ peer: VICTIM, address: `127.0.0.1:${port}`, reason: "ECONNREFUSED" }]);
   });
 

@@ -156,7 +156,7 @@ describe("a directory copied while it is written", () => {
     })();
     let sound = 0;
     for (let image = 0; image < 12; image++) {
-      await new Promise((resolve) => setTimeout(resolve, 20));
+      await expect.poll(() => storage.journal.last, { interval: 5 }).toBeGreaterThan(10 * image);
       // The state first: it is never ahead of its journal then. Files that vanish meanwhile are not in the image.
       for (const store of ["state", "journal"]) {
         await cp(join(directory, store), join(copy, store), { recursive: true, force: true }).catch((cause) => {
