@@ -8,12 +8,15 @@ const source = (path: string): string => fileURLToPath(new URL(path, import.meta
 
 /** Set by CI: where the JSON report of the run goes. */
 const report = process.env.QUORATE_TEST_REPORT;
+/** Without a terminal, only failures and the totals are printed. */
+const reporter = process.stdout.isTTY ? "dot" : "minimal";
 
 const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
 
 /** Tiers run one after another, so that no search competes with a real cluster. Tests that often wait get a third worker. */
 const TIERS = [
   { name: "unit", include: testsIn("unit", "scenario"), maxWorkers: 2 },
+  { name: "component", include: testsIn("component"), maxWorkers: 3 },
   { name: "simulation", include: testsIn("simulation", "fuzz"), maxWorkers: 2 },
   { name: "system", include: SOAK ? testsIn("system", "soak") : testsIn("system"), maxWorkers: 3 },
   // `npm run test:deploy` builds the image for these, and gives them a network.
@@ -41,6 +44,7 @@ export default defineConfig({
     execArgv: ["--min-semi-space-size=32", "--max-semi-space-size=32", "--single-threaded-gc"],
     // Node.js parses this file at each start, which doubles the time of one. Tests reach only loopback.
     env: { NODE_EXTRA_CA_CERTS: "" },
-    reporters: report ? ["default", ["json", { outputFile: report }]] : ["default"],
+    silent: "passed-only",
+    reporters: report ? [reporter, ["json", { outputFile: report }]] : [reporter],
   },
 });

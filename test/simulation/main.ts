@@ -21,7 +21,7 @@ const USAGE = `npm run sim -- [options]
   --distant      machines and clients stand at sites with long and uneven delays
   --seed S       one seed alone
   --trace        what happens in it, line by line
-  --odd          that seed with odd settings, as test/simulation/tests/run.test.ts keeps it
+  --odd          that seed with odd settings, as test/simulation/tests/kept-seeds.test.ts keeps it
   --core ...     cores alone, without driver, disk and SDK: several times faster
   --twins ...    every scenario in which one replica runs twice
   --guided ...   the search for schedules close to trouble

@@ -2,9 +2,9 @@
 import { fork, spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { describe, expect, it } from "vitest";
-import { type Report, runSeed } from "../run.ts";
+import { type Report, runSeed } from "../simulation/run.ts";
 
-const ROOT = fileURLToPath(new URL("../../../", import.meta.url));
+const ROOT = fileURLToPath(new URL("../../", import.meta.url));
 const FAILURES = [
   { plant: "violation", exit: 129 },
   { plant: "stall", exit: 128 },
@@ -45,7 +45,7 @@ describe("npm run sim", () => {
   });
 
   it("gives the same run in a worker process, whatever ran there before", async () => {
-    const child = fork(new URL("../worker.ts", import.meta.url), { execArgv: ["--import", "tsx"] });
+    const child = fork(new URL("../simulation/worker.ts", import.meta.url), { execArgv: ["--import", "tsx"] });
     const elsewhere = (seed: number): Promise<Report> =>
       new Promise((resolve) => {
         child.once("message", (report) => resolve(report as Report));

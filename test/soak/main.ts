@@ -1,0 +1,35 @@
+/** `npm run soak [-- STAGE...]`: the checks that are too slow or too random for CI. A failed stage does not stop the later ones. */
+import { spawnSync } from "node:child_process";
+import { randomInt } from "node:crypto";
+
+const seed = process.env.QUORATE_TEST_SEED ?? String(randomInt(1_000_000_000));
+const tier = (name: string): string => `npx vitest run --project ${name}`;
+
+const STAGES: Readonly<Record<string, string>> = {
+  unit: tier("unit"),
+  component: tier("component"),
+  simulation: tier("simulation"),
+  system: tier("system"),
+  seeds: `npm run sim -- --from ${seed} --seeds 300`,
+  distant: `npm run sim -- --from ${seed} --seeds 50 --distant`,
+  cores: `npm run sim -- --core --from ${seed} --seeds 300`,
+  fuzz: "npm run fuzz -- 60",
+  "planted-bugs": "npm run planted-bugs",
+};
+
+const chosen = process.argv.length > 2 ? process.argv.slice(2) : Object.keys(STAGES);
+if (chosen.some((name) => !Object.hasOwn(STAGES, name))) {
+  console.error(`usage: npm run soak -- [${Object.keys(STAGES).join("] [")}]`);
+  process.exit(2);
+}
+
+const env = { ...process.env, QUORATE_TEST_SOAK: "1", QUORATE_TEST_SEED: seed };
+const failed = chosen.filter((name) => {
+  console.log(`soak: ${name}, seed ${seed}`);
+  return spawnSync(STAGES[name] as string, { shell: true, stdio: "inherit", env }).status !== 0;
+});
+console.log(`soak: ${chosen.length - failed.length} of ${chosen.length} stages passed`);
+if (failed.length > 0) {
+  console.log(`repeat with: QUORATE_TEST_SEED=${seed} npm run soak -- ${failed.join(" ")}`);
+  process.exitCode = 1;
+}
