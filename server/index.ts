@@ -30,12 +30,11 @@
 export { bytesOf, type Digest, hex, latin1, textOf, utf8 } from "../protocol/base/bytes.ts";
 export { type ErrorCode, Malformed, QuorateError } from "../protocol/base/errors.ts";
 export type { ReplyStatus } from "../protocol/gateway/client-frames.ts";
+export type { Alarm, PeerStatus, ReplicaStatus } from "../protocol/status.ts";
 export { EVERY_KEY, type KeyRange, rangeOfKey } from "../protocol/store/key-ranges.ts";
 export type { Stamp } from "../protocol/store/stamp.ts";
 export { loadServerConfig, type ServerConfig } from "./config.ts";
-export type { PeerStatus, ReplicaStatus } from "./health/status.ts";
 export { Replica, type ReplicaOptions, serve } from "./library.ts";
-export type { Alarm } from "./ports/alarm.ts";
 export type { DriverLogger } from "./ports/logger.ts";
 export type { Replier, ReplyToSend, RequestToVerify, RequestVerifier } from "./requests/request-hooks.ts";
 export type {

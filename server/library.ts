@@ -5,8 +5,8 @@
  */
 import { QuorateError } from "../protocol/base/errors.ts";
 import { isLevelUnknown } from "../protocol/base/levels.ts";
+import type { ReplicaStatus } from "../protocol/status.ts";
 import { loadServerConfig, type ServerConfig } from "./config.ts";
-import type { ReplicaStatus } from "./health/status.ts";
 import { AddressWait } from "./network/base/address-wait.ts";
 import { eraseKeys, RETIRED_SUFFIX } from "./ports/erase-keys.ts";
 import { standardError } from "./ports/log-output.ts";

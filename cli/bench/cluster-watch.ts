@@ -4,9 +4,10 @@
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Asker } from "../../client/admin/network.ts";
-import { askReplicas, type ReplicaStatus, type StatusAnswer } from "../../client/admin/replica-status.ts";
+import { askReplicas, type StatusAnswer } from "../../client/admin/replica-status.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf } from "../../protocol/membership/cluster.ts";
+import type { ReportedStatus } from "../../protocol/status.ts";
 
 const WATCH_MS = 100;
 const ANSWER_MS_MAX = 1_000;
@@ -28,7 +29,7 @@ export class ClusterNews {
     const lines: string[] = [];
     if (problem !== null && answeredBefore) lines.push(`replica ${replica}: ${problem}`);
     if (problem === null && !answeredBefore) lines.push(`replica ${replica} answers again`);
-    const statuses = [...this.#answers.values()].flatMap(({ status }): ReplicaStatus[] => (status ? [status] : []));
+    const statuses = [...this.#answers.values()].flatMap(({ status }): ReportedStatus[] => (status ? [status] : []));
     const credible = statuses.sort((a, b) => b.regency - a.regency)[this.#weakQuorum - 1];
     if (credible === undefined || credible.regency <= (this.#regency ?? -1)) return lines;
     if (this.#regency !== null) lines.push(`regency ${credible.regency}, replica ${credible.leader} leads`);

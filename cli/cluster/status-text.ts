@@ -1,18 +1,13 @@
 /** The replicas' unproven reports, as the output of `kv status`. */
 
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../client/admin/measurements.ts";
-import {
-  levelInForce,
-  levelsIn,
-  type RecoveryStatus,
-  type ReplicaStatus,
-  type StatusAnswer,
-} from "../../client/admin/replica-status.ts";
+import { levelInForce, levelsIn, type StatusAnswer } from "../../client/admin/replica-status.ts";
 import { versionText } from "../../files/version.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { quoted } from "../../protocol/config/json-text.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import type { Mode } from "../../protocol/ordering/view.ts";
+import type { RecoveryStatus, ReportedStatus } from "../../protocol/status.ts";
 import { formatDurationMs } from "../terminal/duration.ts";
 import { formatBytes, printableText, tableText } from "../terminal/text.ts";
 import { gainsEnough, leaderAdvice } from "./leader-advice.ts";
@@ -60,11 +55,11 @@ function shareOf({ bytes, bytesTotal }: RecoveryStatus): number {
   return bytesTotal > 0 ? Math.min(100, Math.floor((100 * bytes) / bytesTotal)) : 0;
 }
 
-function stateOf(status: ReplicaStatus, lag: number): string {
+function stateOf(status: ReportedStatus, lag: number): string {
   return printableText(status.state ?? (lag === 0 ? "ready" : "behind"));
 }
 
-function stateCell(status: ReplicaStatus, lag: number): string {
+function stateCell(status: ReportedStatus, lag: number): string {
   const state = stateOf(status, lag);
   return status.recovery ? `${state} ${shareOf(status.recovery)}%` : state;
 }
@@ -109,7 +104,7 @@ function levelOf(cluster: ClusterStatus): number | null {
   return levelInForce(cluster, said);
 }
 
-function wideCells({ checkpoints, log, disk, watches }: ReplicaStatus): string[] {
+function wideCells({ checkpoints, log, disk, watches }: ReportedStatus): string[] {
   const newest = checkpoints?.newest;
   const computing = checkpoints?.computing ? "+" : "";
   return [

@@ -4,12 +4,13 @@ import { dirname, join } from "node:path";
 import { createInterface } from "node:readline/promises";
 import { setTimeout as pause } from "node:timers/promises";
 import { type AdminAddress, askerOf } from "../../client/admin/admin-port.ts";
-import { askReplica, type ReplicaStatus } from "../../client/admin/replica-status.ts";
+import { askReplica } from "../../client/admin/replica-status.ts";
 import { type ClusterChoice, knownChain } from "../../client/files/known-cluster.ts";
 import { describesReplica } from "../../protocol/config/setting-variables.ts";
 import { shellPath } from "../../protocol/config/shell-words.ts";
 import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
+import type { ReportedStatus } from "../../protocol/status.ts";
 import { loadServerConfig, type ServerConfig } from "../../server/config.ts";
 import { listenAt, ownHost } from "../../server/process/listen-at.ts";
 import { followViews } from "../cluster/follow.ts";
@@ -210,6 +211,6 @@ async function untilVoting(
   writeErr(io, `kv: replica ${admin.id} votes again\n`);
 }
 
-function progressOf(status: ReplicaStatus): string {
+function progressOf(status: ReportedStatus): string {
   return status.recovery ? recoveryText(status.recovery) : printableText(status.state ?? "running");
 }

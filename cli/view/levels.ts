@@ -2,9 +2,10 @@
 
 import { askMember } from "../../client/admin/member-ports.ts";
 import type { Network } from "../../client/admin/network.ts";
-import { levelInForce, levelsIn, parseStatus, type ReplicaStatus } from "../../client/admin/replica-status.ts";
+import { levelInForce, levelsIn } from "../../client/admin/replica-status.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import { parseStatus, type ReportedStatus } from "../../protocol/status.ts";
 import { usageError } from "../terminal/exit.ts";
 
 const REQUEST_MS_MAX = 2_000;
@@ -22,12 +23,12 @@ export async function levelsOf(network: Network, view: View, timeoutMs?: number)
 }
 
 /** Members that do not answer are left out. */
-export async function statusesOf(network: Network, view: View, timeoutMs?: number): Promise<readonly ReplicaStatus[]> {
+export async function statusesOf(network: Network, view: View, timeoutMs?: number): Promise<readonly ReportedStatus[]> {
   const asked = await Promise.all(view.members.map((member) => askStatus(network, member, timeoutMs)));
   return asked.filter((status) => status !== null);
 }
 
-export function levelsAmong(view: View, statuses: readonly ReplicaStatus[]): Levels {
+export function levelsAmong(view: View, statuses: readonly ReportedStatus[]): Levels {
   const said = statuses.map((status) => ({ id: status.replica, ...levelsIn(status) }));
   return {
     inForce: levelInForce(
@@ -42,7 +43,7 @@ export async function askStatus(
   network: Network,
   member: Member,
   timeoutMs = REQUEST_MS_MAX,
-): Promise<ReplicaStatus | null> {
+): Promise<ReportedStatus | null> {
   const answer = await askMember(member, "/status", { asker: null, ...network, timeoutMs, bytesMax: STATUS_BYTES_MAX });
   const status = answer.problem === null ? parseStatus(Buffer.from(answer.bytes).toString("utf8")) : null;
   return status?.replica === member.id ? status : null;

@@ -3,8 +3,8 @@
  * only what it has seen since its last start, and a faulty one may lie.
  */
 
-import type { ReplicaStatus } from "../../client/admin/replica-status.ts";
 import type { View } from "../../protocol/ordering/view.ts";
+import type { ReportedStatus } from "../../protocol/status.ts";
 import { tableText } from "../terminal/text.ts";
 
 export interface PlainClients {
@@ -16,7 +16,7 @@ export interface PlainClients {
   readonly newest: readonly { readonly client: string; readonly lastMs: number }[];
 }
 
-export function plainClientsAmong(view: View, statuses: readonly ReplicaStatus[]): PlainClients {
+export function plainClientsAmong(view: View, statuses: readonly ReportedStatus[]): PlainClients {
   const lastMs = new Map<string, number>();
   let count = 0;
   for (const { plainClients } of statuses) {

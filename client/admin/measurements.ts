@@ -1,5 +1,7 @@
 /** Disk use and round-trip times in the replicas' reports, for `kv status` and the console. Runs in browsers. */
-import type { ReplicaStatus, StatusAnswer } from "./replica-status.ts";
+
+import type { ReportedStatus } from "../../protocol/status.ts";
+import type { StatusAnswer } from "./replica-status.ts";
 
 /** What replica `from` reports about its link to `to`. */
 export interface RoundTrip {
@@ -9,7 +11,7 @@ export interface RoundTrip {
 }
 
 /** Includes the old stores that `kv recover` has moved aside. */
-export function bytesOnDisk(disk: NonNullable<ReplicaStatus["disk"]>): number {
+export function bytesOnDisk(disk: NonNullable<ReportedStatus["disk"]>): number {
   const { journalBytes, stateBytes, stagingBytes = 0, asideBytes = 0 } = disk;
   return journalBytes + stateBytes + stagingBytes + asideBytes;
 }

@@ -1,16 +1,18 @@
 /** Judges from the replicas' reports whether the cluster can order writes, for `kv status` and the console. */
-import type { ReplicaStatus, StatusAnswer } from "./replica-status.ts";
+
+import type { ReportedStatus } from "../../protocol/status.ts";
+import type { StatusAnswer } from "./replica-status.ts";
 
 /** States in which a replica votes, or will after the next decision. The first release reports no state. */
 const VOTING: readonly string[] = ["voting", "ready", "abstaining", "synchronizing", "catching up"];
 
-export function isVoting({ state = "voting", votes }: ReplicaStatus): boolean {
+export function isVoting({ state = "voting", votes }: ReportedStatus): boolean {
   return votes ?? VOTING.includes(state);
 }
 
 /** The replicas that vote, but have too few voters around them. */
 export function cutOff(answers: readonly StatusAnswer[], { n, quorum }: { n: number; quorum: number }): number[] {
-  const isCutOff = ({ peers = [] }: ReplicaStatus): boolean =>
+  const isCutOff = ({ peers = [] }: ReportedStatus): boolean =>
     n - peers.filter(({ connected, votes = connected }) => !votes).length < quorum;
   return answers.filter(({ status }) => status && isVoting(status) && isCutOff(status)).map(({ replica }) => replica);
 }

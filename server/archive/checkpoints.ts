@@ -15,6 +15,7 @@ import type { Crypto, Signer } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, rootStatement } from "../../protocol/ordering/image.ts";
 import type { SignedRoot } from "../../protocol/ordering/messages.ts";
 import { positionOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import type { CheckpointStatus } from "../../protocol/status.ts";
 import type { Journal, StateSnapshot, StateStore } from "../../storage/base/contract.ts";
 import { HeldImage, HeldImages } from "./checkpoint-images.ts";
 import { decodeRoots, encodeRoots, logNeededFrom, type OwnRoot, type RootKind, withRoot } from "./checkpoint-roots.ts";
@@ -66,17 +67,6 @@ export interface CheckpointsParts {
   readonly settledFrom: number;
   readonly clock: PaceClock;
   readonly port: CheckpointsPort;
-}
-
-export interface CheckpointStatus {
-  readonly newest: {
-    readonly instance: number;
-    readonly root: string;
-    readonly bytes: number;
-    readonly chunks: number;
-  } | null;
-  readonly computing: boolean;
-  readonly period: number;
 }
 
 export class Checkpoints {

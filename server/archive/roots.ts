@@ -8,7 +8,7 @@ import { ROOTS_KEPT } from "../../protocol/base/limits.ts";
 import { rootStatement } from "../../protocol/ordering/image.ts";
 import type { SignedRoot } from "../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import type { Alarm } from "../ports/alarm.ts";
+import type { Alarm } from "../../protocol/status.ts";
 import type { Verifier } from "../ports/verifier.ts";
 
 /** Signatures of one member that may be under verification at once. */

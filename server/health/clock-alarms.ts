@@ -2,8 +2,9 @@
  * Alarms for an agreed time (that of the newest decided batch) that is ahead of the clocks, and for a wrong local
  * clock. Checked once a second, so that an alarm can say when the problem began.
  */
+
+import type { Alarm } from "../../protocol/status.ts";
 import type { AgreedTime } from "../consensus/ordering/agreed-time.ts";
-import type { Alarm } from "../ports/alarm.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 type Times = Pick<AgreedTime, "aheadMs" | "clockCorrectionMs">;

@@ -2,8 +2,8 @@
  * The alarm CONNECTIONS_FULL, which names the limit: a replica cannot tell the reason to the program that it refuses.
  */
 
+import type { Alarm } from "../../protocol/status.ts";
 import type { SocketBudget } from "../network/base/socket-budget.ts";
-import type { Alarm } from "../ports/alarm.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 /** The alarm ends after this long without a refusal. The next refusal is logged again. */

@@ -1,5 +1,5 @@
 /** Remembers since when the disk is low or full, and notices when a full disk has space again. */
-import type { Alarm } from "../ports/alarm.ts";
+import type { Alarm } from "../../protocol/status.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 

@@ -7,8 +7,8 @@ import { join } from "node:path";
 import { syncPath } from "../../files/sync.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { Alarm } from "../../protocol/status.ts";
 import { exists, isMissing } from "../../storage/base/files.ts";
-import type { Alarm } from "../ports/alarm.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 const FOLDER = "evidence";

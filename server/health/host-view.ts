@@ -1,11 +1,12 @@
 /** What health checks and reports need of the host (process/host.ts). */
+
+import type { Alarm, TransferProgress } from "../../protocol/status.ts";
 import type { DiskUse, Storage } from "../../storage/base/contract.ts";
 import type { Views } from "../membership/views.ts";
 import type { Gateway, Links } from "../network/base/contract.ts";
-import type { Alarm } from "../ports/alarm.ts";
 import type { Driver } from "../replica/driver.ts";
 import type { Executor } from "../service/executor.ts";
-import type { Transfer, TransferProgress } from "../transfer/transfer.ts";
+import type { Transfer } from "../transfer/transfer.ts";
 
 export interface HostView {
   readonly stage: Stage;

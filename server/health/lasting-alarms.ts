@@ -1,7 +1,8 @@
 /** Alarms that outlast the stage that raised them, most until the process ends. */
+
+import type { Alarm } from "../../protocol/status.ts";
 import type { Repair } from "../../storage/base/contract.ts";
 import { KEPT_HISTORY_NOTE, type KeptHistory } from "../../storage/base/kept-history.ts";
-import type { Alarm } from "../ports/alarm.ts";
 import type { OtherHistory } from "../recovery/other-histories.ts";
 
 const MANUAL = 'see "Handle different histories" in docs/operating/recovery.md';

@@ -6,7 +6,7 @@ import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import { memberOf } from "../../protocol/ordering/view.ts";
-import type { Alarm } from "../ports/alarm.ts";
+import type { Alarm } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { Names } from "../service/names.ts";
 

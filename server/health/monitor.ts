@@ -2,8 +2,9 @@
  * The periodic checks of a replica's process, on one timer: heap, disk, stores, clocks, votes, and whether a new
  * cluster can begin.
  */
+
+import type { Alarm } from "../../protocol/status.ts";
 import type { ServerConfig } from "../config.ts";
-import type { Alarm } from "../ports/alarm.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import { ClockAlarms } from "./clock-alarms.ts";
 import { DiskReserve } from "./disk-reserve.ts";

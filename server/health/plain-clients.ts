@@ -3,22 +3,13 @@
  * (docs/operating/upgrading.md). Bounded, and empty after a restart.
  */
 import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
+import type { PlainClientsStatus } from "../../protocol/status.ts";
 
 const DAY_MS = 86_400_000;
 const REMEMBERED_MS = 7 * DAY_MS;
 /** Of the clients that are not connected; the oldest is evicted. */
 const REMEMBERED_MAX = 1_000;
 const NAMED_MAX = 20;
-
-export interface PlainClientsStatus {
-  /**
-   * How many clients connected without encryption in the last 7 days, since the replica started. At most 1,000 that are
-   * not connected now count.
-   */
-  readonly count: number;
-  /** The last 20 of them, by id, with the time at which each was last connected. */
-  readonly newest: readonly { readonly client: string; readonly lastMs: number }[];
-}
 
 export class PlainClients {
   readonly #nowMs: () => number;

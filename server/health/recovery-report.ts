@@ -1,7 +1,8 @@
 /** Reports catching up by the log in the same form as a transfer, for the metrics and the logger. */
+
+import type { TransferProgress } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { LogProgress } from "../recovery/log-progress.ts";
-import type { TransferProgress } from "../transfer/transfer.ts";
 
 const LOOKS_PER_LINE = 5;
 

@@ -9,6 +9,7 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
 import { readyStatement } from "../../protocol/membership/reconfiguration.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
+import type { Alarm, HistoryStatus, PeerStatus, ReportedStatus, StatusDocument } from "../../protocol/status.ts";
 import type { DiskUse } from "../../storage/base/contract.ts";
 import type { ServerConfig } from "../config.ts";
 import type { GovernanceHandler } from "../governance/routes.ts";
@@ -22,18 +23,14 @@ import type {
 } from "../network/admin/admin.ts";
 import type { Metrics } from "../network/admin/metrics.ts";
 import type { Links } from "../network/base/contract.ts";
-import type { Alarm } from "../ports/alarm.ts";
 import { standardError } from "../ports/log-output.ts";
-import type { TreeStatus } from "../proofs/trees.ts";
 import { abstentionIn } from "../recovery/claims.ts";
 import type { Heap } from "../replica/heap.ts";
-import type { KeptHistory } from "../service/store/contract.ts";
 import type { SnapshotAccess } from "../snapshot/access.ts";
-import type { TransferProgress } from "../transfer/transfer.ts";
 import type { HostView, Stage } from "./host-view.ts";
 import type { Mentions } from "./mentions.ts";
 import type { Monitor } from "./monitor.ts";
-import type { PlainClients, PlainClientsStatus } from "./plain-clients.ts";
+import type { PlainClients } from "./plain-clients.ts";
 import { stateOf } from "./replica-state.ts";
 import type { Voters } from "./voters.ts";
 
@@ -60,81 +57,6 @@ export interface HealthParts {
 
 /** Kinds of faults listed in /status. */
 const FAULT_KINDS_MAX = 64;
-
-/** What a replica knows about another. `decided` is only the other's claim. */
-export interface PeerStatus {
-  readonly replica: number;
-  readonly connected: boolean;
-  /** It is connected and says that it takes part in ordering. */
-  readonly votes?: boolean;
-  /** Its last decided instance; null until it has said so. */
-  readonly decided: number | null;
-  /** The last instance in which it abstains after a restart, or 0; null until it has said so. */
-  readonly abstainingUntil: number | null;
-  /** Bytes that wait to be sent to it. */
-  readonly queuedBytes: number;
-  /** The median round-trip time of the link in the last 20 s; null without a link, or if its release cannot measure. */
-  readonly roundTripMs?: number | null;
-  /** The least round-trip time of the last minute, which load hardly changes. */
-  readonly leastRoundTripMs?: number | null;
-}
-
-/**
- * What a replica reports about itself. `/status` has more; docs/reference/status-and-metrics.md explains the fields.
- */
-export interface ReplicaStatus {
-  readonly replica: number;
-  readonly version: string;
-  /** The commit from which the replica was built, or null if the build does not know it. */
-  readonly commit: string | null;
-  /**
-   * "voting" in normal operation. Otherwise "recovering", "transferring", "catching up", "following", "recalling",
-   * "forgotten", "synchronizing", "abstaining", "draining", "disk full" or "halted".
-   */
-  readonly state: string;
-  readonly n: number;
-  readonly f: number;
-  readonly quorum: number;
-  readonly view: number;
-  readonly regency: number;
-  readonly leader: number;
-  /** The last decided instance. */
-  readonly decided: number;
-  /** The last executed instance. */
-  readonly executed: number;
-  /** See `Service.revision`. */
-  readonly revision: string;
-  /** How many clients the client table holds, and how many it may hold; null while no replica runs. */
-  readonly clients: { readonly known: number; readonly most: number } | null;
-  /** Whether administrators have decided that clients must encrypt their connections. */
-  readonly clientsMustEncrypt: boolean;
-  /** The clients that connect without encryption, and would be refused if that were forbidden. */
-  readonly plainClients: PlainClientsStatus;
-  /**
-   * The oldest readable revision, the number and size of the kept changes, and the limits set by administrators. Null
-   * if the service keeps no history, for example below level 2.
-   */
-  readonly history: (KeptHistory & { readonly oldest: string }) | null;
-  /** Open watches at this replica. */
-  readonly watches: number;
-  /** The tree of each mirrored prefix; null while no replica runs. */
-  readonly mirrored: readonly TreeStatus[] | null;
-  /** Of the last executed instance, in hexadecimal digits; equal on replicas that executed the same batches. */
-  readonly historyDigest: string;
-  /** The level in force after the last executed instance. */
-  readonly level: number;
-  /** The newest level that this release can execute. */
-  readonly levelNewest: number;
-  readonly peers: readonly PeerStatus[];
-  /** The progress of fetching a checkpoint or the missing log; null at other times. */
-  readonly recovery: TransferProgress | null;
-  /** How far the cluster's time is ahead of the clocks; 0 in normal operation. */
-  readonly timeAheadMs: number;
-  /** How far this machine's clock is ahead of those of the other replicas; below 0 if it is behind. */
-  readonly clockErrorMs: number;
-  /** Problems that an operator should look at. */
-  readonly alarms: readonly Alarm[];
-}
 
 type Running = Extract<Stage, { type: "replica" }>;
 
@@ -310,7 +232,7 @@ export class Health implements AdminRoutes {
     return { ...use, freeableBytes, low: host.diskLow };
   }
 
-  async status(): Promise<ReplicaStatus> {
+  async status(): Promise<StatusDocument> {
     const { config, host, heap } = this.#parts;
     const { n, f, quorum, mode, faultModel, rotation, id: view } = this.#view;
     const running = this.#running;
@@ -340,7 +262,7 @@ export class Health implements AdminRoutes {
       memory: running ? heap.look(running.replica.heldBytes) : null,
       disk: await this.#disk(),
     };
-    return status;
+    return status satisfies ReportedStatus;
   }
 }
 
@@ -366,7 +288,7 @@ const IDLE = {
   clockErrorMs: 0,
 };
 
-function historyOf({ history }: Running["executor"]): ReplicaStatus["history"] {
+function historyOf({ history }: Running["executor"]): HistoryStatus | null {
   return history?.kept ? { oldest: String(history.compacted), ...history.kept } : null;
 }
 

@@ -2,7 +2,7 @@
  * The alarm NOT_VOTING. While a member does not vote, the cluster tolerates one fault less, and nobody would notice,
  * because reads and writes still work. Checked once a second, so that the alarm can say since when.
  */
-import type { Alarm } from "../ports/alarm.ts";
+import type { Alarm } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 /** The longest that recovery normally takes. */

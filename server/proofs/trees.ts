@@ -9,6 +9,7 @@
  */
 import { bytesOf, type Digest, textOf } from "../../protocol/base/bytes.ts";
 import { type Hasher, leafHash } from "../../protocol/proofs/tree-hashes.ts";
+import type { TreeStatus } from "../../protocol/status.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { Executor } from "../service/executor.ts";
@@ -18,18 +19,6 @@ import { type Head, PrefixTree } from "./prefix-tree.ts";
 const SECOND_MS = 1_000;
 const SLICE_US = 4_000;
 const PAUSE_US = 4_000;
-
-/** One tree of a replica, in its status. */
-export interface TreeStatus {
-  readonly prefix: string;
-  readonly keys: number;
-  /** The memory of the tree and of the changes that wait for it, without the keys. */
-  readonly bytes: number;
-  /** 0 or 1 while the tree keeps up with the writes. */
-  readonly waitingCuts: number;
-  /** The agreed time of the newest head; null if there is none yet. */
-  readonly headTimeMs: number | null;
-}
 
 export interface TreesReplica {
   readonly executor: Pick<Executor, "applied" | "revision" | "history">;

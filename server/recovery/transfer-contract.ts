@@ -9,6 +9,7 @@ import type { SignatureCheck } from "../../protocol/ordering/certificate.ts";
 import type { ImageHeader } from "../../protocol/ordering/image.ts";
 import type { Certificate, Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { TransferPhase } from "../../protocol/status.ts";
 import type { ProvenBatch } from "./segments.ts";
 
 export type { ProvenBatch } from "./segments.ts";
@@ -103,8 +104,6 @@ export type StagingEffect =
       readonly place: Position;
       readonly settledFrom: number;
     };
-
-export type TransferPhase = "offers" | "checkpoint" | "log" | "verify" | "install";
 
 export interface TransferState {
   readonly phase: TransferPhase;

@@ -7,7 +7,7 @@ import { constants, PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
 import { Garbage } from "../../files/garbage.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
-import type { Alarm } from "../ports/alarm.ts";
+import type { Alarm, HeapUse } from "../../protocol/status.ts";
 
 const MIB = 1024 * 1024;
 /**
@@ -51,14 +51,6 @@ export interface HeapFigures {
 
 const ALARM =
   "little is left of the heap, where all keys are: commands that add keys are refused with MEMORY_FULL once more than f replicas are low; delete keys and then the history (kv compact), or give this replica more memory (QUORATE_HEAP_MIB)";
-
-/** As `/status` shows it. */
-export interface HeapUse {
-  readonly heapBytes: number;
-  readonly heapBytesMax: number;
-  /** Commands that add keys are refused. */
-  readonly low: boolean;
-}
 
 export interface Guarded {
   readonly space: { memoryLow: boolean };

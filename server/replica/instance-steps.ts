@@ -10,31 +10,12 @@ import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
 import { timestampIn } from "../../protocol/ordering/batch.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { InstanceSteps } from "../../protocol/status.ts";
 import type { Decision } from "../consensus/state/contract.ts";
 
 /** Above 1, because messages of later instances can arrive before the running one is decided. */
 const SLOTS = 4;
 const KEPT = 4;
-
-/** One instance at one replica. Times are microseconds after the PROPOSE was received, or sent by the leader. */
-export interface InstanceSteps {
-  readonly instance: number;
-  readonly leader: ReplicaId;
-  /** Agreed time. */
-  readonly timestampMs: number;
-  /** The history digest in hexadecimal digits; equal at all correct replicas. */
-  readonly digest: string;
-  readonly requests: number;
-  /** When each member's WRITE arrived, or the own one was sent. */
-  readonly writes: Readonly<Record<ReplicaId, number>>;
-  /** Likewise. */
-  readonly accepts: Readonly<Record<ReplicaId, number>>;
-  /** Members that voted for another batch than the decided one. */
-  readonly otherVotes: readonly ReplicaId[];
-  readonly decidedUs: number;
-  /** Null until the batch is executed. */
-  readonly executedUs: number | null;
-}
 
 interface Vote {
   readonly atUs: number;

@@ -10,19 +10,14 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Certificate, Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import type { TransferPhase, TransferProgress } from "../../protocol/status.ts";
 import type { Storage } from "../../storage/base/contract.ts";
 import type { Views } from "../membership/views.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { Verifier } from "../ports/verifier.ts";
 import { StateTransfer } from "../recovery/state-transfer.ts";
-import type {
-  StagingEffect,
-  StagingReport,
-  TransferEffect,
-  TransferInput,
-  TransferPhase,
-} from "../recovery/transfer-contract.ts";
+import type { StagingEffect, StagingReport, TransferEffect, TransferInput } from "../recovery/transfer-contract.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import { Pace } from "./pace.ts";
 import { Staging, type StagingOptions } from "./staging.ts";
@@ -54,19 +49,6 @@ export interface TransferParts {
 export interface Transferred {
   readonly certificate: Certificate | null;
   readonly place: Position;
-}
-
-/** The field `recovery` of /status. */
-export interface TransferProgress {
-  readonly phase: TransferPhase;
-  readonly donor: ReplicaId | null;
-  readonly sources: readonly ReplicaId[];
-  readonly instance: number;
-  readonly bytes: number;
-  readonly bytesTotal: number;
-  readonly bytesPerSecond: number;
-  readonly secondsLeft: number | null;
-  readonly startedMs: number;
 }
 
 export class Transfer {

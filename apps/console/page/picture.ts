@@ -3,10 +3,11 @@
  * from here, so that tests can read them without a browser.
  */
 
-import type { ReplicaStatus, StatusAnswer } from "../../../client/admin/replica-status.ts";
+import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 import { cutOff, isVoting } from "../../../client/admin/serving.ts";
 import { credibleMaximum } from "../../../client/requests/quorum.ts";
 import type { View } from "../../../protocol/ordering/view.ts";
+import type { ReportedStatus } from "../../../protocol/status.ts";
 import type { Condition, LocalReplica } from "../conditions.ts";
 import { ALARM_ADVICE } from "./alarm-advice.ts";
 import type { Contradiction, Kind } from "./evidence.ts";
@@ -192,7 +193,7 @@ export function leaderOf(answers: readonly StatusAnswer[]): number | null {
   return first?.[0] ?? null;
 }
 
-function active({ state = "voting" }: ReplicaStatus): boolean {
+function active({ state = "voting" }: ReportedStatus): boolean {
   return state !== "halted" && state !== "recovering";
 }
 

@@ -1,5 +1,6 @@
 /** Turns the reports about one instance into the bars of the picture "One batch on its way". */
-import type { StatusAnswer, Steps } from "../../../client/admin/replica-status.ts";
+import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
+import type { InstanceSteps } from "../../../protocol/status.ts";
 import { median } from "./figures.ts";
 
 export const STAGES = ["PROPOSE", "WRITE", "ACCEPT"] as const;
@@ -50,13 +51,13 @@ export function milliseconds(us: number): string {
 
 /** The newest instance that all reporting replicas have, else the one that most have; null if there is none. */
 export function journeyOf(answers: readonly StatusAnswer[]): Journey | null {
-  const reports = new Map<number, Map<number, Steps>>();
+  const reports = new Map<number, Map<number, InstanceSteps>>();
   let reporting = 0;
   for (const { replica, status } of answers) {
     if (status?.steps?.length) reporting++;
     for (const steps of status?.steps ?? []) {
       if (steps.executedUs === null) continue;
-      const of = reports.get(steps.instance) ?? new Map<number, Steps>();
+      const of = reports.get(steps.instance) ?? new Map<number, InstanceSteps>();
       reports.set(steps.instance, of.set(replica, steps));
     }
   }
@@ -71,7 +72,7 @@ export function journeyOf(answers: readonly StatusAnswer[]): Journey | null {
   return { instance, leader: any.leader, requests: any.requests, lanes, endUs };
 }
 
-function laneOf(replica: number, steps: Steps | undefined): Lane {
+function laneOf(replica: number, steps: InstanceSteps | undefined): Lane {
   if (!steps) return { replica, bars: [], arrivals: [], endUs: 0, text: "did not report this instance" };
   const endUs = Math.max(steps.decidedUs, steps.executedUs ?? 0);
   const wrote = steps.writes[replica];

@@ -9,7 +9,7 @@ import { createSecureContext } from "node:tls";
 import { refuseReadable } from "../../../files/key-file-access.ts";
 import { systemCause } from "../../../files/system-cause.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
-import type { Alarm } from "../../ports/alarm.ts";
+import type { Alarm } from "../../../protocol/status.ts";
 import type { DriverLogger } from "../../ports/logger.ts";
 
 /** Absolute paths of files in PEM form. */

@@ -17,12 +17,12 @@ import {
 } from "../../../cli/local/replica-process.ts";
 import { type NewCluster, writeCluster } from "../../../cli/local/write-cluster.ts";
 import { JOIN_FILE } from "../../../cli/local/write-member.ts";
-import { askReplicas, memberText, type ReplicaStatus } from "../../../client/admin/replica-status.ts";
+import { askReplicas, memberText } from "../../../client/admin/replica-status.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { type ClusterFile, clusterOf, memberSchema } from "../../../protocol/membership/cluster.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
+import type { ReportedStatus, TransferProgress } from "../../../protocol/status.ts";
 import type { NodeFile } from "../../../server/config.ts";
-import type { TransferProgress } from "../../../server/transfer/transfer.ts";
 import { run } from "../../support/programs.ts";
 import { BACK_HOST, DelayProxy } from "./delay-proxy.ts";
 import { Sites } from "./sites.ts";
@@ -60,7 +60,7 @@ export interface ReplicaProgram {
 }
 
 /** What `/status` says beyond what the command line uses. */
-export interface ReplicaDetail extends Omit<ReplicaStatus, "state" | "recovery" | "alarms" | "checkpoints" | "log"> {
+export interface ReplicaDetail extends Omit<ReportedStatus, "state" | "recovery" | "alarms" | "checkpoints" | "log"> {
   readonly state: string;
   readonly recovery: TransferProgress | null;
   readonly alarms: readonly { readonly code: string; readonly detail: string }[];
@@ -270,7 +270,7 @@ export class LocalCluster {
   }
 
   /** What each replica that answers says of itself. */
-  async statuses(ids: readonly number[] = this.ids): Promise<ReplicaStatus[]> {
+  async statuses(ids: readonly number[] = this.ids): Promise<ReportedStatus[]> {
     const members = this.file.members.filter(({ id }) => ids.includes(id));
     const answers = await askReplicas({ ...this.file, members }, ANSWER_MS_MAX);
     return answers.flatMap(({ status }) => (status ? [status] : []));

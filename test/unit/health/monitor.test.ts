@@ -1,10 +1,10 @@
 /** How often the regular checks of a replica's process are made (protocol sections 4, 6 and 8). */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
+import type { Alarm } from "../../../protocol/status.ts";
 import { FoundingWatch } from "../../../server/health/founding-watch.ts";
 import type { HostView } from "../../../server/health/host-view.ts";
 import { Monitor } from "../../../server/health/monitor.ts";
 import { Voters } from "../../../server/health/voters.ts";
-import type { Alarm } from "../../../server/ports/alarm.ts";
 
 beforeEach(() => void vi.useFakeTimers({ toFake: ["setInterval", "clearInterval", "Date", "performance"] }));
 afterEach(() => void vi.useRealTimers());

@@ -1,7 +1,7 @@
 /** How the progress of fetching the missing log is reported (docs/reference/status-and-metrics.md, `recovery`). */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
+import type { TransferProgress } from "../../../protocol/status.ts";
 import { byLog, CatchingUpReport } from "../../../server/health/recovery-report.ts";
-import type { TransferProgress } from "../../../server/transfer/transfer.ts";
 
 const LEARNED = { from: 100, instance: 350, to: 1_100, bytes: 5_000_000 };
 const PROGRESS = { sources: [0, 2], ...LEARNED, sinceUs: 2_000_000, secondsLeft: 6 };

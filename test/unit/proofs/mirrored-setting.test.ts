@@ -2,8 +2,8 @@
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { statusJson, statusTable } from "../../../cli/cluster/status-text.ts";
-import { parseStatus } from "../../../client/admin/replica-status.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { parseStatus } from "../../../protocol/status.ts";
 import { loadServerConfig, parseNodeFile } from "../../../server/config.ts";
 import { Metrics } from "../../../server/network/admin/metrics.ts";
 import { Trees } from "../../../server/proofs/trees.ts";

@@ -4,12 +4,13 @@ import { describe, expect, test } from "vitest";
 import { ALARM_ADVICE } from "../../../../apps/console/page/alarm-advice.ts";
 import { Evidence } from "../../../../apps/console/page/evidence.ts";
 import { type Known, named, pictureOf } from "../../../../apps/console/page/picture.ts";
-import type { ReplicaStatus, StatusAnswer } from "../../../../client/admin/replica-status.ts";
+import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
+import type { ReportedStatus } from "../../../../protocol/status.ts";
 
 const DIGEST = "ab".repeat(32);
 const VIEW = { n: 4, f: 1, quorum: 3, weakQuorum: 2, mode: "bft" } as const;
 
-function answer(replica: number, status: Partial<ReplicaStatus> | null = {}): StatusAnswer {
+function answer(replica: number, status: Partial<ReportedStatus> | null = {}): StatusAnswer {
   const about = { replica, host: "127.0.0.1", adminPort: 1 };
   if (!status) return { ...about, status: null, problem: "not running" };
   const usual = { cluster: "", view: 0, regency: 0, leader: 0, decided: 900, executed: 900, revision: "1234" };
@@ -138,7 +139,7 @@ test("the advice for each alarm is that of the table in docs/operating/troublesh
 });
 
 describe("contradictions", () => {
-  const steps = (otherVotes: number[], instance = 7): Partial<ReplicaStatus> => ({
+  const steps = (otherVotes: number[], instance = 7): Partial<ReportedStatus> => ({
     steps: [
       {
         instance,

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { type Distance, estimateMs, leaderAdvice, type Sizes } from "../../../../cli/cluster/leader-advice.ts";
 import { statusJson, statusTable } from "../../../../cli/cluster/status-text.ts";
-import type { ReplicaStatus } from "../../../../client/admin/replica-status.ts";
+import type { ReportedStatus } from "../../../../protocol/status.ts";
 
 const FOUR: Sizes = { mode: "bft", n: 4, f: 1, quorum: 3 };
 const THREE: Sizes = { mode: "cft", n: 3, f: 1, quorum: 2 };
@@ -11,7 +11,7 @@ const IDS = [0, 1, 2, 3];
 /** Replica 0 is far from the others. */
 const FAR: Distance = (from, to) => (from === 0 || to === 0 ? 100 : 4);
 
-function clusterOf(sizes: Sizes, said: Distance, changed: (id: number) => Partial<ReplicaStatus> | null = () => ({})) {
+function clusterOf(sizes: Sizes, said: Distance, changed: (id: number) => Partial<ReportedStatus> | null = () => ({})) {
   const ids = IDS.slice(0, sizes.n);
   const replicas = ids.map((replica) => {
     const peers = ids.map((to) => ({ replica: to, connected: true, leastRoundTripMs: said(replica, to) }));

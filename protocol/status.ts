@@ -1,0 +1,274 @@
+/**
+ * The `/status` document (docs/reference/status-and-metrics.md). Replicas write a `StatusDocument`. Clients read it as
+ * a `ReportedStatus`, which is bounded because a replica may lie, and tolerates the fields that older releases lack.
+ */
+import { z } from "zod";
+import { KEY_BYTES_MAX, REPLICAS_MAX } from "./base/limits.ts";
+import { MIRRORED_MAX } from "./config/mirrored.ts";
+import { keySchema } from "./membership/cluster.ts";
+
+const count = z.int().min(0);
+/** Since 1970, up to the largest time that a `Date` can hold. */
+const timeMs = count.max(8_640_000_000_000_000);
+
+/** By member: when its vote arrived, in microseconds after the PROPOSE. */
+const stepTimes = z.record(z.string().regex(/^\d{1,9}$/), z.number());
+
+/** The fields of `/status` that `kv` uses. Older releases leave out the optional ones. */
+const statusSchema = z.object({
+  replica: count,
+  /** Every build before 0.2.0 says "0.1.0", and names no commit. */
+  version: z.string().max(64).optional(),
+  commit: z.string().max(64).nullish(),
+  cluster: keySchema,
+  /** The digest of the cluster file with which the replica runs. */
+  genesis: z.optional(keySchema),
+  view: count,
+  regency: count,
+  leader: count,
+  /** Members that recently failed as leaders; only where leaders take turns. */
+  onProbation: z.array(count).max(REPLICAS_MAX).optional(),
+  decided: count,
+  executed: count,
+  revision: z.union([count, z.string().regex(/^\d{1,16}$/)]).transform(String),
+  historyDigest: z.string().max(128),
+  state: z.string().max(32).optional(),
+  /** Whether the replica takes part in ordering, and what it knows of the others. */
+  votes: z.boolean().optional(),
+  peers: z
+    .array(
+      z.object({
+        replica: count.optional(),
+        connected: z.boolean(),
+        votes: z.boolean().optional(),
+        roundTripMs: z.number().min(0).max(60_000).nullish(),
+        leastRoundTripMs: z.number().min(0).max(60_000).nullish(),
+      }),
+    )
+    .max(REPLICAS_MAX)
+    .optional(),
+  /** The level in force, and the newest level that the replica knows. */
+  level: count.optional(),
+  levelNewest: count.optional(),
+  /** Null below level 2. */
+  history: z
+    .object({
+      oldest: z.string().regex(/^\d{1,16}$/),
+      changes: count,
+      bytes: count,
+      most: z.object({ seconds: count, changes: count, bytes: count }),
+    })
+    .nullable()
+    .optional(),
+  clientsMustEncrypt: z.boolean().optional(),
+  /** Clients that connected without encryption in the last 7 days, and the last 20 of them. */
+  plainClients: z
+    .object({
+      count,
+      newest: z.array(z.object({ client: z.string().regex(/^[0-9a-f]{64}$/), lastMs: timeMs })).max(100),
+    })
+    .optional(),
+  watches: count.optional(),
+  mirrored: z
+    .array(
+      z.object({
+        prefix: z.string().max(KEY_BYTES_MAX),
+        keys: count,
+        bytes: count,
+        /** 0 or 1 while the tree keeps up with the writes. */
+        waitingCuts: count,
+        headTimeMs: timeMs.nullable(),
+      }),
+    )
+    .max(MIRRORED_MAX)
+    .nullish(),
+  pid: count.optional(),
+  /** Since the replica's start. */
+  requests: z.object({ admitted: count, unordered: count }).optional(),
+  /** How often other replicas broke the protocol. */
+  faults: z
+    .array(z.object({ replica: count, code: z.string().max(64), count }))
+    .max(100)
+    .optional(),
+  /** The times of the steps of a few recent instances (server/replica/instance-steps.ts). */
+  steps: z
+    .array(
+      z.object({
+        instance: count,
+        leader: count,
+        timestampMs: count,
+        digest: z.string().max(128),
+        requests: count,
+        writes: stepTimes,
+        accepts: stepTimes,
+        /** Members that voted for another batch than the decided one. */
+        otherVotes: z.array(count).max(REPLICAS_MAX),
+        decidedUs: z.number(),
+        executedUs: z.number().nullable(),
+      }),
+    )
+    .max(16)
+    .optional(),
+  recovery: z
+    .object({
+      phase: z.string().max(32),
+      donor: count.nullable(),
+      sources: z.array(count).max(REPLICAS_MAX),
+      instance: count,
+      bytes: count,
+      bytesTotal: count,
+      bytesPerSecond: z.number().min(0),
+      secondsLeft: z.number().min(0).nullable(),
+      startedMs: count,
+    })
+    .nullable()
+    .optional(),
+  alarms: z
+    .array(z.object({ code: z.string().max(64), detail: z.string().max(1_000), sinceMs: count }))
+    .max(100)
+    .optional(),
+  checkpoints: z
+    .object({
+      newest: z.object({ instance: count, root: z.string().max(64), bytes: count, chunks: count }).nullable(),
+      computing: z.boolean(),
+      period: count,
+    })
+    .optional(),
+  log: z.object({ first: count, last: count, bytes: count }).optional(),
+  disk: z
+    .object({
+      journalBytes: count,
+      stateBytes: count,
+      low: z.boolean().optional(),
+      stagingBytes: count.optional(),
+      asideBytes: count.optional(),
+      freeableBytes: count.optional(),
+    })
+    .optional(),
+});
+
+type Immutable<T> = { readonly [K in keyof T]: Immutable<T[K]> };
+type Parsed = z.output<typeof statusSchema>;
+type Field<K extends keyof Parsed> = NonNullable<ReportedStatus[K]>;
+
+export type ReportedStatus = Immutable<Parsed>;
+export type CheckpointStatus = Field<"checkpoints">;
+export type HistoryStatus = Field<"history">;
+export type InstanceSteps = Field<"steps">[number];
+export type PlainClientsStatus = Field<"plainClients">;
+export type RecoveryStatus = Field<"recovery">;
+export type TreeStatus = Field<"mirrored">[number];
+export type TransferPhase = "offers" | "checkpoint" | "log" | "verify" | "install";
+export type TransferProgress = RecoveryStatus & { readonly phase: TransferPhase };
+
+export function parseStatus(text: string): ReportedStatus | null {
+  try {
+    return statusSchema.parse(JSON.parse(text));
+  } catch {
+    return null;
+  }
+}
+
+/** A problem that an operator should look at. */
+export interface Alarm {
+  /** What is wrong; docs/operating/troubleshooting.md explains the codes. */
+  readonly code: string;
+  readonly detail: string;
+  /** Milliseconds since 1970. */
+  readonly sinceMs: number;
+}
+
+/** As `/status` shows it. */
+export interface HeapUse {
+  readonly heapBytes: number;
+  readonly heapBytesMax: number;
+  /** Commands that add keys are refused. */
+  readonly low: boolean;
+}
+
+/** What a replica knows about another. `decided` is only the other's claim. */
+export interface PeerStatus {
+  readonly replica: number;
+  readonly connected: boolean;
+  /** It is connected and says that it takes part in ordering. */
+  readonly votes?: boolean;
+  /** Its last decided instance; null until it has said so. */
+  readonly decided: number | null;
+  /** The last instance in which it abstains after a restart, or 0; null until it has said so. */
+  readonly abstainingUntil: number | null;
+  /** Bytes that wait to be sent to it. */
+  readonly queuedBytes: number;
+  /** The median round-trip time of the link in the last 20 s; null without a link, or if its release cannot measure. */
+  readonly roundTripMs?: number | null;
+  /** The least round-trip time of the last minute, which load hardly changes. */
+  readonly leastRoundTripMs?: number | null;
+}
+
+/**
+ * What a replica reports about itself. `/status` has more; docs/reference/status-and-metrics.md explains the fields.
+ */
+export interface ReplicaStatus {
+  readonly replica: number;
+  readonly version: string;
+  /** The commit from which the replica was built, or null if the build does not know it. */
+  readonly commit: string | null;
+  /**
+   * "voting" in normal operation. Otherwise "recovering", "transferring", "catching up", "following", "recalling",
+   * "forgotten", "synchronizing", "abstaining", "draining", "disk full" or "halted".
+   */
+  readonly state: string;
+  readonly n: number;
+  readonly f: number;
+  readonly quorum: number;
+  readonly view: number;
+  readonly regency: number;
+  readonly leader: number;
+  /** The last decided instance. */
+  readonly decided: number;
+  /** The last executed instance. */
+  readonly executed: number;
+  /** See `Service.revision`. */
+  readonly revision: string;
+  /** How many clients the client table holds, and how many it may hold; null while no replica runs. */
+  readonly clients: { readonly known: number; readonly most: number } | null;
+  /** Whether administrators have decided that clients must encrypt their connections. */
+  readonly clientsMustEncrypt: boolean;
+  /** The clients that connect without encryption, and would be refused if that were forbidden. */
+  readonly plainClients: PlainClientsStatus;
+  /**
+   * The oldest readable revision, the number and size of the kept changes, and the limits set by administrators. Null
+   * if the service keeps no history, for example below level 2.
+   */
+  readonly history: HistoryStatus | null;
+  /** Open watches at this replica. */
+  readonly watches: number;
+  /** The tree of each mirrored prefix; null while no replica runs. */
+  readonly mirrored: readonly TreeStatus[] | null;
+  /** Of the last executed instance, in hexadecimal digits; equal on replicas that executed the same batches. */
+  readonly historyDigest: string;
+  /** The level in force after the last executed instance. */
+  readonly level: number;
+  /** The newest level that this release can execute. */
+  readonly levelNewest: number;
+  readonly peers: readonly PeerStatus[];
+  /** The progress of fetching a checkpoint or the missing log; null at other times. */
+  readonly recovery: TransferProgress | null;
+  /** How far the cluster's time is ahead of the clocks; 0 in normal operation. */
+  readonly timeAheadMs: number;
+  /** How far this machine's clock is ahead of those of the other replicas; below 0 if it is behind. */
+  readonly clockErrorMs: number;
+  /** Problems that an operator should look at. */
+  readonly alarms: readonly Alarm[];
+}
+
+/** The fields that the public `ReplicaStatus` leaves out come from the schema, unless no client reads them. */
+export interface StatusDocument extends ReplicaStatus, Omit<ReportedStatus, keyof ReplicaStatus> {
+  readonly pid: number;
+  readonly faultModel: string;
+  readonly rotation: number;
+  readonly onProbation: Field<"onProbation">;
+  readonly disk: Field<"disk">;
+  readonly memory: HeapUse | null;
+  readonly queues?: Readonly<Record<string, number>>;
+  readonly requests?: Field<"requests"> & Readonly<Record<string, number>>;
+}
