@@ -2,7 +2,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { WebSocket } from "ws";
-import { temporaryFolder, until } from "./cluster.ts";
+import { temporaryFolder } from "./cluster.ts";
+import { eventually } from "./eventually.ts";
 import { Program } from "./programs.ts";
 
 export const CHROMIUM = "/usr/bin/chromium";
@@ -58,12 +59,12 @@ export class Browser {
   static async start(profile = temporaryFolder()): Promise<Browser> {
     const program = new Program(CHROMIUM, [...FLAGS, `--user-data-dir=${profile}`, "about:blank"]);
     const file = join(profile, "DevToolsActivePort");
-    const port = await until(() => (existsSync(file) ? readFileSync(file, "utf8").split("\n")[0] || null : null), {
+    const port = await eventually(() => (existsSync(file) ? readFileSync(file, "utf8").split("\n")[0] || null : null), {
       what: "the browser",
     });
     const pages = async (): Promise<{ type: string; webSocketDebuggerUrl: string }[]> =>
       (await fetch(`http://127.0.0.1:${port}/json`)).json() as never;
-    const page = await until(async () => (await pages()).find(({ type }) => type === "page") ?? null, {
+    const page = await eventually(async () => (await pages()).find(({ type }) => type === "page") ?? null, {
       what: "a page",
     });
     const socket = new WebSocket(page.webSocketDebuggerUrl, { perMessageDeflate: false });
@@ -124,7 +125,7 @@ export class Browser {
       last = await this.text();
       return pattern.test(last) ? last : null;
     };
-    return await until(look, { timeoutMs, what: () => `${pattern} in:\n${last}\n${this.complaints.join("\n")}` });
+    return await eventually(look, { timeoutMs, what: () => `${pattern} in:\n${last}\n${this.complaints.join("\n")}` });
   }
 
   /** Changes the fragment of the address, and waits until the page has followed. */
@@ -158,7 +159,7 @@ export class Browser {
       await ${followed(action)};
       return true;
     })()`;
-    await until(() => this.#look<true>(step), { what });
+    await eventually(() => this.#look<true>(step), { what });
   }
 
   /** Returns the folder into which the page's downloads go from now on. A file appears there when it is complete. */

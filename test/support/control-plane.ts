@@ -6,7 +6,8 @@ import { request } from "node:https";
 import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { expect, onTestFinished } from "vitest";
-import { freeBasePort, temporaryFolder } from "./cluster.ts";
+import { temporaryFolder } from "./cluster.ts";
+import { freeBasePort } from "./ports.ts";
 import { Program } from "./programs.ts";
 
 /** Says which of the programs are missing, and what is skipped therefore. */

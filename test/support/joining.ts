@@ -1,7 +1,8 @@
 /** Members that change through the command line, as people do it. */
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
-import { freeBasePort, type TestCluster } from "./cluster.ts";
+import type { TestCluster } from "./cluster.ts";
+import { freeBasePort } from "./ports.ts";
 import { compiled, Program } from "./programs.ts";
 
 /** Prepares and starts a replica that is no member yet; its folder. */

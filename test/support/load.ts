@@ -3,9 +3,10 @@
  * recorded, every unknown outcome asked about. `verify` then holds the store to it: nothing acknowledged is missing, nothing
  * cancelled is there, and every put was executed exactly once (an entry's version counts its writes).
  */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { type Kv, QuorateError, UnknownOutcomeError } from "../../client/index.ts";
-import { sleep } from "./cluster.ts";
 
 export interface LoadOptions {
   /** Each connection carries its own share of the writers. */

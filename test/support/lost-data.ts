@@ -2,7 +2,9 @@
 import { readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect } from "vitest";
-import { type NewCluster, type Status, TestCluster, until } from "./cluster.ts";
+import type { StatusDocument } from "../../protocol/status.ts";
+import { type NewCluster, TestCluster } from "./cluster.ts";
+import { eventually } from "./eventually.ts";
 
 /** The shortest there is: logs are truncated soon. */
 export const SHORT_PERIOD = 128;
@@ -91,9 +93,9 @@ export async function rob(filled: Filled, replica: number): Promise<void> {
 }
 
 /** Until a replica votes. */
-export function votes({ cluster }: Filled, replica: number): Promise<Status> {
-  let last: Status | null = null;
-  return until(
+export function votes({ cluster }: Filled, replica: number): Promise<StatusDocument> {
+  let last: StatusDocument | null = null;
+  return eventually(
     async () => {
       last = await cluster.status(replica);
       return last.state === "voting" ? last : null;
@@ -103,9 +105,9 @@ export function votes({ cluster }: Filled, replica: number): Promise<Status> {
 }
 
 /** Until a replica fetches a checkpoint, and has some of it when `begun`; or votes, when that was over between two looks. */
-export function transfers({ cluster }: Filled, replica: number, begun = false): Promise<Status> {
-  let last: Status | null = null;
-  return until(
+export function transfers({ cluster }: Filled, replica: number, begun = false): Promise<StatusDocument> {
+  let last: StatusDocument | null = null;
+  return eventually(
     async () => {
       last = await cluster.status(replica);
       if (last.state === "voting") return last;
@@ -116,7 +118,7 @@ export function transfers({ cluster }: Filled, replica: number, begun = false): 
 }
 
 /** Robs a replica and starts it, until it is seen in the middle of fetching a checkpoint. */
-export async function robUntilTransfers(filled: Filled, replica: number): Promise<Status> {
+export async function robUntilTransfers(filled: Filled, replica: number): Promise<StatusDocument> {
   for (;;) {
     await rob(filled, replica);
     await filled.cluster.startOne(replica);
@@ -126,7 +128,7 @@ export async function robUntilTransfers(filled: Filled, replica: number): Promis
 }
 
 /** The field `recovery` alone is not enough, because it also shows the progress of fetching the missing log. */
-export function isTransferring({ state, recovery }: Status): boolean {
+export function isTransferring({ state, recovery }: StatusDocument): boolean {
   return state === "transferring" && recovery !== null;
 }
 

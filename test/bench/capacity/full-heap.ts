@@ -8,11 +8,10 @@
  *   npm run bench -- full-heap --heap-mib 2048 --keys 1000000
  */
 import { readFileSync } from "node:fs";
-import { join } from "node:path";
 import { bytes, connect, type Kv, QuorateError } from "../../../client/index.ts";
 import { compiled } from "../../support/programs.ts";
+import { BenchCluster, untilFound } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster, untilFound } from "../harness/local-cluster.ts";
 import { Records } from "../load/records.ts";
 
 const MINUTES_MAX = 60;
@@ -69,7 +68,7 @@ async function fill(kv: Kv<Uint8Array>, records: Records): Promise<{ written: nu
 }
 
 /** Resident memory of each replica, now and at its peak. */
-function resident(cluster: LocalCluster): string {
+function resident(cluster: BenchCluster): string {
   const figures = cluster.ids.map((id) => {
     const text = readFileSync(`/proc/${cluster.pid(id)}/status`, "utf8");
     const kib = (name: string): number => Number(new RegExp(`^${name}:\\s+(\\d+) kB$`, "m").exec(text)?.[1] ?? 0);
@@ -89,7 +88,7 @@ async function countKeys(kv: Kv<Uint8Array>, records: Records, written: number):
 }
 
 interface Run {
-  readonly cluster: LocalCluster;
+  readonly cluster: BenchCluster;
   readonly records: Records;
   readonly findings: Findings;
   /** The first records, which are there for certain. */
@@ -98,7 +97,7 @@ interface Run {
 
 /** All end at once, without a clean stop: states are loaded and journals executed again. */
 async function killAll({ cluster, findings }: Run): Promise<void> {
-  await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
+  await cluster.killAll();
   const sinceMs = performance.now();
   await Promise.all(cluster.ids.map((id) => cluster.startOne(id)));
   findings.note("all killed, all up again after", seconds(sinceMs));
@@ -106,10 +105,10 @@ async function killAll({ cluster, findings }: Run): Promise<void> {
 
 /** A replica without its disk fetches everything from the others, and has to load it. */
 async function loseDisk({ cluster, findings }: Run): Promise<void> {
-  const { leader } = await cluster.leadership({ from: 0 });
+  const { leader } = await cluster.leadership();
   const victim = cluster.ids.find((id) => id !== leader) as number;
   const sinceMs = performance.now();
-  await cluster.rob(victim);
+  await cluster.wipe(victim);
   await cluster.startOne(victim);
   await cluster.isBack(victim, 0, RECOVERY_MS_MAX);
   findings.note(`replica ${victim} lost its disk and votes after`, seconds(sinceMs));
@@ -153,8 +152,9 @@ async function main(): Promise<void> {
   const findings = new Findings();
   const records = new Keys(options);
   const server = compiled("server/main");
-  const cluster = await LocalCluster.start({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
-  const connected = (): Promise<Kv<Uint8Array>> => connect({ cluster: cluster.path, timeoutMs: 120_000, codec: bytes });
+  const cluster = await BenchCluster.start({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
+  const connected = (): Promise<Kv<Uint8Array>> =>
+    connect({ cluster: cluster.clusterPath, timeoutMs: 120_000, codec: bytes });
   let kv = await connected();
   try {
     const sinceMs = performance.now();
@@ -182,11 +182,11 @@ async function main(): Promise<void> {
     await loseDisk(run);
     await burst(kv, run);
     await makeRoom(kv, run);
-    const ended = cluster.ids.filter((id) => cluster.hasEnded(id));
+    const ended = cluster.ids.filter((id) => cluster.server(id).ended);
     findings.require("replicas that ended", "none", ended.join(", ") || "none", ended.length === 0);
   } catch (error) {
     for (const id of cluster.ids) {
-      const log = readFileSync(join(cluster.home(id), "server.log"), "utf8");
+      const log = cluster.server(id).stderr;
       process.stderr.write(`replica ${id}: ${log.slice(-LOG_BYTES)}\n`);
     }
     throw error;

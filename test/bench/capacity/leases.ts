@@ -17,8 +17,8 @@ import {
   type StoreResult,
 } from "../../../protocol/store/store-commands.ts";
 import { compiled } from "../../support/programs.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 
 const MINUTES_MAX = 20;
 const REQUEST_TIMEOUT_MS = 2_000;
@@ -34,7 +34,7 @@ const PREFIX = "leased/";
 const pause = (ms: number): Promise<void> => new Promise((resolve) => setTimeout(resolve, ms));
 
 interface Run {
-  readonly cluster: LocalCluster;
+  readonly cluster: BenchCluster;
   readonly kv: Kv<string>;
   readonly findings: Findings;
   readonly cpu: CpuMeter;
@@ -46,7 +46,7 @@ async function ordered(kv: Kv<string>, command: StoreCommand): Promise<StoreResu
 }
 
 /** Resident memory of all replicas in MiB. */
-function resident(cluster: LocalCluster): string {
+function resident(cluster: BenchCluster): string {
   const pages = cluster.ids.map((id) =>
     /^VmRSS:\s+(\d+) kB$/m.exec(readFileSync(`/proc/${cluster.pid(id)}/status`, "utf8")),
   );
@@ -160,7 +160,7 @@ function requireInTime(findings: Findings, name: string, lateMs: number): void {
 
 /** One client has all leases, and its SDK renews them. Then this client stops. */
 async function abandoned({ cluster, kv, findings }: Run, { leases: count, seconds }: Options): Promise<void> {
-  const holder = await connect({ cluster: cluster.path, timeoutMs: TIMEOUT_MS });
+  const holder = await connect({ cluster: cluster.clusterPath, timeoutMs: TIMEOUT_MS });
   const hold = async (_: unknown, index: number): Promise<string> => {
     const lease = await holder.lease(seconds);
     await holder.put(`${PREFIX}${index}`, "", { lease });
@@ -185,8 +185,8 @@ async function main(): Promise<void> {
   const options = numbersFrom({ leases: 100_000, seconds: 60, spread: 20, frozen: 20 });
   const findings = new Findings();
   const server = compiled("server/main");
-  const cluster = await LocalCluster.start({ replicas: 4, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
-  const kv = await connect({ cluster: cluster.path, timeoutMs: TIMEOUT_MS });
+  const cluster = await BenchCluster.start({ replicas: 4, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
+  const kv = await connect({ cluster: cluster.clusterPath, timeoutMs: TIMEOUT_MS });
   try {
     const run = { cluster, kv, findings, cpu: await CpuMeter.open(cluster.file) };
     await lifetime(run, { ...options, frozen: 0 });

@@ -9,8 +9,8 @@ import { existsSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
 import { tableText } from "../../../cli/terminal/text.ts";
 import { bytes, connect, type Kv, newIdentity, QuorateError } from "../../../client/index.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import type { WireResult } from "../load/wire-load.ts";
 import type { WireTask } from "../load/wire-load-main.ts";
@@ -61,7 +61,7 @@ async function runOverload(options: OverloadOptions): Promise<Verdict[]> {
   const programs = programsIn("dist");
   if (!existsSync(programs.kv)) throw new Error("the compiled programs are missing; run: npm run build");
   const settings = { replicas: REPLICAS, requestTimeoutMs: 1_000, clients: "open" } as const;
-  const cluster = await LocalCluster.start({ ...settings, server: programs.server });
+  const cluster = await BenchCluster.start({ ...settings, server: programs.server });
   try {
     options.say(
       `${REPLICAS} replicas and the load on ${availableParallelism()} cores, puts of ${options.valueBytes} bytes\n\n`,
@@ -100,7 +100,7 @@ function underWayEach({ load, identities, sessionsEach }: Saturation): number {
 }
 
 /** The closed loop that saturates, as a load to be run again and again. */
-async function saturating(cluster: LocalCluster, { valueBytes, say }: OverloadOptions): Promise<Saturation> {
+async function saturating(cluster: BenchCluster, { valueBytes, say }: OverloadOptions): Promise<Saturation> {
   const common = { file: cluster.file, identities: 8, sessionsEach: 4, keys: KEYS, valueBytes, warmupMs: WARMUP_MS };
   const tries: { loops: number; result: WireResult }[] = [];
   for (const loops of LOOPS) {
@@ -123,7 +123,7 @@ async function saturating(cluster: LocalCluster, { valueBytes, say }: OverloadOp
  * and a machine that changes its pace in the meantime has it on either side.
  */
 async function overloaded(
-  cluster: LocalCluster,
+  cluster: BenchCluster,
   options: OverloadOptions,
 ): Promise<{ verdicts: Verdict[]; peak: number }> {
   const { seconds, valueBytes, say } = options;
@@ -132,7 +132,7 @@ async function overloaded(
   const made = madeAhead(saturation.perSecond, halfMs);
   const half = (): Promise<WireResult> => wireLoad({ ...saturation, made, measureMs: halfMs });
   const first = await half();
-  const before = await cluster.leadership({ from: 0 });
+  const before = await cluster.leadership();
   const memory = new MemoryWatch(cluster);
   const perSecond = OFFERED_TIMES * first.answeredPerSecond;
   const result = await wireLoad({
@@ -188,12 +188,12 @@ async function overloaded(
 
 /** Resident memory of every replica, once a second. */
 class MemoryWatch {
-  readonly #cluster: LocalCluster;
+  readonly #cluster: BenchCluster;
   readonly #rss = new Map<number, number[]>();
   readonly #timer: NodeJS.Timeout;
   readonly #pending: number[] = [];
 
-  constructor(cluster: LocalCluster) {
+  constructor(cluster: BenchCluster) {
     this.#cluster = cluster;
     this.#timer = setInterval(() => void this.#look(), 1_000);
   }
@@ -228,7 +228,7 @@ class MemoryWatch {
 
 /** Ten clients of the SDK, alone and beside a flood, several times each; which comes first changes from round to round. */
 async function fairness(
-  cluster: LocalCluster,
+  cluster: BenchCluster,
   { seconds, valueBytes, loops, rounds, say }: OverloadOptions,
   flood: { readonly perSecond: number; readonly valueBytes: number },
 ): Promise<Verdict[]> {

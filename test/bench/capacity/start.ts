@@ -21,9 +21,9 @@ import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import { signStatement } from "../../../protocol/ordering/administration.ts";
 import { encodeRetention } from "../../../protocol/ordering/settings.ts";
 import { compiled } from "../../support/programs.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 import { type Case, comparedInTurn, type Figure, type Rounds, ratioOf } from "../harness/in-turn.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { Records } from "../load/records.ts";
 
 const MINUTES_MAX = 60;
@@ -54,7 +54,7 @@ const FIGURES: readonly Figure<Starts>[] = [
 ];
 
 /** Orders a HISTORY statement, so that the store keeps all versions that this program writes. */
-async function keepAllVersions(cluster: LocalCluster): Promise<void> {
+async function keepAllVersions(cluster: BenchCluster): Promise<void> {
   const identity = await readIdentityFile(join(cluster.folder, "cluster", "admin.key"));
   const of = clusterOf(nodeCrypto, cluster.file);
   const session = new Session({
@@ -98,17 +98,17 @@ async function writeAll(kv: Kv<Uint8Array>, records: Records, round: number): Pr
 }
 
 /** The memory of the process itself, without the tables of LevelDB, which the system may drop from memory at any time. */
-function ownMib(cluster: LocalCluster): number {
+function ownMib(cluster: BenchCluster): number {
   const status = readFileSync(`/proc/${cluster.pid(REPLICA)}/status`, "utf8");
   return Math.round(Number(/^RssAnon:\s+(\d+) kB$/m.exec(status)?.[1]) / 1_024);
 }
 
-function connected(cluster: LocalCluster): Promise<Kv<Uint8Array>> {
-  return connect({ cluster: cluster.path, timeoutMs: START_MS_MAX, codec: bytes });
+function connected(cluster: BenchCluster): Promise<Kv<Uint8Array>> {
+  return connect({ cluster: cluster.clusterPath, timeoutMs: START_MS_MAX, codec: bytes });
 }
 
 /** Writes the versions, and kills the replica as soon as it has answered the last write. */
-async function fill(cluster: LocalCluster, records: Records, versions: number): Promise<void> {
+async function fill(cluster: BenchCluster, records: Records, versions: number): Promise<void> {
   await using kv = await connected(cluster);
   // A read waits until a new cluster has reached its level.
   await kv.count();
@@ -119,7 +119,7 @@ async function fill(cluster: LocalCluster, records: Records, versions: number): 
 }
 
 /** In seconds. */
-async function timedStart(cluster: LocalCluster): Promise<number> {
+async function timedStart(cluster: BenchCluster): Promise<number> {
   const sinceMs = performance.now();
   await cluster.startOne(REPLICA);
   await cluster.isBack(REPLICA, 0, START_MS_MAX);
@@ -129,12 +129,12 @@ async function timedStart(cluster: LocalCluster): Promise<number> {
 }
 
 /** The replica was killed before, and is killed again, so that it does not disturb the other one. */
-async function starts(cluster: LocalCluster, records: Records, versions: number): Promise<Starts> {
+async function starts(cluster: BenchCluster, records: Records, versions: number): Promise<Starts> {
   const killed = await timedStart(cluster);
   const cpuUs = cpuUsOfStat(readFileSync(`/proc/${cluster.pid(REPLICA)}/stat`, "latin1")) ?? Number.NaN;
   const mib = ownMib(cluster);
   cluster.signal(REPLICA, "SIGTERM");
-  await cluster.exited(REPLICA);
+  await cluster.server(REPLICA).exited;
   const stopped = await timedStart(cluster);
   await using kv = await connected(cluster);
   let kept = 0;
@@ -148,13 +148,13 @@ async function main(): Promise<void> {
   const options = numbersFrom({ keys: 1_000_000, versions: 10, "value-bytes": 100, rounds: 3 });
   const records = new Records(options.keys, options["value-bytes"]);
   const local = { replicas: 1, requestTimeoutMs: REQUEST_TIMEOUT_MS, server: compiled("server/main") };
-  const caseOf = async (cluster: LocalCluster, versions: number): Promise<Case<Starts>> => {
+  const caseOf = async (cluster: BenchCluster, versions: number): Promise<Case<Starts>> => {
     await fill(cluster, records, versions);
     return { name: `versions: ${versions}`, measure: () => starts(cluster, records, versions) };
   };
-  const [one, many] = (await LocalCluster.during(local, async (first) => {
+  const [one, many] = (await BenchCluster.during(local, async (first) => {
     const single = await caseOf(first, 1);
-    return LocalCluster.during(local, async (second) =>
+    return BenchCluster.during(local, async (second) =>
       comparedInTurn([single, await caseOf(second, options.versions)], FIGURES, options.rounds),
     );
   })) as [Rounds<Starts>, Rounds<Starts>];

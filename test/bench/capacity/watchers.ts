@@ -9,8 +9,8 @@ import { CpuMeter, CpuTotal } from "../../../cli/bench/cpu.ts";
 import { median } from "../../../cli/bench/report.ts";
 import { bytes, connect, type Kv } from "../../../client/index.ts";
 import { compiled } from "../../support/programs.ts";
+import { BenchCluster, untilFound } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster, untilFound } from "../harness/local-cluster.ts";
 import { measuredBy } from "../load/bench-once.ts";
 import { PacedLoad } from "../load/paced-load.ts";
 import { Records } from "../load/records.ts";
@@ -78,8 +78,9 @@ function watcher(kv: Kv<Uint8Array>, prefix: string, told: (sentMs: number, late
   return counts;
 }
 
-async function manyWatchers(cluster: LocalCluster, options: Options, findings: Findings): Promise<void> {
-  const connected = (): Promise<Kv<Uint8Array>> => connect({ cluster: cluster.path, timeoutMs: 60_000, codec: bytes });
+async function manyWatchers(cluster: BenchCluster, options: Options, findings: Findings): Promise<void> {
+  const connected = (): Promise<Kv<Uint8Array>> =>
+    connect({ cluster: cluster.clusterPath, timeoutMs: 60_000, codec: bytes });
   const connections = await Promise.all(Array.from({ length: options.connections }, connected));
   const writer = await connected();
   const meter = await CpuMeter.open(cluster.file);
@@ -134,15 +135,15 @@ async function manyWatchers(cluster: LocalCluster, options: Options, findings: F
 }
 
 /** Puts per second, with a watcher of all keys or without it. */
-async function saturated(cluster: LocalCluster, seconds: number, watched: boolean): Promise<number> {
-  const kv = watched ? await connect({ cluster: cluster.path, timeoutMs: 60_000, codec: bytes }) : null;
+async function saturated(cluster: BenchCluster, seconds: number, watched: boolean): Promise<number> {
+  const kv = watched ? await connect({ cluster: cluster.clusterPath, timeoutMs: 60_000, codec: bytes }) : null;
   let received = 0n;
   const watch = async (): Promise<void> => {
     if (kv) for await (const { revision } of kv.watch()) received = revision;
   };
   void watch().catch(() => undefined);
   const load = { clients: 100, connections: 4, seconds, warmup: 1 };
-  const { opsPerSecond } = await measuredBy(cluster.path, load, ["--value-bytes", String(VALUE_BYTES)]);
+  const { opsPerSecond } = await measuredBy(cluster.clusterPath, load, ["--value-bytes", String(VALUE_BYTES)]);
   if (kv) {
     const { revision } = await kv.historyState();
     await untilFound(ARRIVAL_MS_MAX, "the last change", async () => (received >= revision ? true : null));
@@ -151,7 +152,7 @@ async function saturated(cluster: LocalCluster, seconds: number, watched: boolea
   return opsPerSecond;
 }
 
-async function oneWatcher(cluster: LocalCluster, { seconds, rounds }: Options, findings: Findings): Promise<void> {
+async function oneWatcher(cluster: BenchCluster, { seconds, rounds }: Options, findings: Findings): Promise<void> {
   const ratios: number[] = [];
   const rates = { with: [] as number[], without: [] as number[] };
   for (let round = 0; round < rounds; round++) {
@@ -171,7 +172,7 @@ async function main(): Promise<void> {
   const options = numbersFrom(usual);
   const findings = new Findings();
   const server = compiled("server/main");
-  const cluster = await LocalCluster.start({ replicas: 4, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
+  const cluster = await BenchCluster.start({ replicas: 4, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
   try {
     await manyWatchers(cluster, options, findings);
     if (options.rounds > 0) await oneWatcher(cluster, options, findings);

@@ -4,7 +4,7 @@ import { readFileSync } from "node:fs";
 import { createInterface } from "node:readline";
 import { fileURLToPath } from "node:url";
 import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { EtcdCluster, type EtcdPrograms } from "./etcd-cluster.ts";
 
@@ -32,8 +32,8 @@ export async function startEtcd(programs: EtcdPrograms): Promise<System> {
 
 export async function startApiServer(): Promise<System> {
   const { server, kv } = programsIn("dist");
-  const cluster = await LocalCluster.start({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
-  const args = [fileURLToPath(kv), "--cluster", cluster.path, "etcd", "--listen", "127.0.0.1:0"];
+  const cluster = await BenchCluster.start({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
+  const args = [fileURLToPath(kv), "--cluster", cluster.clusterPath, "etcd", "--listen", "127.0.0.1:0"];
   const apiServer = spawn(process.execPath, args, { stdio: ["ignore", "pipe", "inherit"] });
   const atExit = (): void => void apiServer.kill("SIGKILL");
   process.once("exit", atExit);

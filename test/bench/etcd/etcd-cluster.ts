@@ -10,19 +10,16 @@ import { tmpdir } from "node:os";
 import { delimiter, dirname, join, resolve } from "node:path";
 import type { Readable } from "node:stream";
 import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
-import { firstTaken } from "../../../cli/local/ports.ts";
 import { httpBytes } from "../../../client/admin/admin-port.ts";
+import { freeBasePort } from "../../support/ports.ts";
+import { untilFound } from "../harness/bench-cluster.ts";
 import { BACK_HOST, DelayProxy } from "../harness/delay-proxy.ts";
-import { untilFound } from "../harness/local-cluster.ts";
 import { ownBytes } from "../harness/recovery-watch.ts";
 import { Sites } from "../harness/sites.ts";
 import { type EtcdFigures, type EtcdLoad, loadFromNode } from "./etcd-load.ts";
 
 const MEMBERS = 3;
 const HOST = "127.0.0.1";
-const BASE_PORT_MIN = 30_000;
-const BASE_PORTS = 2_000;
-const PORT_TRIES = 20;
 const START_MS_MAX = 30_000;
 const ANSWER_MS_MAX = 1_000;
 const LAST_WORDS = 1_000;
@@ -121,7 +118,7 @@ export class EtcdCluster {
   }
 
   async #start(): Promise<void> {
-    const base = await freePorts();
+    const base = await freeBasePort();
     const urls = Array.from({ length: MEMBERS }, (_, id) => ({
       client: `http://${HOST}:${base + 2 * id}`,
       peer: `http://${HOST}:${base + 2 * id + 1}`,
@@ -299,14 +296,4 @@ export function figuresOf(report: string): EtcdFigures {
     throw new Error(`etcd's benchmark tool reports:\n${report.trim()}`);
   }
   return figures;
-}
-
-/** The first of two ports in a row for each member, all free now. */
-async function freePorts(): Promise<number> {
-  for (let attempt = 0; attempt < PORT_TRIES; attempt++) {
-    const base = BASE_PORT_MIN + Math.floor(Math.random() * BASE_PORTS);
-    const wanted = Array.from({ length: 2 * MEMBERS }, (_, at) => ({ host: HOST, port: base + at }));
-    if ((await firstTaken(wanted)) === null) return base;
-  }
-  throw new Error("found no free ports for etcd");
 }

@@ -1,7 +1,7 @@
 /** Clusters of etcd and of Quorate behind one interface, and their measurement in turn. */
 import { median } from "../../../cli/bench/report.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { memoryOf } from "../harness/recovery-watch.ts";
 import { Sites } from "../harness/sites.ts";
@@ -76,13 +76,13 @@ export async function startEtcd(programs: EtcdPrograms, sites = Sites.chosen()):
 export async function startQuorate(mode: Mode, sites = Sites.chosen()): Promise<System> {
   const { server } = programsIn("dist");
   const replicas = REPLICAS[mode];
-  const cluster = await LocalCluster.start({ replicas, mode, requestTimeoutMs: REQUEST_TIMEOUT_MS, server, sites });
+  const cluster = await BenchCluster.start({ replicas, mode, requestTimeoutMs: REQUEST_TIMEOUT_MS, server, sites });
   return {
     name: mode === "cft" ? `Quorate, crash mode, ${replicas} replicas` : `Quorate, ${replicas} replicas`,
     async measured(load) {
       // etcd's tool reads a single key.
       const what = load.operation === "put" ? ["--mix", "put=1,get=0"] : ["--mix", "put=0,get=1", "--keys", "1"];
-      const one = await measuredBy(cluster.path, load, [...what, "--value-bytes", String(load.valueBytes)]);
+      const one = await measuredBy(cluster.clusterPath, load, [...what, "--value-bytes", String(load.valueBytes)]);
       const memory = [...memoryOf(cluster).values()];
       return {
         opsPerSecond: one.opsPerSecond,

@@ -1,27 +1,17 @@
 /**
  * Real input through a real cluster: records imported with `kv import` into four kv-server processes, one that does not lead
  * killed with SIGKILL half-way, everything exported with `kv export` and compared record by record.
- * `npm run bench -- debian` does it with Debian's package index; `npm test` with generated records.
+ * `npm run bench -- debian` does it with Debian's package index; a system test with generated records.
  */
 import { type ChildProcess, spawn } from "node:child_process";
 import { once } from "node:events";
-import { createReadStream, createWriteStream, existsSync, mkdtempSync, rmSync } from "node:fs";
-import { tmpdir } from "node:os";
+import { createReadStream, createWriteStream, existsSync } from "node:fs";
 import { join } from "node:path";
 import { finished } from "node:stream/promises";
 import { pathToFileURL } from "node:url";
 import { type KeyValue, lineGroups, parseRecordLine, recordLine } from "../../../cli/input/jsonl.ts";
-import { addressesOf, firstTaken } from "../../../cli/local/ports.ts";
-import {
-  isExit,
-  lastLogMessage,
-  programCommand,
-  type ReplicaProcess,
-  startReplica,
-} from "../../../cli/local/replica-process.ts";
-import { askReplicas } from "../../../client/admin/replica-status.ts";
-import type { ClusterFile } from "../../../protocol/membership/cluster.ts";
-import { readClusterFile } from "../../../server/config.ts";
+import { programCommand } from "../../../cli/local/replica-process.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { evaluate } from "../harness/findings.ts";
 import { type Programs, programsIn } from "../harness/programs.ts";
 import { debianRecords } from "./debian-index.ts";
@@ -47,29 +37,16 @@ export interface ImportDemoResult {
 export async function runImportDemo(demo: ImportDemo): Promise<ImportDemoResult> {
   const { records, programs = programsIn("dist"), say = () => {} } = demo;
   if (!existsSync(programs.kv)) throw new Error("the compiled programs are missing; run: npm run build");
-  const folder = mkdtempSync(join(tmpdir(), "quorate-demo-"));
-  const replicas: ReplicaProcess[] = [];
-  try {
-    const directory = join(folder, "cluster");
-    const file = await initCluster(programs, directory);
-    for (const { id } of file.members) replicas.push(await startOne({ programs, directory, id }));
+  const options = { replicas: 4, requestTimeoutMs: 1_000, server: programs.server };
+  return await BenchCluster.during(options, async (cluster) => {
     say(`four replicas are ready; importing ${records.length} records`);
-    const kv = (...args: string[]) => startKv(programs, ["--cluster", join(directory, "cluster.json"), ...args]);
-    const { imported, recordsPerSecond, killed, killedAtRevision } = await importHalves({
-      kv,
-      records,
-      file,
-      replicas,
-      say,
-    });
+    const kv = (...args: string[]) => startKv(programs, ["--cluster", cluster.clusterPath, ...args]);
+    const { imported, recordsPerSecond, killed, killedAtRevision } = await importHalves({ kv, records, cluster, say });
     say(`imported ${imported} records at ${recordsPerSecond} records/s`);
-    const exported = await exportAndCompare(kv, records, join(folder, "export.jsonl"));
+    const exported = await exportAndCompare(kv, records, join(cluster.folder, "export.jsonl"));
     say(`exported ${exported} records; all equal to the input`);
     return { imported, recordsPerSecond, killed, killedAtRevision, exported };
-  } finally {
-    await Promise.all(replicas.map((replica) => replica.stop()));
-    rmSync(folder, { recursive: true, force: true });
-  }
+  });
 }
 
 type StartKv = (...args: string[]) => ChildProcess;
@@ -95,40 +72,14 @@ async function outputOf(child: ChildProcess): Promise<string> {
   return out;
 }
 
-const BASE_PORT_MIN = 20_000;
-const BASE_PORTS = 10_000;
-const PORT_TRIES = 20;
-
-/** `kv init` on ports that are free now. */
-async function initCluster(programs: Programs, directory: string): Promise<ClusterFile> {
-  for (let attempt = 0; attempt < PORT_TRIES; attempt++) {
-    const basePort = BASE_PORT_MIN + Math.floor(Math.random() * BASE_PORTS);
-    const init = startKv(programs, ["init", "--replicas", "4", "--dir", directory, "--base-port", String(basePort)]);
-    await outputOf(init);
-    const file = readClusterFile(join(directory, "cluster.json"));
-    if ((await firstTaken(addressesOf(file))) === null) return file;
-    rmSync(directory, { recursive: true });
-  }
-  throw new Error("found no free ports for four replicas");
-}
-
-async function startOne(options: { programs: Programs; directory: string; id: number }): Promise<ReplicaProcess> {
-  const home = join(options.directory, `replica-${options.id}`);
-  const log = join(home, "server.log");
-  const replica = startReplica({ config: join(home, "node.yaml"), log, program: options.programs.server });
-  if (!isExit(await replica.ready)) return replica;
-  throw new Error(`replica ${options.id} did not start: ${lastLogMessage(log) ?? "no log"}`);
-}
-
 /** Feeds the import through a pipe, so that the kill falls half-way, while the second half is being written. */
 async function importHalves(parts: {
   kv: StartKv;
   records: readonly KeyValue[];
-  file: ClusterFile;
-  replicas: readonly ReplicaProcess[];
+  cluster: BenchCluster;
   say: (line: string) => void;
 }): Promise<Omit<ImportDemoResult, "exported">> {
-  const { kv, records, file, replicas, say } = parts;
+  const { kv, records, cluster, say } = parts;
   const child = kv("import", "-", "-o", "json");
   const output = outputOf(child);
   output.catch(() => child.stdin?.destroy());
@@ -138,7 +89,7 @@ async function importHalves(parts: {
   const most = Math.ceil(0.9 * records.length);
   const ended = once(child, "close");
   await feed(child, records.slice(0, half), ended);
-  const [victim] = await Promise.all([killFollower(file, replicas), feed(child, records.slice(half, most), ended)]);
+  const [victim] = await Promise.all([killFollower(cluster), feed(child, records.slice(half, most), ended)]);
   await feed(child, records.slice(most), ended);
   say(`killed replica ${victim.killed} with SIGKILL at revision ${victim.killedAtRevision}`);
   child.stdin?.end();
@@ -155,19 +106,12 @@ async function feed(child: ChildProcess, records: readonly KeyValue[], ended: Pr
   }
 }
 
-async function killFollower(
-  file: ClusterFile,
-  replicas: readonly ReplicaProcess[],
-): Promise<{ killed: number; killedAtRevision: number }> {
-  const answers = await askReplicas(file, 5_000);
-  const leader = answers.find(({ status }) => status !== null)?.status?.leader;
-  const at = file.members.findLastIndex(({ id }) => id !== leader);
-  const victim = replicas[at];
-  if (leader === undefined || !victim) throw new Error("no replica says who leads");
-  victim.kill("SIGKILL");
-  await victim.exited;
-  const killedAtRevision = Math.max(...answers.map(({ status }) => Number(status?.revision ?? 0)));
-  return { killed: file.members[at]?.id ?? at, killedAtRevision };
+async function killFollower(cluster: BenchCluster): Promise<{ killed: number; killedAtRevision: number }> {
+  const { leader } = await cluster.leadership();
+  const { revision } = await cluster.status(leader);
+  const killed = Math.max(...cluster.ids.filter((id) => id !== leader));
+  await cluster.kill(killed);
+  return { killed, killedAtRevision: Number(revision) };
 }
 
 /** @throws Error naming the first record that differs */

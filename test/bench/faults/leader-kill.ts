@@ -14,8 +14,8 @@ import type { Interval } from "../../../cli/bench/timeline.ts";
 import { tableText } from "../../../cli/terminal/text.ts";
 import { connect } from "../../../client/index.ts";
 import { RecordedLoad } from "../../support/recorded-load.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { evaluate } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { BenchRun } from "../load/bench-run.ts";
 import { KeptWrites } from "../load/kept-writes.ts";
@@ -65,9 +65,9 @@ export async function runLeaderKill(options: LeaderKillOptions): Promise<LeaderK
   const { requestTimeoutMs, clients, connections, ways = WAYS, say = () => {} } = options;
   const programs = programsIn("dist");
   if (!existsSync(programs.kv)) throw new Error("the compiled programs are missing; run: npm run build");
-  const cluster = await LocalCluster.start({ replicas: REPLICAS, requestTimeoutMs, server: programs.server });
-  const kv = await connect({ cluster: cluster.path, timeoutMs: CLIENT_TIMEOUT_MS });
-  const load = { kv: programs.kv, cluster: cluster.path, clients, connections, intervalMs: INTERVAL_MS };
+  const cluster = await BenchCluster.start({ replicas: REPLICAS, requestTimeoutMs, server: programs.server });
+  const kv = await connect({ cluster: cluster.clusterPath, timeoutMs: CLIENT_TIMEOUT_MS });
+  const load = { kv: programs.kv, cluster: cluster.clusterPath, clients, connections, intervalMs: INTERVAL_MS };
   const bench = new BenchRun(load);
   try {
     say(`${REPLICAS} replicas, ${clients} clients on ${connections} connections, T = ${requestTimeoutMs} ms\n`);
@@ -97,13 +97,13 @@ export async function runLeaderKill(options: LeaderKillOptions): Promise<LeaderK
 
 /** Ends or freezes whoever leads, waits for the next leader and for calm, and brings the old one back. */
 async function failLeader(parts: {
-  cluster: LocalCluster;
+  cluster: BenchCluster;
   bench: BenchRun;
   kept: KeptWrites;
   way: Way;
 }): Promise<Outage> {
   const { cluster, bench, kept, way } = parts;
-  const { regency, leader } = await cluster.leadership({ from: 0 });
+  const { regency, leader } = await cluster.leadership();
   const others = cluster.ids.filter((id) => id !== leader);
   const from = { benchMs: bench.nowMs, ms: performance.now() };
   bench.mark(`${way} to replica ${leader}, the leader of regency ${regency}`);

@@ -11,9 +11,10 @@
  */
 import { existsSync } from "node:fs";
 import { bytes, connect, type Kv } from "../../../client/index.ts";
+import type { StatusDocument } from "../../../protocol/status.ts";
 import type { DonorWay } from "../../support/lying-donor.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster, type ReplicaDetail } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { phasesText, watchRecovery } from "../harness/recovery-watch.ts";
 import { Records } from "../load/records.ts";
@@ -91,18 +92,18 @@ async function recover(
     liars.map(({ id, way }) => [id, { program: LIAR, args: ["--lies", "donor", "--donor-way", way] }] as const),
   );
   const settings = { checkpointPeriod: CHECKPOINT_PERIOD };
-  const cluster = await LocalCluster.start({
+  const cluster = await BenchCluster.start({
     replicas,
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
     server,
     settings,
     programs,
   });
-  const kv = await connect({ cluster: cluster.path, timeoutMs: 60_000, codec: bytes });
+  const kv = await connect({ cluster: cluster.clusterPath, timeoutMs: 60_000, codec: bytes });
   try {
     await records.fill([kv], () => {});
     await takeTurns(cluster, kv, victim);
-    await cluster.rob(victim);
+    await cluster.wipe(victim);
     const [, recovery] = await Promise.all([
       liarsAnswerFirst(cluster, { victim, liars: liars.length }),
       watchRecovery(cluster, victim, RECOVERY_MS_MAX),
@@ -113,14 +114,14 @@ async function recover(
     const donors = donorsOf(cluster, victim).join(", ");
     say(`donors: ${donors}; blamed: ${blamed.map(({ id, code }) => `${id} for ${code}`).join(", ")}\n`);
     const others = cluster.ids.filter((id) => !liars.some((liar) => liar.id === id));
-    const [first] = await cluster.agreement(others);
-    findings.note(`${name}: votes again`, `${(recovery.totalMs / 1_000).toFixed(1)} s, instance ${first?.executed}`);
+    const first = await cluster.agreement(others);
+    findings.note(`${name}: votes again`, `${(recovery.totalMs / 1_000).toFixed(1)} s, instance ${first.executed}`);
     // As many honest ones as may fail: from now on no read succeeds without the one that recovered.
     const spare = others.filter((id) => id !== victim).slice(0, liars.length);
     await Promise.all(spare.map((id) => cluster.kill(id)));
     const wrong = await wrongRecords(kv, records);
     findings.require(`${name}: records that are wrong`, `0 of ${records.count}`, String(wrong), wrong === 0);
-    if (!judgeBlame(findings, name, { blamed, liars })) say(`${cluster.lastWords(victim)}\n`);
+    if (!judgeBlame(findings, name, { blamed, liars })) say(`${cluster.logTail(victim)}\n`);
   } finally {
     await kv.close();
     await cluster.close();
@@ -145,7 +146,7 @@ function judgeBlame(
  * from fewer than W offers it chooses none, so that these are the offers it chooses from.
  */
 async function liarsAnswerFirst(
-  cluster: LocalCluster,
+  cluster: BenchCluster,
   { victim, liars }: { readonly victim: number; readonly liars: number },
 ): Promise<void> {
   const weakQuorum = liars + 1;
@@ -159,33 +160,34 @@ async function liarsAnswerFirst(
 }
 
 /** Writes until the replicas took their newest checkpoints in the order of their ids, the victim left out. */
-async function takeTurns(cluster: LocalCluster, kv: Kv<Uint8Array>, victim: number): Promise<void> {
+async function takeTurns(cluster: BenchCluster, kv: Kv<Uint8Array>, victim: number): Promise<void> {
   const ids = cluster.ids.filter((id) => id !== victim);
   for (let put = 0; put < PUTS_MAX; put++) {
     await kv.put("turn", Buffer.from(String(put)));
     if (put < PUTS_MIN || put % 4 !== 0) continue;
     if (!inTurn(await Promise.all(ids.map((id) => cluster.detail(id))))) continue;
     // Whoever had not executed the last put yet may begin another checkpoint with it.
-    if (inTurn(await cluster.agreement(ids))) return;
+    await cluster.agreement(ids);
+    if (inTurn(await Promise.all(ids.map((id) => cluster.status(id))))) return;
   }
   throw new Error(`after ${PUTS_MAX} puts the replicas still did not take checkpoints in turn`);
 }
 
-function inTurn(details: readonly (ReplicaDetail | null)[]): boolean {
+function inTurn(details: readonly (StatusDocument | null)[]): boolean {
   const instances = details.map((detail) => detail?.checkpoints?.newest?.instance ?? 0);
   const rise = instances.every((instance, index) => instance > (instances[index - 1] ?? 0));
   return rise && details.every((detail) => detail?.checkpoints?.computing === false);
 }
 
 /** From whom it began to fetch, in order. */
-function donorsOf(cluster: LocalCluster, victim: number): number[] {
+function donorsOf(cluster: BenchCluster, victim: number): number[] {
   return cluster
     .log(victim)
     .filter(({ msg }) => msg === "fetching the checkpoint of this replica")
     .map(({ donor }) => Number(donor));
 }
 
-function blamedBy(cluster: LocalCluster, victim: number): { id: number; code: string }[] {
+function blamedBy(cluster: BenchCluster, victim: number): { id: number; code: string }[] {
   return cluster
     .log(victim)
     .filter(({ msg }) => msg === "this replica sent something false")

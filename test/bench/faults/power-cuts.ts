@@ -8,8 +8,8 @@
 import { existsSync } from "node:fs";
 import { connect, type Kv } from "../../../client/index.ts";
 import { RecordedLoad } from "../../support/recorded-load.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { KeptWrites } from "../load/kept-writes.ts";
 
@@ -28,8 +28,8 @@ async function main(): Promise<void> {
   if (!existsSync(server)) throw new Error("the compiled programs are missing; run: npm run build");
   const settings = { checkpointPeriod: options["checkpoint-period"] };
   const started = { replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server, settings };
-  const cluster = await LocalCluster.start(started);
-  const kv = await connect({ cluster: cluster.path, timeoutMs: CLIENT_TIMEOUT_MS });
+  const cluster = await BenchCluster.start(started);
+  const kv = await connect({ cluster: cluster.clusterPath, timeoutMs: CLIENT_TIMEOUT_MS });
   const findings = new Findings();
   try {
     const kept = new KeptWrites(kv, options.writers);
@@ -54,8 +54,8 @@ async function main(): Promise<void> {
 }
 
 /** All at once, and all of them again; how long after the start a new write was acknowledged. */
-async function cutPower(cluster: LocalCluster, kv: Kv<string>, round: number): Promise<number> {
-  await Promise.all(cluster.ids.map((id) => cluster.kill(id)));
+async function cutPower(cluster: BenchCluster, kv: Kv<string>, round: number): Promise<number> {
+  await cluster.killAll();
   const startedMs = performance.now();
   await Promise.all(cluster.ids.map((id) => cluster.startOne(id)));
   await kv.put(`cut/${round}`, String(round));
@@ -64,7 +64,7 @@ async function cutPower(cluster: LocalCluster, kv: Kv<string>, round: number): P
 
 async function judge(parts: {
   findings: Findings;
-  cluster: LocalCluster;
+  cluster: BenchCluster;
   kept: KeptWrites;
   acceptedMs: readonly number[];
 }): Promise<void> {
@@ -80,8 +80,8 @@ async function judge(parts: {
   findings.require("acknowledged writes lost", "0", seen, missing.length === 0);
   const unanswered = [...kept.errors].map(([code, count]) => `${count} ${code}`).join(", ");
   findings.note("writes without an answer", unanswered || "none");
-  const [first] = await cluster.agreement();
-  findings.note("the same history four times", `instance ${first?.executed}, ${first?.historyDigest.slice(0, 12)}`);
+  const first = await cluster.agreement();
+  findings.note("the same history four times", `instance ${first.executed}, ${first.historyDigest.slice(0, 12)}`);
 }
 
 function passed(ms: number): Promise<void> {

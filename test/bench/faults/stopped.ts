@@ -6,8 +6,8 @@
  */
 import { existsSync } from "node:fs";
 import { bytes, connect } from "../../../client/index.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { PacedLoad } from "../load/paced-load.ts";
 import { Records } from "../load/records.ts";
@@ -24,13 +24,13 @@ async function main(): Promise<void> {
   const { server } = programsIn("dist");
   if (!existsSync(server)) throw new Error("the compiled programs are missing; run: npm run build");
   const findings = new Findings();
-  const cluster = await LocalCluster.start({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
-  const kv = await connect({ cluster: cluster.path, timeoutMs: 60_000, codec: bytes });
+  const cluster = await BenchCluster.start({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server });
+  const kv = await connect({ cluster: cluster.clusterPath, timeoutMs: 60_000, codec: bytes });
   const records = new Records(options.records, options["value-bytes"]);
   const load = new PacedLoad({ connections: [kv], records, perSecond: options.puts });
   try {
     await passed(CALM_MS);
-    const { leader } = await cluster.leadership({ from: 0 });
+    const { leader } = await cluster.leadership();
     const victim = cluster.ids.find((id) => id !== leader) as number;
     const fetchesBefore = await cluster.metric(victim, "quorate_fetches_total");
     const stoppedAt = (await cluster.detail(victim))?.executed ?? 0;
@@ -42,13 +42,13 @@ async function main(): Promise<void> {
     await passed(CALM_MS);
     await load.stop();
     const fetches = (await cluster.metric(victim, "quorate_fetches_total")) - fetchesBefore;
-    const [first] = await cluster.agreement();
+    const first = await cluster.agreement();
     findings.note("frozen", `${options.seconds} s at ${options.puts} puts/s, at instance ${stoppedAt}`);
     findings.note("behind when it was thawed", `${behind - stoppedAt} instances`);
     findings.require("it votes again, with all they had", "", `${(tookMs / 1_000).toFixed(2)} s: ${states}`, true);
     findings.require("checkpoints fetched", "none", transferred ? "one" : "none", !transferred);
     findings.require("fetches of log", "> 0", String(fetches), fetches > 0);
-    findings.note("the same history four times", `instance ${first?.executed}, ${first?.historyDigest.slice(0, 12)}`);
+    findings.note("the same history four times", `instance ${first.executed}, ${first.historyDigest.slice(0, 12)}`);
     const failed = [...load.errors].map(([code, count]) => `${count} ${code}`).join(", ");
     findings.require("puts that failed", "none", failed || "none", load.errors.size === 0);
   } finally {
@@ -61,7 +61,7 @@ async function main(): Promise<void> {
 
 /** Until the thawed replica votes and has executed what the others had when it was thawed. */
 async function follow(
-  cluster: LocalCluster,
+  cluster: BenchCluster,
   victim: number,
   thawedMs: number,
 ): Promise<{ behind: number; transferred: boolean; tookMs: number; states: string }> {

@@ -7,8 +7,8 @@
  */
 import { existsSync } from "node:fs";
 import { bytes, connect, type Kv } from "../../../client/index.ts";
+import { BenchCluster, untilFound } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster, type ReplicaDetail, untilFound } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { phasesText, type Recovery, watchRecovery } from "../harness/recovery-watch.ts";
 import { type Latencies, PacedLoad, peakOf } from "../load/paced-load.ts";
@@ -38,7 +38,7 @@ interface Options {
 }
 
 interface Run {
-  readonly cluster: LocalCluster;
+  readonly cluster: BenchCluster;
   readonly connections: readonly Kv<Uint8Array>[];
   readonly records: Records;
   readonly findings: Findings;
@@ -54,7 +54,7 @@ async function main(): Promise<void> {
   const findings = new Findings();
   const records = new Records(options.records, options["value-bytes"]);
   const settings = { checkpointPeriod: options["checkpoint-period"] };
-  const cluster = await LocalCluster.start({
+  const cluster = await BenchCluster.start({
     replicas: REPLICAS,
     requestTimeoutMs: REQUEST_TIMEOUT_MS,
     server,
@@ -63,7 +63,7 @@ async function main(): Promise<void> {
   const connections: Kv<Uint8Array>[] = [];
   try {
     for (let index = 0; index < options.connections; index++) {
-      connections.push(await connect({ cluster: cluster.path, timeoutMs: 60_000, codec: bytes }));
+      connections.push(await connect({ cluster: cluster.clusterPath, timeoutMs: 60_000, codec: bytes }));
     }
     const run = { cluster, connections, records, findings, say };
     await load(run);
@@ -85,8 +85,8 @@ async function load({ connections, records, findings, say }: Run): Promise<void>
 }
 
 /** Some replica that does not lead, so that losing it is no change of leader. */
-async function follower(cluster: LocalCluster): Promise<number> {
-  const { leader } = await cluster.leadership({ from: 0 });
+async function follower(cluster: BenchCluster): Promise<number> {
+  const { leader } = await cluster.leadership();
   return cluster.ids.find((id) => id !== leader) as number;
 }
 
@@ -103,7 +103,7 @@ async function underLoad(run: Run, options: Options): Promise<void> {
     // The first two seconds are warm-up.
     await passed(2_000 + CALM_MS);
     const killedMs = performance.now();
-    await cluster.rob(victim);
+    await cluster.wipe(victim);
     say(`replica ${victim} has lost its data directory, at ${Math.round(perSecond)} puts/s\n`);
     const recovery = await watchRecovery(cluster, victim, RECOVERY_MS_MAX);
     const votesMs = performance.now();
@@ -158,14 +158,8 @@ function judgeLatencies(findings: Findings, parts: { before: Latencies; during: 
 
 /** All have the same history, and no replica sees another root than its own. */
 async function judgeState({ cluster, findings }: Run, victim: number, when: string): Promise<void> {
-  const details = await cluster.agreement();
-  const { executed, historyDigest } = details[0] as ReplicaDetail;
-  findings.require(
-    `${when}: executed and history`,
-    "the same four times",
-    `instance ${executed}, ${historyDigest.slice(0, 12)}`,
-    new Set(details.map((detail) => detail.historyDigest)).size === 1,
-  );
+  const { executed, historyDigest } = await cluster.agreement();
+  findings.note(`${when}: the same history four times`, `instance ${executed}, ${historyDigest.slice(0, 12)}`);
   // Its first checkpoint comes by itself, soon after the start.
   const newest = await untilFound(120_000, `a checkpoint of replica ${victim}`, async () => {
     const detail = await cluster.detail(victim);
@@ -184,7 +178,7 @@ async function judgeState({ cluster, findings }: Run, victim: number, when: stri
 async function whileIdle(run: Run): Promise<void> {
   const { cluster, records, findings, say } = run;
   const victim = await follower(cluster);
-  await cluster.rob(victim);
+  await cluster.wipe(victim);
   say(`replica ${victim} has lost its data directory; nobody writes\n`);
   const recovery = await watchRecovery(cluster, victim, RECOVERY_MS_MAX);
   say(`${phasesText(recovery.phases)}\n`);

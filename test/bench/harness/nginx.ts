@@ -2,10 +2,10 @@
 import { spawn, spawnSync } from "node:child_process";
 import { once } from "node:events";
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { untilFound } from "./local-cluster.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freeBasePort } from "../../support/ports.ts";
 
 const MANUAL = new URL("../../../docs/operating/mirrors.md", import.meta.url);
 
@@ -32,14 +32,6 @@ export function unpackedNginx(folder: string): string | null {
   return runs(program) ? program : null;
 }
 
-async function freePort(): Promise<number> {
-  const server = createServer().listen(0, "127.0.0.1");
-  await once(server, "listening");
-  const { port } = server.address() as AddressInfo;
-  await once(server.close(), "close");
-  return port;
-}
-
 function configuration(folder: string, ends: { port: number; mirrorUrl: string }): string {
   const [, documented = ""] = /```nginx\n(.*?)```/s.exec(readFileSync(MANUAL, "utf8")) ?? [];
   const local = documented
@@ -55,9 +47,9 @@ function configuration(folder: string, ends: { port: number; mirrorUrl: string }
 }
 
 /** @throws Error with its last words if it does not start */
-export async function startNginx(program: string, mirrorUrl: string, tries = 5): Promise<Nginx> {
+export async function startNginx(program: string, mirrorUrl: string): Promise<Nginx> {
   const folder = mkdtempSync(join(tmpdir(), "quorate-nginx-"));
-  const port = await freePort();
+  const port = await freeBasePort();
   writeFileSync(join(folder, "nginx.conf"), configuration(folder, { port, mirrorUrl }));
   const child = spawn(program, ["-p", folder, "-c", "nginx.conf", "-e", "stderr"], {
     stdio: ["ignore", "ignore", "pipe"],
@@ -78,10 +70,8 @@ export async function startNginx(program: string, mirrorUrl: string, tries = 5):
     await ended;
   };
   // nginx writes this file after it has bound its port.
-  const look = async () => (child.exitCode !== null ? false : readdirSync(folder).includes("pid") || null);
-  if (await untilFound(60_000, "nginx", look))
-    return { url: `http://127.0.0.1:${port}/keys/`, pid: child.pid ?? 0, close };
+  await eventually(() => child.exitCode !== null || readdirSync(folder).includes("pid"));
+  if (child.exitCode === null) return { url: `http://127.0.0.1:${port}/keys/`, pid: child.pid ?? 0, close };
   await close();
-  if (tries > 1 && said.includes("Address already in use")) return startNginx(program, mirrorUrl, tries - 1);
   throw new Error(`nginx did not start: ${said}`);
 }

@@ -3,7 +3,7 @@
  * memory of all replicas meanwhile. Figures from outside: a phase shorter than the time between two looks may be missed.
  */
 import { readFileSync } from "node:fs";
-import type { LocalCluster } from "./local-cluster.ts";
+import type { BenchCluster } from "./bench-cluster.ts";
 
 const LOOK_MS = 200;
 
@@ -33,7 +33,7 @@ export interface Recovery {
 
 /** Starts a replica that was ended, and follows it until it votes. @throws Error when it does not within `timeoutMs` */
 export async function watchRecovery(
-  cluster: LocalCluster,
+  cluster: BenchCluster,
   id: number,
   timeoutMs: number,
   lookMs = LOOK_MS,
@@ -73,9 +73,9 @@ export async function watchRecovery(
       const estimatesRight = shareRight(estimates, atMs);
       return { totalMs: atMs, bytes, fetchMs, donor, phases, estimatesRight, memoryBytes, memoryBytesBefore };
     }
-    if (atMs > timeoutMs || cluster.hasEnded(id)) {
-      const after = cluster.hasEnded(id) ? "has ended" : `does not vote after ${timeoutMs} ms`;
-      throw new Error(`replica ${id} ${after}: ${phasesText(phases)}\n${cluster.lastWords(id)}`);
+    if (atMs > timeoutMs || cluster.server(id).ended) {
+      const after = cluster.server(id).ended ? "has ended" : `does not vote after ${timeoutMs} ms`;
+      throw new Error(`replica ${id} ${after}: ${phasesText(phases)}\n${cluster.logTail(id)}`);
     }
     await new Promise((resolve) => setTimeout(resolve, lookMs));
   }
@@ -104,7 +104,7 @@ export function phasesText(phases: Recovery["phases"]): string {
  * Memory of its own (RssAnon) by replica; empty where there is no /proc. Resident besides are LevelDB's tables, mapped from
  * files: page cache, which the kernel takes back when anybody needs it.
  */
-export function memoryOf(cluster: LocalCluster): Map<number, number> {
+export function memoryOf(cluster: BenchCluster): Map<number, number> {
   const memory = new Map<number, number>();
   for (const id of cluster.ids) {
     const bytes = ownBytes(cluster.pid(id));

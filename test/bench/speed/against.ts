@@ -12,9 +12,9 @@
  * first. So with 10,000 keys nearly all measured puts overwrite a key, and with 1,000,000 keys most of them create one.
  */
 import { KEYS_DEFAULT } from "../../../cli/bench/workload.ts";
+import { BenchCluster, sizeFrom } from "../harness/bench-cluster.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
 import { BENCH_FIGURES, comparedInTurn, type Rounds, ratioOf, reportErrors, THROUGHPUT } from "../harness/in-turn.ts";
-import { LocalCluster, sizeFrom } from "../harness/local-cluster.ts";
 import { type Measured, measuredBy } from "../load/bench-once.ts";
 import { benchWithKeys, takePlace, withRival } from "./rivals.ts";
 
@@ -34,8 +34,8 @@ async function main(): Promise<void> {
       const bench = options.keys === KEYS_DEFAULT ? { kv, args: [] } : benchWithKeys(kv, options.keys, folder);
       const puts = ["--value-bytes", String(options["value-bytes"]), ...bench.args];
       const measure = (): Promise<Measured> =>
-        LocalCluster.during({ ...size, requestTimeoutMs: REQUEST_TIMEOUT_MS, server }, (cluster) =>
-          measuredBy(cluster.path, options, puts, bench.kv),
+        BenchCluster.during({ ...size, requestTimeoutMs: REQUEST_TIMEOUT_MS, server }, (cluster) =>
+          measuredBy(cluster.clusterPath, options, puts, bench.kv),
         );
       return { name, measure };
     });

@@ -13,8 +13,8 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { fileURLToPath } from "node:url";
 import { median } from "../../../cli/bench/report.ts";
 import { run } from "../../support/programs.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { type Release, takePlace, withRival } from "./rivals.ts";
 
 const MINUTES_MAX = 30;
@@ -24,7 +24,7 @@ const CLIENT_SETTLE_MS = 5_000;
 
 interface Running {
   readonly release: Release;
-  readonly cluster: LocalCluster;
+  readonly cluster: BenchCluster;
 }
 
 async function main(): Promise<void> {
@@ -52,15 +52,23 @@ async function main(): Promise<void> {
   await withRival(place, async (releases) => {
     try {
       for (const release of releases) {
-        const cluster = await LocalCluster.start({ ...SIZE, server: release.server });
+        const cluster = await BenchCluster.start({ ...SIZE, server: release.server });
         running.push({ release, cluster });
-        const put = await run(release.kv, ["--cluster", cluster.path, "--timeout", "30s", "put", "key", "value"]);
+        const put = await run(release.kv, [
+          "--cluster",
+          cluster.clusterPath,
+          "--timeout",
+          "30s",
+          "put",
+          "key",
+          "value",
+        ]);
         if (put.code !== 0) throw new Error(`${release.name}: ${put.stderr}`);
       }
       await sleep(options.settle * 1_000);
       await compare("no client");
       for (const { release, cluster } of running) {
-        const args = [fileURLToPath(release.kv), "--cluster", cluster.path, "etcd", "--listen", "127.0.0.1:0"];
+        const args = [fileURLToPath(release.kv), "--cluster", cluster.clusterPath, "etcd", "--listen", "127.0.0.1:0"];
         clients.push(spawn(process.execPath, args, { stdio: "ignore" }));
       }
       await sleep(CLIENT_SETTLE_MS);
@@ -75,7 +83,7 @@ async function main(): Promise<void> {
 }
 
 /** The mean of the replicas. */
-async function msPerSecond(cluster: LocalCluster, seconds: number): Promise<number> {
+async function msPerSecond(cluster: BenchCluster, seconds: number): Promise<number> {
   const cpuMs = (): number => cluster.ids.reduce((sum, id) => sum + cpuMsOf(cluster.pid(id)), 0);
   const before = cpuMs();
   await sleep(seconds * 1_000);

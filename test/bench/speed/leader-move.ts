@@ -14,8 +14,8 @@ import { connect, type Kv } from "../../../client/index.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import { run } from "../../support/programs.ts";
+import { BenchCluster, untilFound } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster, untilFound } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { Sites } from "../harness/sites.ts";
 
@@ -45,8 +45,8 @@ interface Round {
   readonly longestMs: number;
 }
 
-async function kvSays(cluster: LocalCluster, args: readonly string[]): Promise<string> {
-  const { code, stdout, stderr } = await run(programs.kv, ["--cluster", cluster.path, ...args]);
+async function kvSays(cluster: BenchCluster, args: readonly string[]): Promise<string> {
+  const { code, stdout, stderr } = await run(programs.kv, ["--cluster", cluster.clusterPath, ...args]);
   if (code !== 0) throw new Error(`kv ${args.join(" ")}: exit code ${code}: ${stderr.trim()}`);
   return stdout;
 }
@@ -66,7 +66,7 @@ async function putsDuring(clients: readonly Kv<string>[], work: () => Promise<un
   return latenciesMs;
 }
 
-async function roundOn(cluster: LocalCluster, clients: readonly Kv<string>[], seconds: number): Promise<Round> {
+async function roundOn(cluster: BenchCluster, clients: readonly Kv<string>[], seconds: number): Promise<Round> {
   const wait = () => new Promise((resolve) => setTimeout(resolve, seconds * 1_000));
   const lonePutMs = async (): Promise<number> => median(await putsDuring(clients.slice(0, 1), wait));
   await kvSays(cluster, ["leader", "move", "0"]);
@@ -78,7 +78,7 @@ async function roundOn(cluster: LocalCluster, clients: readonly Kv<string>[], se
   return { leader: Number(advised.at(-1)), beforeMs, afterMs: await lonePutMs(), longestMs };
 }
 
-function bestMs(cluster: LocalCluster, sites: Sites): number {
+function bestMs(cluster: BenchCluster, sites: Sites): number {
   const { view } = clusterOf(nodeCrypto, cluster.file);
   const distance: Distance = (from, to) =>
     from === CLIENTS || to === CLIENTS ? sites.toClients(Math.max(from, to)) : sites.between(from, to);
@@ -93,8 +93,8 @@ async function main(): Promise<void> {
   for (const site of options["clients-at"]?.split(",").map(Number) ?? near) {
     const sites = all.withClientsAt(site);
     const local = { replicas: TABLE.length, sites, requestTimeoutMs: TIMEOUT_MS, server: programs.server };
-    await LocalCluster.during(local, async (cluster) => {
-      const connecting = Array.from({ length: BUSY_CLIENTS }, () => connect({ cluster: cluster.path }));
+    await BenchCluster.during(local, async (cluster) => {
+      const connecting = Array.from({ length: BUSY_CLIENTS }, () => connect({ cluster: cluster.clusterPath }));
       const clients = await Promise.all(connecting);
       const rounds: Round[] = [];
       try {

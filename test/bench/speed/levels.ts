@@ -7,8 +7,8 @@
 import { median } from "../../../cli/bench/report.ts";
 import { REPAIRS_LEVEL, STORE_LEVEL } from "../../support/levels.ts";
 import { compiled } from "../../support/programs.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { type Measured, measuredBy } from "../load/bench-once.ts";
 
 const MINUTES_MAX = 15;
@@ -19,15 +19,15 @@ const RATIO_MIN = 0.97;
 async function main(): Promise<void> {
   const options = numbersFrom({ seconds: 5, warmup: 1, rounds: 5, clients: 200, connections: 4, "value-bytes": 100 });
   const findings = new Findings();
-  const sides: { readonly level: number; readonly cluster: LocalCluster; readonly rounds: Measured[] }[] = [];
+  const sides: { readonly level: number; readonly cluster: BenchCluster; readonly rounds: Measured[] }[] = [];
   try {
     for (const level of [REPAIRS_LEVEL, STORE_LEVEL]) {
       const start = { replicas: 4, requestTimeoutMs: REQUEST_TIMEOUT_MS, server: compiled("server/main") };
-      sides.push({ level, cluster: await LocalCluster.start({ ...start, model: { level } }), rounds: [] });
+      sides.push({ level, cluster: await BenchCluster.start({ ...start, model: { level } }), rounds: [] });
     }
     for (let round = 0; round < options.rounds; round++) {
       for (const { cluster, rounds } of round % 2 === 0 ? sides : [...sides].reverse()) {
-        rounds.push(await measuredBy(cluster.path, options, ["--value-bytes", String(options["value-bytes"])]));
+        rounds.push(await measuredBy(cluster.clusterPath, options, ["--value-bytes", String(options["value-bytes"])]));
       }
     }
   } finally {

@@ -10,17 +10,16 @@
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { promisify } from "node:util";
-import { firstTaken } from "../../../cli/local/ports.ts";
+import { freeBasePort } from "../../support/ports.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 import { type Case, comparedInTurn, type Figure, ratioOf } from "../harness/in-turn.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { measuredBy } from "../load/bench-once.ts";
 
 const MINUTES_MAX = 30;
 const REPLICAS = 4;
 const REQUEST_TIMEOUT_MS = 2_000;
-const SKELETON_PORTS = { from: 30_000, below: 32_000 };
 
 /** Median latencies. */
 interface Latencies {
@@ -34,10 +33,10 @@ const FIGURES: readonly (Figure<Latencies> & { readonly ratioMax: number })[] = 
 ];
 
 function ofCluster(server: URL, { seconds, warmup }: { seconds: number; warmup: number }): Promise<Latencies> {
-  return LocalCluster.during({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server }, async (cluster) => {
+  return BenchCluster.during({ replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server }, async (cluster) => {
     const after = async (warmupSeconds: number): Promise<number> => {
       const load = { clients: 1, connections: 1, seconds, warmup: warmupSeconds };
-      const { latencyMs, errors } = await measuredBy(cluster.path, load, []);
+      const { latencyMs, errors } = await measuredBy(cluster.clusterPath, load, []);
       if (errors > 0) throw new Error(`${errors} puts have failed`);
       return latencyMs.p50;
     };
@@ -45,17 +44,9 @@ function ofCluster(server: URL, { seconds, warmup }: { seconds: number; warmup: 
   });
 }
 
-async function firstFreePort(): Promise<number> {
-  for (let first = SKELETON_PORTS.from; first < SKELETON_PORTS.below; first += REPLICAS) {
-    const addresses = Array.from({ length: REPLICAS }, (_, index) => ({ host: "127.0.0.1", port: first + index }));
-    if ((await firstTaken(addresses)) === null) return first;
-  }
-  throw new Error("there are no free ports for the skeleton");
-}
-
 /** The skeleton has so little code that one measurement serves for both figures. */
 async function ofSkeleton(file: string, seconds: number): Promise<Latencies> {
-  const { stdout } = await promisify(execFile)(process.execPath, [file, `${await firstFreePort()}`, `${seconds}`]);
+  const { stdout } = await promisify(execFile)(process.execPath, [file, `${await freeBasePort()}`, `${seconds}`]);
   const { p50 } = JSON.parse(stdout) as { readonly p50: number };
   return { firstMs: p50, warmMs: p50 };
 }

@@ -11,8 +11,8 @@ import { existsSync } from "node:fs";
 import { parseArgs, promisify } from "node:util";
 import { programCommand } from "../../../cli/local/replica-process.ts";
 import { tableText } from "../../../cli/terminal/text.ts";
+import { BenchCluster, type BenchClusterOptions } from "../harness/bench-cluster.ts";
 import { evaluate } from "../harness/findings.ts";
-import { LocalCluster, type LocalClusterOptions } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 
 const MINUTES_MAX = 60;
@@ -23,7 +23,7 @@ const WARMUP_SECONDS = 2;
 const SETTLE_SECONDS = 8;
 const LIAR = new URL("../../support/lying-leader.ts", import.meta.url);
 
-type Model = NonNullable<LocalClusterOptions["model"]>;
+type Model = NonNullable<BenchClusterOptions["model"]>;
 
 interface Load {
   readonly kv: URL;
@@ -40,13 +40,13 @@ interface Figures {
 
 /** One `kv bench` from start to end. */
 async function measure(
-  cluster: LocalCluster,
+  cluster: BenchCluster,
   { kv, clients, seconds }: Load,
   warmup = WARMUP_SECONDS,
 ): Promise<Figures> {
   const [program, ...before] = programCommand(kv);
   const load = ["--clients", `${clients}`, "--connections", "4", "--seconds", `${seconds}`, "--warmup", `${warmup}`];
-  const args = [...before, "bench", "--cluster", cluster.path, ...load, "-o", "json"];
+  const args = [...before, "bench", "--cluster", cluster.clusterPath, ...load, "-o", "json"];
   const { stdout } = await promisify(execFile)(program, args);
   const { opsPerSecond, latencyMs, errors, cpuMicrosPerOp } = JSON.parse(stdout.trimEnd().split("\n").at(-1) ?? "");
   return { opsPerSecond, p50Ms: latencyMs.p50, errors, cpuMicrosPerOp: cpuMicrosPerOp?.replicas ?? Number.NaN };
@@ -63,12 +63,12 @@ async function compareCosts(
   load: Load & { server: URL; rounds: number },
 ): Promise<void> {
   const { server, rounds } = load;
-  const clusters = new Map<string, LocalCluster>();
+  const clusters = new Map<string, BenchCluster>();
   const found = new Map<string, Figures[]>();
   try {
     for (const [name, model] of models) {
       const started = { replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server, model };
-      clusters.set(name, await LocalCluster.start(started));
+      clusters.set(name, await BenchCluster.start(started));
     }
     for (let round = 1; round <= rounds; round++) {
       for (const [name, cluster] of clusters) {
@@ -114,7 +114,7 @@ async function slowLeader(
   const { server, share } = load;
   const programs = new Map([[0, { program: LIAR, args: ["--way", "slow", "--share", `${share}`] }]]);
   const started = { replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server, model, programs };
-  const cluster = await LocalCluster.start(started);
+  const cluster = await BenchCluster.start(started);
   try {
     const before = await measure(cluster, load);
     cluster.signal(0, "SIGUSR2");

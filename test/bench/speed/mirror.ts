@@ -11,8 +11,8 @@ import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
 import { median } from "../../../cli/bench/report.ts";
 import type { connectMirror, Kv } from "../../../client/index.ts";
 import { compiled, Program } from "../../support/programs.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { installedNginx, startNginx, unpackedNginx } from "../harness/nginx.ts";
 import { programsIn } from "../harness/programs.ts";
 import { measuredBy } from "../load/bench-once.ts";
@@ -60,7 +60,7 @@ function served(url: string, readers: number, keys: number): (seconds: number) =
   return (seconds) => httpLoad(url, { readers, seconds, target: () => `get?key=${keyAmong(keys)}` });
 }
 
-async function verified(connect: Connect, { file }: LocalCluster, url: string, keys: number) {
+async function verified(connect: Connect, { file }: BenchCluster, url: string, keys: number) {
   const mirror = await connect({ cluster: file, urls: [url] });
   return async (seconds: number): Promise<number> => {
     const end = performance.now() + seconds * 1_000;
@@ -76,7 +76,7 @@ async function verified(connect: Connect, { file }: LocalCluster, url: string, k
   };
 }
 
-async function replicasCpu(cluster: LocalCluster, url: string): Promise<void> {
+async function replicasCpu(cluster: BenchCluster, url: string): Promise<void> {
   const pids = cluster.ids.map((id) => cluster.pid(id));
   // Whole intervals, so that each measurement has the same number of heads.
   const seconds = options.every * Math.ceil((2 * options.seconds) / options.every);
@@ -104,7 +104,7 @@ async function replicasCpu(cluster: LocalCluster, url: string): Promise<void> {
 async function delays(
   connect: Connect,
   kv: Kv<string>,
-  { file }: LocalCluster,
+  { file }: BenchCluster,
   url: string,
 ): Promise<{ all: number[]; late: number }> {
   const everyMs = options.every * 1_000;
@@ -133,7 +133,7 @@ async function fill(kv: Kv<string>): Promise<void> {
   }
 }
 
-async function ownReads({ path }: LocalCluster): Promise<void> {
+async function ownReads({ path }: BenchCluster): Promise<void> {
   const load = { clients: 100, connections: 4, seconds: options.seconds, warmup: 2 };
   const size = ["--value-bytes", `${options["value-bytes"]}`];
   await measuredBy(path, { ...load, seconds: 1, warmup: 0 }, ["--mix", "put=1,get=0", ...size]);
@@ -142,7 +142,7 @@ async function ownReads({ path }: LocalCluster): Promise<void> {
   findings.note("the cluster's own reads, many in a request", `${Math.round(opsPerSecond)}/s; CPU for each: ${each}`);
 }
 
-async function withMirror(cluster: LocalCluster, mirror: Program, kv: Kv<string>, connect: Connect): Promise<void> {
+async function withMirror(cluster: BenchCluster, mirror: Program, kv: Kv<string>, connect: Connect): Promise<void> {
   const begun = performance.now();
   const { url } = JSON.parse(await mirror.line(() => true, 120_000)) as { url: string };
   const resident = /VmRSS:\s*(\d+)/.exec(readFileSync(`/proc/${mirror.pid}/status`, "latin1"))?.[1];
@@ -194,15 +194,15 @@ async function main(): Promise<void> {
   const programs = programsIn("dist");
   const sdk = (await import(compiled("client/index").href)) as typeof import("../../../client/index.ts");
   const settings = { mirrored: ["pub/"] };
-  await LocalCluster.during(
+  await BenchCluster.during(
     { replicas: 4, requestTimeoutMs: 2_000, server: programs.server, settings },
     async (cluster) => {
-      const kv = await sdk.connect({ cluster: cluster.path, timeoutMs: 60_000 });
+      const kv = await sdk.connect({ cluster: cluster.clusterPath, timeoutMs: 60_000 });
       let mirror: Program | undefined;
       try {
         await fill(kv);
         const how = ["--prefix", "pub/", "--listen", "127.0.0.1:0", "--every", `${options.every}s`, "-o", "json"];
-        mirror = new Program(programs.kv, ["--cluster", cluster.path, "mirror", ...how]);
+        mirror = new Program(programs.kv, ["--cluster", cluster.clusterPath, "mirror", ...how]);
         await withMirror(cluster, mirror, kv, sdk.connectMirror);
         await ownReads(cluster);
       } finally {

@@ -9,8 +9,8 @@ import { existsSync } from "node:fs";
 import { median } from "../../../cli/bench/report.ts";
 import { tableText } from "../../../cli/terminal/text.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { type Load, type Measured, measuredBy } from "../load/bench-once.ts";
 
@@ -82,18 +82,18 @@ async function cellsOf(
   server: URL,
   options: Load & { readonly rounds: number; readonly allSizes: readonly Sizes[] },
 ): Promise<Cell[]> {
-  const clusters = new Map<Mode, LocalCluster>();
+  const clusters = new Map<Mode, BenchCluster>();
   try {
     for (const mode of MODES) {
       const replicas = replicasOf(f)[mode];
-      clusters.set(mode, await LocalCluster.start({ replicas, mode, requestTimeoutMs: REQUEST_TIMEOUT_MS, server }));
+      clusters.set(mode, await BenchCluster.start({ replicas, mode, requestTimeoutMs: REQUEST_TIMEOUT_MS, server }));
     }
     const cells: Cell[] = [];
     for (const sizes of options.allSizes) {
       const measured: Record<Mode, Measured[]> = { bft: [], cft: [] };
       for (let round = 0; round < options.rounds; round++) {
         for (const mode of round % 2 === 0 ? MODES : [...MODES].reverse()) {
-          measured[mode].push(await bench((clusters.get(mode) as LocalCluster).path, sizes, options));
+          measured[mode].push(await bench((clusters.get(mode) as BenchCluster).clusterPath, sizes, options));
         }
       }
       cells.push(cellOf(f, sizes, measured));

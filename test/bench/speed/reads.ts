@@ -7,8 +7,8 @@
  */
 import { existsSync } from "node:fs";
 import { median } from "../../../cli/bench/report.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
-import { LocalCluster } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { type Measured, measuredBy } from "../load/bench-once.ts";
 
@@ -23,13 +23,13 @@ async function main(): Promise<void> {
   const { server } = programsIn("dist");
   if (!existsSync(server)) throw new Error("the compiled programs are missing; run: npm run build");
   const findings = new Findings();
-  const cluster = await LocalCluster.start({ replicas: 4, requestTimeoutMs: 2_000, server });
+  const cluster = await BenchCluster.start({ replicas: 4, requestTimeoutMs: 2_000, server });
   try {
     const size = ["--value-bytes", String(options["value-bytes"])];
     // So that the keys are there.
-    await measuredBy(cluster.path, options, ["--mix", "put=1,get=0", ...size]);
+    await measuredBy(cluster.clusterPath, options, ["--mix", "put=1,get=0", ...size]);
     const gets = (kind: Kind): Promise<Measured> =>
-      measuredBy(cluster.path, options, [
+      measuredBy(cluster.clusterPath, options, [
         "--mix",
         "put=0,get=1",
         ...size,

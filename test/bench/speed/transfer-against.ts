@@ -7,9 +7,10 @@
  * Instead of a commit, the folder of a built checkout can be named. Without either, the rival is the released package.
  */
 import { bytes, connect, type Kv } from "../../../client/index.ts";
+import type { StatusDocument } from "../../../protocol/status.ts";
+import { BenchCluster, untilFound } from "../harness/bench-cluster.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
 import { comparedInTurn, type Figure } from "../harness/in-turn.ts";
-import { LocalCluster, type ReplicaDetail, untilFound } from "../harness/local-cluster.ts";
 import { phasesText, type Recovery, watchRecovery } from "../harness/recovery-watch.ts";
 import { Records } from "../load/records.ts";
 import { takePlace, withRival } from "./rivals.ts";
@@ -30,10 +31,10 @@ const FIGURES: readonly Figure<Recovery>[] = [
 
 /** Writes single puts until this is true for every replica, and no replica is busy with a checkpoint. */
 async function advance(
-  cluster: LocalCluster,
+  cluster: BenchCluster,
   kv: Kv<Uint8Array>,
   what: string,
-  isDone: (detail: ReplicaDetail) => boolean,
+  isDone: (detail: StatusDocument) => boolean,
 ): Promise<void> {
   await untilFound(WAIT_MS_MAX, what, async () => {
     const details = await Promise.all(cluster.ids.map((id) => cluster.detail(id)));
@@ -46,12 +47,12 @@ async function advance(
 }
 
 /** Writes the records. Afterwards a replica without data cannot use the log, and every checkpoint that it can fetch has all records. */
-async function fill(cluster: LocalCluster, records: Records): Promise<void> {
-  const kv = await connect({ cluster: cluster.path, timeoutMs: 60_000, codec: bytes });
+async function fill(cluster: BenchCluster, records: Records): Promise<void> {
+  const kv = await connect({ cluster: cluster.clusterPath, timeoutMs: 60_000, codec: bytes });
   try {
     await advance(cluster, kv, "shortened logs", ({ log }) => (log?.first ?? 0) > 1);
     await records.fill([kv], () => undefined);
-    const filled = Math.max(...(await cluster.agreement()).map(({ executed }) => executed));
+    const filled = (await cluster.agreement()).executed;
     await advance(
       cluster,
       kv,
@@ -63,13 +64,13 @@ async function fill(cluster: LocalCluster, records: Records): Promise<void> {
   }
 }
 
-async function transfer(cluster: LocalCluster, records: Records): Promise<Recovery> {
+async function transfer(cluster: BenchCluster, records: Records): Promise<Recovery> {
   const startedMs = performance.now();
   await fill(cluster, records);
   process.stderr.write(`the records are written after ${((performance.now() - startedMs) / 1_000).toFixed(0)} s\n`);
-  const { leader } = await cluster.leadership({ from: 0 });
+  const { leader } = await cluster.leadership();
   const follower = cluster.ids.find((id) => id !== leader) as number;
-  await cluster.rob(follower);
+  await cluster.wipe(follower);
   const recovery = await watchRecovery(cluster, follower, WAIT_MS_MAX, LOOK_MS);
   process.stderr.write(`${phasesText(recovery.phases)}\n`);
   if (recovery.bytes === 0 || recovery.fetchMs === 0) throw new Error("no transfer was seen; use more --records");
@@ -84,7 +85,7 @@ async function main(): Promise<void> {
   await withRival(place, (releases) => {
     const cases = releases.map(({ name, server }) => ({
       name,
-      measure: () => LocalCluster.during({ ...CLUSTER, server }, (cluster) => transfer(cluster, records)),
+      measure: () => BenchCluster.during({ ...CLUSTER, server }, (cluster) => transfer(cluster, records)),
     }));
     return comparedInTurn(cases, FIGURES, options.rounds);
   });

@@ -16,9 +16,9 @@ import { parse as parseYaml, stringify as yamlText } from "yaml";
 import { median } from "../../../cli/bench/report.ts";
 import { keyOf } from "../../../cli/bench/workload.ts";
 import { bytes, connect, type Kv, op } from "../../../client/index.ts";
+import { BenchCluster, untilFound } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 import { type Case, comparedInTurn, type Figure, type Rounds, ratioOf, reportErrors } from "../harness/in-turn.ts";
-import { LocalCluster, untilFound } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { type Load, type Measured, measuredBy } from "../load/bench-once.ts";
 import { type Release, takePlace, withRival } from "./rivals.ts";
@@ -59,13 +59,13 @@ const FIGURES: readonly Figure<Turn>[] = [
   { name: "MiB", digits: 0, of: (turn) => turn.memoryBytes / 2 ** 20 },
 ];
 
-async function withClient(cluster: LocalCluster, use: (kv: Kv<Uint8Array>) => Promise<unknown>): Promise<void> {
-  const kv = await connect({ cluster: cluster.path, timeoutMs: WAIT_MS_MAX, codec: bytes });
+async function withClient(cluster: BenchCluster, use: (kv: Kv<Uint8Array>) => Promise<unknown>): Promise<void> {
+  const kv = await connect({ cluster: cluster.clusterPath, timeoutMs: WAIT_MS_MAX, codec: bytes });
   await use(kv).finally(() => kv.close());
 }
 
 /** Writes every key of `kv bench` once, in a scattered order, and leaves a copy of the data beside the stopped replica. */
-async function fill(cluster: LocalCluster, { keys, "value-bytes": valueBytes }: Options): Promise<void> {
+async function fill(cluster: BenchCluster, { keys, "value-bytes": valueBytes }: Options): Promise<void> {
   const order = Uint32Array.from({ length: keys }, (_, index) => index);
   for (let at = keys - 1; at > 0; at--) {
     const other = Math.floor(Math.random() * (at + 1));
@@ -85,11 +85,11 @@ async function fill(cluster: LocalCluster, { keys, "value-bytes": valueBytes }: 
   };
   await withClient(cluster, (kv) => Promise.all(Array.from({ length: AT_ONCE }, () => write(kv))));
   process.kill(cluster.pid(REPLICA), "SIGTERM");
-  await cluster.exited(REPLICA);
+  await cluster.server(REPLICA).exited;
   cpSync(join(cluster.home(REPLICA), "data"), join(cluster.folder, "filled"), { recursive: true });
 }
 
-function reset(cluster: LocalCluster, prefix: string | null): void {
+function reset(cluster: BenchCluster, prefix: string | null): void {
   const [data, file] = ["data", "node.yaml"].map((name) => join(cluster.home(REPLICA), name)) as [string, string];
   rmSync(data, { recursive: true });
   cpSync(join(cluster.folder, "filled"), data, { recursive: true });
@@ -97,7 +97,7 @@ function reset(cluster: LocalCluster, prefix: string | null): void {
   writeFileSync(file, yamlText(prefix === null ? node : { ...node, mirrored: [prefix] }));
 }
 
-async function turn(cluster: LocalCluster, kv: URL, prefix: string | null, options: Options): Promise<Turn> {
+async function turn(cluster: BenchCluster, kv: URL, prefix: string | null, options: Options): Promise<Turn> {
   reset(cluster, prefix);
   const sinceMs = performance.now();
   const seconds = (): number => (performance.now() - sinceMs) / 1_000;
@@ -121,7 +121,7 @@ async function turn(cluster: LocalCluster, kv: URL, prefix: string | null, optio
   const treeBytes = (await tree())?.bytes ?? Number.NaN;
 
   const puts = ["--keys", String(options.keys), "--value-bytes", String(options["value-bytes"])];
-  const measuring = measuredBy(cluster.path, options, puts, kv);
+  const measuring = measuredBy(cluster.clusterPath, options, puts, kv);
   let waitingCuts = 0;
   while ((await Promise.race([measuring, pause(1_000, null)])) === null) {
     waitingCuts = Math.max(waitingCuts, (await tree())?.waitingCuts ?? 0);
@@ -132,10 +132,10 @@ async function turn(cluster: LocalCluster, kv: URL, prefix: string | null, optio
 
 async function compare(rival: Release | undefined, options: Options): Promise<Rounds<Turn>[]> {
   const today = programsIn("dist");
-  const clusters: LocalCluster[] = [];
-  const filled = async (server: URL): Promise<LocalCluster> => {
+  const clusters: BenchCluster[] = [];
+  const filled = async (server: URL): Promise<BenchCluster> => {
     process.stderr.write(`writing ${options.keys} keys\n`);
-    const cluster = await LocalCluster.start({ replicas: 1, requestTimeoutMs: 10_000, server });
+    const cluster = await BenchCluster.start({ replicas: 1, requestTimeoutMs: 10_000, server });
     clusters.push(cluster);
     await fill(cluster, options);
     return cluster;

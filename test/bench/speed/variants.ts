@@ -11,9 +11,9 @@ import { existsSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { KEYS_DEFAULT } from "../../../cli/bench/workload.ts";
 import { bundled } from "../../support/bundled.ts";
+import { BenchCluster, type BenchClusterOptions, sizeFrom, untilFound } from "../harness/bench-cluster.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
 import { BENCH_FIGURES, type Case, comparedInTurn, reportErrors } from "../harness/in-turn.ts";
-import { LocalCluster, type LocalClusterOptions, sizeFrom, untilFound } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { type Load, type Measured, measuredBy } from "../load/bench-once.ts";
 
@@ -38,10 +38,10 @@ type Options = typeof USUAL & { readonly mode?: string };
 
 interface Variant {
   readonly name: string;
-  readonly cluster?: Partial<LocalClusterOptions>;
+  readonly cluster?: Partial<BenchClusterOptions>;
   readonly load?: Partial<Load>;
   /** Runs at the same time as the load. */
-  readonly meanwhile?: (cluster: LocalCluster) => Promise<void>;
+  readonly meanwhile?: (cluster: BenchCluster) => Promise<void>;
 }
 
 function replicas(): Promise<void> {
@@ -71,17 +71,17 @@ async function collector(): Promise<void> {
   const options = numbersFrom({ ...USUAL, seconds: 12, warmup: 6, rounds: 2, "delay-ms": 100 }, ["mode"]);
   if (options.warmup < NOTICE_SECONDS) throw new Error(`--warmup must be at least ${NOTICE_SECONDS}`);
   const program = await bundled(new URL("./lying-collector.ts", import.meta.url));
-  const ledBy = (way: string): Partial<LocalClusterOptions> => ({
+  const ledBy = (way: string): Partial<BenchClusterOptions> => ({
     programs: new Map([[LEADER, { program, args: ["--way", way, "--delay-ms", String(options["delay-ms"])] }]]),
   });
-  const turnBad = async (cluster: LocalCluster): Promise<void> => {
+  const turnBad = async (cluster: BenchCluster): Promise<void> => {
     // The warm-up begins with the first put.
     await untilFound(START_MS_MAX, "the first put", async () => {
       const [status] = await cluster.statuses([LEADER]);
       return Number(status?.revision) > 0 ? true : null;
     });
     await sleep((options.warmup - NOTICE_SECONDS) * 1_000);
-    const { leader } = await cluster.leadership({ from: 0 });
+    const { leader } = await cluster.leadership();
     if (leader !== LEADER) throw new Error(`replica ${LEADER} was replaced as the leader while it was correct`);
     cluster.signal(LEADER, "SIGUSR2");
   };
@@ -101,8 +101,8 @@ async function compare(options: Options, variants: readonly Variant[]): Promise<
     ({ name, cluster: differences, load, meanwhile }): Case<Measured> => ({
       name,
       measure: () =>
-        LocalCluster.during({ ...usual, ...differences }, async (cluster) => {
-          const bench = measuredBy(cluster.path, { ...options, ...load }, puts);
+        BenchCluster.during({ ...usual, ...differences }, async (cluster) => {
+          const bench = measuredBy(cluster.clusterPath, { ...options, ...load }, puts);
           const [measured] = await Promise.all([bench, meanwhile?.(cluster)]);
           return measured;
         }),

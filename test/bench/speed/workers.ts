@@ -8,9 +8,9 @@
 import { existsSync, readFileSync } from "node:fs";
 import { setTimeout as sleep } from "node:timers/promises";
 import { cpuUsOfStat } from "../../../cli/bench/cpu.ts";
+import { BenchCluster, untilFound } from "../harness/bench-cluster.ts";
 import { evaluate, numbersFrom } from "../harness/findings.ts";
 import { BENCH_FIGURES, type Case, comparedInTurn, type Figure, reportErrors } from "../harness/in-turn.ts";
-import { LocalCluster, untilFound } from "../harness/local-cluster.ts";
 import { programsIn } from "../harness/programs.ts";
 import { type Load, type Measured, measuredBy } from "../load/bench-once.ts";
 
@@ -39,7 +39,7 @@ const FIGURES: readonly Figure<WithLoop>[] = [
 ];
 
 /** Returns the CPU time of the leader's main thread for one put after the warm-up. Each put raises the revision by one. */
-async function loopUsPerPut(cluster: LocalCluster, { warmup, seconds }: Load): Promise<number> {
+async function loopUsPerPut(cluster: BenchCluster, { warmup, seconds }: Load): Promise<number> {
   const pid = cluster.pid(LEADER);
   const look = async (): Promise<{ puts: number; cpuUs: number }> => {
     const [status] = await cluster.statuses([LEADER]);
@@ -66,8 +66,8 @@ await evaluate("workers", MINUTES_MAX, async () => {
       (workers): Case<WithLoop> => ({
         name: `workers: ${workers}`,
         measure: () =>
-          LocalCluster.during({ ...usual, settings: { workers } }, async (cluster) => {
-            const bench = measuredBy(cluster.path, load, ["--value-bytes", String(valueBytes)]);
+          BenchCluster.during({ ...usual, settings: { workers } }, async (cluster) => {
+            const bench = measuredBy(cluster.clusterPath, load, ["--value-bytes", String(valueBytes)]);
             const [measured, loopUs] = await Promise.all([bench, loopUsPerPut(cluster, load)]);
             return { ...measured, loopUsPerPut: loopUs };
           }),

@@ -9,8 +9,8 @@
 import { existsSync } from "node:fs";
 import { parseArgs } from "node:util";
 import { connect, type Kv } from "../../../client/index.ts";
+import { BenchCluster, untilFound } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings } from "../harness/findings.ts";
-import { LocalCluster, untilFound } from "../harness/local-cluster.ts";
 import { type Programs, programsIn } from "../harness/programs.ts";
 import { phasesText, watchRecovery } from "../harness/recovery-watch.ts";
 import {
@@ -50,7 +50,7 @@ interface Options {
 }
 
 interface Course {
-  readonly cluster: LocalCluster;
+  readonly cluster: BenchCluster;
   readonly programs: Programs;
   readonly load: TimelineLoad;
   readonly findings: Findings;
@@ -65,11 +65,11 @@ async function main(): Promise<void> {
   if (!existsSync(programs.server)) throw new Error("the compiled programs are missing; run: npm run build");
   const findings = new Findings();
   const started = { replicas: REPLICAS, requestTimeoutMs: REQUEST_TIMEOUT_MS, server: programs.server };
-  const cluster = await LocalCluster.start(started);
+  const cluster = await BenchCluster.start(started);
   const connections: Kv<string>[] = [];
   try {
     for (let index = 0; index < CONNECTIONS; index++) {
-      connections.push(await connect({ cluster: cluster.path, timeoutMs: CLIENT_TIMEOUT_MS }));
+      connections.push(await connect({ cluster: cluster.clusterPath, timeoutMs: CLIENT_TIMEOUT_MS }));
     }
     const clients = Array.from(
       { length: wanted.clients },
@@ -143,9 +143,9 @@ async function run(course: Course): Promise<void> {
     await cluster.addToView(programs.kv, added);
   });
   await quiet(course, "5 replicas");
-  const { regency, leader } = await cluster.leadership({ from: 0 });
+  const { regency, leader } = await cluster.leadership();
   const follower = cluster.ids.find((id) => id !== leader && id !== added) as number;
-  await event(course, `follower ${follower} killed`, () => cluster.kill(follower));
+  await event(course, `follower ${follower} killed`, async () => void (await cluster.kill(follower)));
   await quiet(course, "4 of 5 replicas");
   await event(course, `follower ${follower} started again`, () => backAgain(cluster, follower, regency));
   await quiet(course, "5 replicas");
@@ -176,7 +176,7 @@ async function event({ load, events }: Course, what: string, act: () => Promise<
   events.push({ what, fromMs, toMs: load.nowMs });
 }
 
-async function backAgain(cluster: LocalCluster, id: number, regency: number): Promise<void> {
+async function backAgain(cluster: BenchCluster, id: number, regency: number): Promise<void> {
   const { phases } = await watchRecovery(cluster, id, RECOVERY_MS_MAX);
   process.stderr.write(`  ${phasesText(phases)}\n`);
   await cluster.isBack(id, regency);
@@ -186,7 +186,7 @@ async function backAgain(cluster: LocalCluster, id: number, regency: number): Pr
 async function remove({ cluster, programs, findings }: Course, id: number): Promise<void> {
   await cluster.removeFromView(programs.kv, id);
   const { code, signal } = await untilFound(EXIT_MS_MAX, `the end of replica ${id}`, async () =>
-    cluster.hasEnded(id) ? await cluster.exited(id) : null,
+    cluster.server(id).ended ? await cluster.server(id).exited : null,
   );
   const seen = code === null ? `killed by ${signal}` : `exit code ${code}`;
   findings.require(`the removed replica ${id} ends by itself`, "exit code 0", seen, code === 0);
@@ -227,10 +227,9 @@ function judgeService({ load, findings }: Course, { events, levels }: EventTimel
 async function judgePromises({ cluster, load, findings }: Course): Promise<void> {
   const failed = [...load.errors].map(([code, count]) => `${count} ${code}`).join(", ");
   findings.require("operations that failed", "none", failed || "none", load.errors.size === 0);
-  const details = await cluster.agreement();
-  const [first] = details;
-  const same = `${details.length} replicas at instance ${first?.executed}, ${first?.historyDigest.slice(0, 12)}`;
-  findings.require("the same history at all members", "4 replicas", same, details.length === REPLICAS);
+  const first = await cluster.agreement();
+  const same = `${cluster.ids.length} replicas at instance ${first.executed}, ${first.historyDigest.slice(0, 12)}`;
+  findings.require("the same history at all members", "4 replicas", same, cluster.ids.length === REPLICAS);
   const lost = await load.lost();
   const seen = `${lost.length} of ${load.acknowledged}${lost.length > 0 ? `, ${lost[0]} first` : ""}`;
   findings.require("acknowledged writes lost", "0", seen, lost.length === 0);

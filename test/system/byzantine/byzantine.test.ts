@@ -2,7 +2,8 @@
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/index.ts";
 import { bundled } from "../../support/bundled.ts";
-import { PATIENT, TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { Load } from "../../support/load.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-replica.ts", import.meta.url));
@@ -21,7 +22,7 @@ async function count(kv: Kv<string>, key: string, going: () => boolean): Promise
 
 for (const liar of [3, 1]) {
   test(`replica ${liar} lies about everything: every answer is right, and a correct server takes its place`, async () => {
-    const cluster = await TestCluster.create(PATIENT);
+    const cluster = await TestCluster.create();
     const correct = cluster.ids.filter((id) => id !== liar);
     await Promise.all(correct.map((replica) => cluster.startOne(replica)));
     await cluster.startOne(liar, { program: LIAR });
@@ -44,7 +45,7 @@ for (const liar of [3, 1]) {
     await load.stop();
     await cluster.agreement();
     // What it may have said as a liar it does not say again: only then is it the third of a quorum.
-    await until(async () => ((await cluster.status(liar)).state === "voting" ? true : null), {
+    await eventually(async () => ((await cluster.status(liar)).state === "voting" ? true : null), {
       what: `replica ${liar} to vote`,
     });
     await cluster.kill(correct.at(-1) as number, "SIGKILL");
@@ -67,7 +68,7 @@ test("a replica that lags learns the right history although another lies about h
     await load.progress(200, 60_000);
     const target = (await cluster.status(0)).executed;
     await cluster.startOne(late);
-    await until(async () => ((await cluster.status(late)).executed >= target ? true : null), {
+    await eventually(async () => ((await cluster.status(late)).executed >= target ? true : null), {
       what: `replica ${late} to learn instance ${target}`,
     });
   }
@@ -82,7 +83,7 @@ async function expectItWasNoticed(
   { liar, correct }: { liar: number; correct: readonly number[] },
 ): Promise<void> {
   for (const replica of correct) {
-    await until(
+    await eventually(
       async () => ((await cluster.metric(replica, "quorate_rejected_total", `from="${liar}"`)) > 0 ? true : null),
       { what: `replica ${replica} to count a fault of replica ${liar}` },
     );
@@ -90,7 +91,7 @@ async function expectItWasNoticed(
       if (fault.from !== String(liar)) expect(fault, `a correct replica is blamed by ${replica}`).toBeNull();
     }
     let said = "";
-    await until(
+    await eventually(
       async () => {
         const { code, text } = await cluster.http(replica, "/readyz?verbose");
         said = text;

@@ -3,8 +3,8 @@
  * regency, a member that is killed costs little once it is known, and nothing acknowledged is lost.
  */
 import { expect, test } from "vitest";
-import { type TestCluster, until } from "../../support/cluster.ts";
-import { isBack, leadership } from "../../support/leadership.ts";
+import type { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { underLoad } from "../../support/under-load.ts";
 
 const ROTATION = 40;
@@ -12,10 +12,9 @@ const ROTATION = 40;
 /** Until so many have led within one regency; on a machine that is short of time a regency may not last that long. */
 async function led(cluster: TestCluster, count: number): Promise<void> {
   const leaders = new Map<number, Set<number>>();
-  await until(
+  await eventually(
     async () => {
-      const now = await leadership(cluster, cluster.ids);
-      if (!now) return null;
+      const now = await cluster.leadership();
       const here = (leaders.get(now.regency) ?? new Set()).add(now.leader);
       leaders.set(now.regency, here);
       return here.size >= count ? here : null;
@@ -36,7 +35,7 @@ test("leaders take turns under load; one is killed, its turns are cut short, and
   expect({ faultModel, rotation }).toEqual({ faultModel: "malicious", rotation: ROTATION });
   await led(cluster, 2);
   expect(await metric(cluster, 0, "quorate_rotation")).toBe(ROTATION);
-  await until(async () => (await metric(cluster, 0, "quorate_leader_handovers_total")) > 0 || null, {
+  await eventually(async () => (await metric(cluster, 0, "quorate_leader_handovers_total")) > 0 || null, {
     what: "replica 0 to count a handover",
   });
 
@@ -44,7 +43,7 @@ test("leaders take turns under load; one is killed, its turns are cut short, and
   const others = cluster.ids.filter((id) => id !== victim);
   const { regency } = await cluster.status(0);
   await cluster.kill(victim, "SIGKILL");
-  await until(
+  await eventually(
     async () => {
       const statuses = await Promise.all(others.map((id) => cluster.status(id)));
       const known = statuses.every(
@@ -56,7 +55,7 @@ test("leaders take turns under load; one is killed, its turns are cut short, and
   );
   await load.progress(200);
 
-  const shown = await until(
+  const shown = await eventually(
     async () => {
       const { stdout } = await cluster.kv(["status"]);
       // Another one may be on probation for a while, on a machine that is short of time.
@@ -68,7 +67,7 @@ test("leaders take turns under load; one is killed, its turns are cut short, and
   expect(shown).toMatch(/^replica \d leads up to instance \d+; on probation: \d$/m);
 
   await cluster.startOne(victim);
-  await isBack(cluster, victim);
+  await cluster.isBack(victim);
   await load.progress(200);
   await conclude();
 });

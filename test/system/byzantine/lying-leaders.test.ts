@@ -9,7 +9,6 @@ import { hex } from "../../../protocol/base/bytes.ts";
 import { clientIdOf } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { bundled } from "../../support/bundled.ts";
-import { leadershipFrom } from "../../support/leadership.ts";
 import { Load } from "../../support/load.ts";
 import { type UnderLoad, underLoad } from "../../support/under-load.ts";
 
@@ -33,7 +32,7 @@ function led(way: string, ...args: readonly string[]): Promise<UnderLoad> {
 
 /** Until the correct replicas have another leader, for one of these reasons, and clients are served. */
 async function isReplaced({ cluster, load }: UnderLoad, reasons: readonly string[]): Promise<void> {
-  const { leader } = await leadershipFrom(cluster, { regency: 1, replicas: CORRECT, timeoutMs: 60_000 });
+  const { leader } = await cluster.leadership({ from: 1, ids: CORRECT });
   expect(leader).not.toBe(LEADER);
   const faults = (await Promise.all(CORRECT.map((replica) => cluster.faults(replica)))).flat();
   const suspected = faults.filter(({ source, from }) => source === "message" && from === String(LEADER));

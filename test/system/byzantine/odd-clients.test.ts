@@ -2,10 +2,12 @@
  * Clients that prove their requests to one replica only (protocol section 4, "Who vouches"), beside an honest one, with real
  * processes: the honest writes go on, after one change of leader at most for each replica that has such a request waiting.
  */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, expect, test } from "vitest";
 import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { sleep, TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { Load } from "../../support/load.ts";
 import { WireClient } from "../../support/wire.ts";
 

@@ -3,7 +3,9 @@ import { execFileSync } from "node:child_process";
 import { readFileSync, rmSync, statfsSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { type Status, temporaryFolder, until } from "../../support/cluster.ts";
+import type { StatusDocument } from "../../../protocol/status.ts";
+import { temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { damage, expectRecords, type Filled, filledCluster, votes, write } from "../../support/lost-data.ts";
 
 const DISK = "160m";
@@ -74,8 +76,8 @@ function full(
   { cluster }: Filled,
   replica: number,
   between: () => Promise<void> = async () => undefined,
-): Promise<Status> {
-  return until(
+): Promise<StatusDocument> {
+  return eventually(
     async () => {
       await between();
       const status = await cluster.status(replica);

@@ -6,7 +6,8 @@ import { expect, test } from "vitest";
 import type { RequestId } from "../../../client/base/errors.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
-import { PATIENT, TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 
 function fillDisk(cluster: TestCluster, replica: number): void {
   appendFileSync(join(cluster.home(replica), "node.yaml"), `diskReserveBytes: ${Number.MAX_SAFE_INTEGER}\n`);
@@ -40,12 +41,12 @@ test("a disk below its reserve refuses puts, and takes deletes and reads", async
 
 test("at level 6, all disks but the leader's are below their reserve: a put is refused and executed, and whoever asks learns that", async () => {
   // On a busy machine, too, the leader stays the one that has room.
-  const cluster = await TestCluster.create({ ...PATIENT, level: 6 });
+  const cluster = await TestCluster.create({ level: 6 });
   for (const replica of [1, 2, 3]) fillDisk(cluster, replica);
   await cluster.startAll();
   const kv = await cluster.connect();
   // Where a replica hears of a put from the leader before the client's own request is there, it answers with the result.
-  const { key, error } = await until(
+  const { key, error } = await eventually(
     async () => {
       const key = randomUUID();
       // `kv.put` would ask for the outcome itself.
@@ -60,7 +61,7 @@ test("at level 6, all disks but the leader's are below their reserve: a put is r
   );
   expect(error).toMatchObject({ code: "REFUSED", detail: { reason: "STORAGE_FULL", outcome: "unknown" } });
   const { requestId } = error.detail as { requestId: RequestId };
-  await until(async () => ((await kv.get(key)) ? true : null), {
+  await eventually(async () => ((await kv.get(key)) ? true : null), {
     timeoutMs: 60_000,
     what: "the refused put to be executed",
   });

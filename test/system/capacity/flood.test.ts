@@ -10,8 +10,9 @@ import {
   QUEUE_COST_START,
   WAITING_MAX,
 } from "../../../protocol/base/limits.ts";
+import type { StatusDocument } from "../../../protocol/status.ts";
 import { wireLoad } from "../../bench/load/wire-load-process.ts";
-import { type Status, TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { Load } from "../../support/load.ts";
 
 const FLOODS = [
@@ -20,13 +21,13 @@ const FLOODS = [
 ];
 const FLOOD_MS = 5_000;
 
-function expectBounded({ queues }: Status): void {
-  expect(queues.pendingRequests).toBeLessThanOrEqual(2 * PENDING_PER_CLIENT_MAX + 1_000);
-  expect(queues.pendingBytes).toBeLessThanOrEqual(PENDING_BYTES_MAX);
+function expectBounded({ queues }: StatusDocument): void {
+  expect(queues?.pendingRequests).toBeLessThanOrEqual(2 * PENDING_PER_CLIENT_MAX + 1_000);
+  expect(queues?.pendingBytes).toBeLessThanOrEqual(PENDING_BYTES_MAX);
   // The flood may fill what may wait; the others have their shares beside it.
-  expect(queues.pendingCost).toBeLessThanOrEqual(4 * QUEUE_COST_START);
-  expect(queues.waitingForTurn).toBeLessThanOrEqual(2 * WAITING_MAX);
-  expect(queues.clientConnections).toBeLessThan(100);
+  expect(queues?.pendingCost).toBeLessThanOrEqual(4 * QUEUE_COST_START);
+  expect(queues?.waitingForTurn).toBeLessThanOrEqual(2 * WAITING_MAX);
+  expect(queues?.clientConnections).toBeLessThan(100);
 }
 
 test("a flood by one client fails nobody else's write or read, and fills nothing", async () => {
@@ -51,6 +52,6 @@ test("a flood by one client fails nobody else's write or read, and fills nothing
   await load.verify(others[0] as (typeof others)[0]);
   await cluster.agreement();
   const statuses = await Promise.all(cluster.file.members.map(({ id }) => cluster.status(id)));
-  const turnedAway = statuses.map(({ requests }) => (requests.busy ?? 0) + (requests.shed ?? 0));
+  const turnedAway = statuses.map(({ requests }) => (requests?.busy ?? 0) + (requests?.shed ?? 0));
   expect(Math.max(...turnedAway), "the flood was more than there was room for").toBeGreaterThan(0);
 });

@@ -1,7 +1,8 @@
 /** A full heap (protocol section 8): keys are refused before it is full, and every replica starts again with what it holds. */
 import { expect, test } from "vitest";
 import { QuorateError } from "../../../client/index.ts";
-import { PATIENT, TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { rob, votes } from "../../support/lost-data.ts";
 
 const HEAP_MIB = 96;
@@ -29,7 +30,7 @@ async function alarmed(cluster: TestCluster): Promise<number> {
 }
 
 test("new keys are refused before the heap is full; reads, updates, deletes and a start go on", async () => {
-  const cluster = await TestCluster.start({ ...PATIENT, heapMib: HEAP_MIB });
+  const cluster = await TestCluster.start({ heapMib: HEAP_MIB });
   const kv = await cluster.connect();
   const { written, refusal } = await fill(kv);
   expect(refusal).toBeInstanceOf(QuorateError);
@@ -41,7 +42,7 @@ test("new keys are refused before the heap is full; reads, updates, deletes and 
   expect((await kv.get(keyOf(written - 1)))?.value).toBe(`${written - 1}`);
 
   // All at once, without a clean stop: the state is loaded and the journal executed again.
-  await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGKILL")));
+  await cluster.killAll("SIGKILL");
   await cluster.startAll();
   const again = await cluster.connect();
   expect((await again.get(keyOf(0)))?.value).toBe("changed");
@@ -60,11 +61,11 @@ test("new keys are refused before the heap is full; reads, updates, deletes and 
   }
   const { revision } = await again.put(keyOf(written - 1), "the newest change");
   await again.compact(revision);
-  await until(async () => ((await alarmed(cluster)) > 0 ? null : true), {
+  await eventually(async () => ((await alarmed(cluster)) > 0 ? null : true), {
     timeoutMs: 120_000,
     what: "all replicas to have room again",
   });
-  await until(
+  await eventually(
     () =>
       again.put("new", "key").then(
         () => true,

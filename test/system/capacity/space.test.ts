@@ -4,7 +4,7 @@ import { rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { bytes, type Kv } from "../../../client/index.ts";
-import { PATIENT, TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
 
 const MIB = 1024 * 1024;
 const SOON = { timeout: 150_000, interval: 1_000 };
@@ -16,7 +16,7 @@ async function write(kv: Kv<Uint8Array>, keyOf: (at: number) => string, count: n
 }
 
 test("disks shrink without further writes, and replicas that were away or lost their disk still recover", async () => {
-  const cluster = await TestCluster.start(PATIENT);
+  const cluster = await TestCluster.start();
   const kv = (await cluster.connect()).withCodec(bytes);
   const diskOf = async (replica: number) => {
     const { journalBytes, stateBytes, freeableBytes } = (await cluster.status(replica)).disk;

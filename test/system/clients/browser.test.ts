@@ -9,7 +9,8 @@ import { connect as dialTls } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { expect, onTestFinished, test } from "vitest";
-import { TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { Program } from "../../support/programs.ts";
 import { type MadeCertificate, madeCertificate } from "../../unit/network/certificates.ts";
 
@@ -139,7 +140,7 @@ test("a page over https connects to the replicas themselves, also after their ce
   expect(await shown(cluster, secure, { ...page, replicas: first })).toBe("hello over https");
   use(second);
   for (const { clientPort } of cluster.file.members)
-    await until(() => presents(clientPort, second), { what: "renewal" });
+    await eventually(() => presents(clientPort, second), { what: "renewal" });
   expect(await shown(cluster, secure, { ...page, replicas: second })).toBe("hello over https");
   // Clients without TLS use the same port.
   expect((await (await cluster.connect()).get("greeting"))?.value).toBe("hello over https");

@@ -3,7 +3,8 @@ import { expect, onTestFinished, test } from "vitest";
 import { connectService, newIdentity, type ServiceProxy } from "../../../client/index.ts";
 import { textOf, utf8 } from "../../../protocol/base/bytes.ts";
 import { bundled } from "../../support/bundled.ts";
-import { TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { fetched, rob, SHORT_PERIOD, votes } from "../../support/lost-data.ts";
 import { run } from "../../support/programs.ts";
 
@@ -53,7 +54,7 @@ test("counts every addition once, with a replica killed, started again, and robb
   total += times * CLIENTS;
   const truncated = async (): Promise<true | null> =>
     (await Promise.all([0, 1, 2].map((id) => cluster.status(id)))).every(({ log }) => (log?.first ?? 0) > 1) || null;
-  await until(truncated, { what: "the others to truncate their logs" });
+  await eventually(truncated, { what: "the others to truncate their logs" });
   await cluster.startOne(3, { program });
   await votes(filled, 3);
   expect(fetched(filled, 3)).toBe(true);

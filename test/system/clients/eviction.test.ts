@@ -23,7 +23,7 @@ test("an open cluster serves them all; evicted clients go on where they were, al
   };
   await everybodyWrites("once");
   await everybodyWrites("again");
-  await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGKILL")));
+  await cluster.killAll("SIGKILL");
   await cluster.startAll();
   await everybodyWrites("after a restart");
   for (const [index, kv] of clients.entries()) expect((await kv.get(`key/${index}`))?.value).toBe("after a restart");

@@ -8,7 +8,8 @@ import type { Transport } from "../../../client/base/ports.ts";
 import * as today from "../../../client/index.ts";
 import { webSockets, wsTransport } from "../../../client/transports/transport-ws.ts";
 import { bundled } from "../../support/bundled.ts";
-import { TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { MISSING, RELEASES, type Release, SKIPPED, unpackedPackage } from "../../support/released-package.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.url));
@@ -53,10 +54,12 @@ async function withLyingLeader(release: Release | null): Promise<void> {
   const other = await cluster.connect({ identity: today.newIdentity() });
   const { transport, cut, mend } = unluckyNetwork(release === "3b6550c" ? webSockets("ws") : wsTransport);
   const victim = await sdk.connect({ cluster: join(cluster.directory, "cluster.json"), transport, timeoutMs: 60_000 });
-  await until(async () => victim.replicas().every(({ connected }) => connected) || null, { what: "all connections" });
+  await eventually(async () => victim.replicas().every(({ connected }) => connected) || null, {
+    what: "all connections",
+  });
   cut();
   const put = victim.put("owner", "first").catch((error: unknown) => error);
-  await until(() => other.get("owner"), { what: "the first put" });
+  await eventually(() => other.get("owner"), { what: "the first put" });
   await other.put("owner", "second");
   await expireSessions(cluster);
   mend();

@@ -12,7 +12,9 @@ import {
   type ReplyToSend,
   type ServerConfig,
 } from "../../../server/index.ts";
-import { freeBasePort, temporaryFolder, until } from "../../support/cluster.ts";
+import { temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freeBasePort } from "../../support/ports.ts";
 
 const SILENT = { info: () => undefined, warn: () => undefined, error: () => undefined };
 /** Patient enough for a machine with other things to do; a request that waits for FORWARDs still gets them soon. */
@@ -64,7 +66,7 @@ const add = async (proxy: ServiceProxy, what: string): Promise<string> =>
 
 /** Until these replicas executed the same, at least `executed` instances of it. */
 async function agreed(replicas: readonly Replica[], executed: number): Promise<void> {
-  await until(
+  await eventually(
     async () => {
       const all = await Promise.all(replicas.map((replica) => replica.status()));
       const same = new Set(all.map((status) => `${status.executed} ${status.historyDigest}`)).size === 1;
@@ -130,7 +132,7 @@ test("a leader that alone proposes what the others refuse is replaced, and nothi
   expect(await add(proxy, "+1")).toBe("1");
   await expect(proxy.invokeOrdered(utf8("+13"))).rejects.toMatchObject({ code: "REFUSED" });
   const [first] = running.replicas as [Replica];
-  await until(async () => ((await first.status()).regency > 0 ? true : null), { what: "another leader" });
+  await eventually(async () => ((await first.status()).regency > 0 ? true : null), { what: "another leader" });
   expect(await add(proxy, "+1")).toBe("2");
   await agreed(running.replicas, 2);
 });

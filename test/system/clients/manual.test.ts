@@ -4,8 +4,9 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { transform } from "esbuild";
 import { expect, onTestFinished, test } from "vitest";
-import { freeBasePort, temporaryFolder } from "../../support/cluster.ts";
+import { temporaryFolder } from "../../support/cluster.ts";
 import { PROGRAM_PAGES, programOf, type Step, stepsOf } from "../../support/pages.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
 
 const RUNS_UNTIL_CTRL_C = /^npx (kv watch|kv-server) /;

@@ -2,7 +2,8 @@
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/index.ts";
 import { bundled } from "../../support/bundled.ts";
-import { PATIENT, TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { Program } from "../../support/programs.ts";
 
 const PROGRAM = await bundled(new URL("./recipe-main.ts", import.meta.url));
@@ -31,7 +32,7 @@ const numberIn = (line: string): string => line.split(" ")[1] ?? "";
 test(
   "a lock whose holder is frozen and comes back: no write with the old fencing number gets through",
   async () => {
-    const cluster = await TestCluster.start(PATIENT);
+    const cluster = await TestCluster.start();
     const kv = await cluster.connect();
     const frozen = started(cluster, "lock", "frozen");
     const first = numberIn(await says(frozen, "holds"));
@@ -56,7 +57,7 @@ test(
 test(
   "an election: one leader at a time, the next one takes over when it is killed, and followers learn of it by a watch",
   async () => {
-    const cluster = await TestCluster.start(PATIENT);
+    const cluster = await TestCluster.start();
     const kv = await cluster.connect();
     const seen: string[] = [];
     const stop = new AbortController();
@@ -71,7 +72,7 @@ test(
     for (const name of names) {
       candidates.set(name, started(cluster, "elect", name));
       // In this order, because the first one that asks is elected first.
-      await until(async () => ((await kv.count({ prefix: "job/" })) === candidates.size ? true : null), {
+      await eventually(async () => ((await kv.count({ prefix: "job/" })) === candidates.size ? true : null), {
         what: `candidate ${name}`,
       });
     }
@@ -79,7 +80,9 @@ test(
     for (const [name, candidate] of candidates) {
       numbers.push(`${numberIn(await says(candidate, "holds"))} ${name}`);
       await says(candidate, "wrote 5");
-      await until(() => (seen.at(-1) === name ? true : null), { what: `the follower to learn that ${name} leads` });
+      await eventually(() => (seen.at(-1) === name ? true : null), {
+        what: `the follower to learn that ${name} leads`,
+      });
       await candidate.kill("SIGKILL");
     }
     stop.abort();
@@ -93,7 +96,7 @@ test(
 test(
   "a queue: two producers and three consumers, two of which are killed in the middle: each item gets one result",
   async () => {
-    const cluster = await TestCluster.start(PATIENT);
+    const cluster = await TestCluster.start();
     const kv = await cluster.connect();
     const producers = ["x", "y"].map((name) => started(cluster, "produce", name));
     const consumers = ["a", "b", "c"].map((name) => started(cluster, "consume", name));
@@ -103,7 +106,7 @@ test(
     }
     for (const producer of producers) expect(await producer.exited).toEqual({ code: 0, signal: null });
     const left = async () => ((await kv.count({ prefix: "queue/item/" })) === 0 ? true : null);
-    await until(left, { timeoutMs: LINE_MS, what: "the queue to be empty" });
+    await eventually(left, { timeoutMs: LINE_MS, what: "the queue to be empty" });
     await consumers[2]?.kill("SIGKILL");
 
     const done: string[] = [];

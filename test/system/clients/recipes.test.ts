@@ -3,8 +3,8 @@ import { expect, test } from "vitest";
 import { type Kv, newIdentity, op } from "../../../client/index.ts";
 import { Cache } from "../../../examples/recipes/cache.ts";
 import { getSigned, putSigned } from "../../../examples/recipes/signed-values.ts";
-import { PATIENT, TestCluster, until } from "../../support/cluster.ts";
-import { isBack } from "../../support/leadership.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 
 /** Random writes, deletions and transactions on a few keys, until `stop` is called. */
 function randomWrites(kv: Kv<string>): { stop(): Promise<void> } {
@@ -35,7 +35,7 @@ function randomWrites(kv: Kv<string>): { stop(): Promise<void> } {
 }
 
 test("a cache that follows a watch equals the store at every revision, while a replica is killed and started again", async () => {
-  const cluster = await TestCluster.start(PATIENT);
+  const cluster = await TestCluster.start();
   const kv = await cluster.connect();
   const writes = randomWrites(await cluster.connect());
   // A store without any write has no revision to read.
@@ -49,19 +49,19 @@ test("a cache that follows a watch equals the store at every revision, while a r
   const following = cache.follow({ signal: stop.signal, changed }).catch((error: unknown) => error);
   const progress = async (): Promise<void> => {
     const target = seen.size + 50;
-    await until(() => (seen.size >= target ? true : null), { what: `revision number ${target} at the cache` });
+    await eventually(() => (seen.size >= target ? true : null), { what: `revision number ${target} at the cache` });
   };
   await progress();
   for (const replica of [1, 0]) {
     await cluster.kill(replica, "SIGKILL");
     await progress();
     await cluster.startOne(replica);
-    await isBack(cluster, replica);
+    await cluster.isBack(replica);
     await progress();
   }
   await writes.stop();
   const { revision } = await kv.put("cache/last", "");
-  await until(() => (cache.revision === revision ? true : null), { what: "the last change at the cache" });
+  await eventually(() => (cache.revision === revision ? true : null), { what: "the last change at the cache" });
   stop.abort();
   expect(await following).toMatchObject({ code: "ABORTED" });
 
@@ -73,7 +73,7 @@ test("a cache that follows a watch equals the store at every revision, while a r
 });
 
 test("a signed value is accepted only from its writer, for its key, its cluster and its version", async () => {
-  const cluster = await TestCluster.start(PATIENT);
+  const cluster = await TestCluster.start();
   const by = { genesis: "ab".repeat(32), identity: newIdentity() };
   const kv = await cluster.connect({ identity: by.identity });
   const read = (key: string, genesis = by.genesis) => getSigned(kv, genesis, key);

@@ -4,7 +4,8 @@ import { expect, test } from "vitest";
 import { type Kv, newIdentity, UnknownOutcomeError } from "../../../client/index.ts";
 import type { Reply } from "../../../protocol/gateway/client-frames.ts";
 import { decodeResult, decodeResults } from "../../../protocol/store/commands.ts";
-import { TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { WireClient } from "../../support/wire.ts";
 
@@ -92,7 +93,7 @@ test("a write cut short by the loss of the quorum has an unknown outcome, which 
   await kv.put("key", "0");
   const unknown = await loseQuorumDuring(cluster, kv);
   await Promise.all([cluster.startOne(2), cluster.startOne(3)]);
-  const outcome = await until(async () => kv.outcome(unknown.requestId).catch(() => null), {
+  const outcome = await eventually(async () => kv.outcome(unknown.requestId).catch(() => null), {
     timeoutMs: 60_000,
     what: "the outcome",
   });

@@ -6,7 +6,8 @@ import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { Browser, CHROMIUM_MISSING } from "../../support/chromium.ts";
-import { freeBasePort, temporaryFolder } from "../../support/cluster.ts";
+import { temporaryFolder } from "../../support/cluster.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program } from "../../support/programs.ts";
 import { kv } from "../../unit/cli/streams.ts";
 

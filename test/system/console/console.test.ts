@@ -11,7 +11,9 @@ import { writeStatement } from "../../../protocol/ordering/messages.ts";
 import { parseReceipt, receiptText } from "../../../protocol/proofs/receipt.ts";
 import { voteEvidenceText } from "../../../protocol/proofs/vote-evidence.ts";
 import { Browser, CHROMIUM_MISSING } from "../../support/chromium.ts";
-import { freeBasePort, temporaryFolder, until } from "../../support/cluster.ts";
+import { temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program } from "../../support/programs.ts";
 
 const HTML = `<img src="x" onerror="document.title='hacked'"><script>document.title='hacked'</script>`;
@@ -53,7 +55,7 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await browser.shows(/config\/\s+folder/);
   const open = (key: string) => browser.go(`#key/${Buffer.from(key).toString("base64url")}`);
   await open(`a${HTML}`);
-  await until(
+  await eventually(
     () =>
       browser
         .ask<boolean>(`document.querySelector("#value")?.value === ${JSON.stringify(HTML)}`)
@@ -72,7 +74,7 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await browser.shows(/config\/limit\s+revision \d+/);
   await browser.type("#value", "20");
   await browser.press("Save");
-  await until(async () => ((await read("config/limit")) === "20" ? true : null), { what: "the saved value" });
+  await eventually(async () => ((await read("config/limit")) === "20" ? true : null), { what: "the saved value" });
   await browser.shows(/version 2/);
   await browser.type("#value", "30");
   await kv.put("config/limit", "25");
@@ -132,11 +134,11 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   expect(await browser.text()).not.toMatch(/Not saved|replicas agree/);
   await browser.press("Delete");
   await browser.press("Delete it now");
-  await until(async () => ((await read("config/limit")) === null ? true : null), { what: "the deletion" });
+  await eventually(async () => ((await read("config/limit")) === null ? true : null), { what: "the deletion" });
 
   // The changes of other clients appear by themselves.
   await browser.shows(/changes of all keys/i);
-  await until(
+  await eventually(
     async () => {
       await kv.put("news", `at ${Date.now()}`);
       return /Changes of all keys[\s\S]*news\s+at \d+/.test(await browser.text()) || null;
@@ -173,7 +175,7 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await browser.type("#value", "2");
   await Promise.all([change(2, "frozen"), change(3, "frozen")]);
   await browser.press("Save");
-  const outcome = await until(
+  const outcome = await eventually(
     () => browser.ask<string | null>(`document.querySelector(".entry form .problem").textContent || null`),
     { what: "the outcome of the write" },
   );
@@ -249,7 +251,7 @@ test("the page shows writers, gives receipts, and checks files", { timeout: 400_
   const stamp = `by shop/app \\(${kv.clientId.slice(0, 8)}\\) · \\d+ \\w+ \\d{4}`;
   await browser.shows(/All four replicas agree/);
   await browser.press("Keys");
-  await until(
+  await eventually(
     async () => {
       await kv.put("news", "1");
       return new RegExp(`Changes of all keys[\\s\\S]*news\\s+1\\s+${stamp}`).test(await browser.text()) || null;
@@ -264,7 +266,7 @@ test("the page shows writers, gives receipts, and checks files", { timeout: 400_
   await browser.shows(new RegExp(`3 bytes\\s+${stamp}[\\s\\S]*deleted\\s+${stamp}`));
   let folder = await browser.downloads();
   const downloaded = (name: string) =>
-    until(() => (existsSync(join(folder, name)) ? join(folder, name) : null), { what: name });
+    eventually(() => (existsSync(join(folder, name)) ? join(folder, name) : null), { what: name });
   const receiptOf = async (revision: bigint): Promise<string> => {
     await browser.press(`Download a receipt for revision ${revision}`);
     return await downloaded(`color-${revision}.receipt`);

@@ -2,7 +2,7 @@
 import { EtcdLockFailedError, type IKeyValue } from "etcd3";
 import { expect, test } from "vitest";
 import { op } from "../../../client/index.ts";
-import { TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import {
   connectEtcd3,
   ETCDCTL_MISSING,
@@ -11,6 +11,7 @@ import {
   startApiServer,
   startEtcdctl,
 } from "../../support/etcd-api-server.ts";
+import { eventually } from "../../support/eventually.ts";
 
 test("npm's etcd3", async () => {
   const cluster = await TestCluster.start();
@@ -46,7 +47,7 @@ test("npm's etcd3", async () => {
   await etcd.put("user/cid").value("1");
   await etcd.put("user/cid").value("2");
   await etcd.delete().key("user/cid");
-  await until(() => (seen.length >= 3 ? true : null), { what: () => `three changes, not ${seen}` });
+  await eventually(() => (seen.length >= 3 ? true : null), { what: () => `three changes, not ${seen}` });
   expect(seen).toEqual(["user/cid 1 -", "user/cid 2 1", "deleted user/cid  2"]);
 
   // The watch continues when the API server was away.
@@ -54,7 +55,7 @@ test("npm's etcd3", async () => {
   await cluster.kv(["put", "user/dan", "5"]);
   const again = await startApiServer(cluster, Number(apiServer.address.split(":")[1]));
   expect(again.address).toBe(apiServer.address);
-  await until(() => (seen.length >= 4 ? true : null), {
+  await eventually(() => (seen.length >= 4 ? true : null), {
     what: "the change that happened while the API server was away",
   });
   expect(seen.at(-1)).toBe("user/dan 5 -");
@@ -132,16 +133,18 @@ test("one call has many watches, and tells their progress on request", async () 
   // These are more than the API server opens on one connection to the cluster.
   const count = 600;
   for (let at = 0; at < count; at++) send({ create_request: { key: Buffer.from(`watched/${at}`) } });
-  await until(() => (answers.length >= count ? true : null), { what: () => `${count} watches, not ${answers.length}` });
+  await eventually(() => (answers.length >= count ? true : null), {
+    what: () => `${count} watches, not ${answers.length}`,
+  });
   expect(answers.every(({ created }, at) => created && answers[at]?.watch_id.toNumber() === at)).toBe(true);
   const kv = await cluster.connect();
   for (const at of [0, count - 1]) await kv.put(`watched/${at}`, "1");
-  await until(() => (answers.length >= count + 2 ? true : null), { what: "two changes" });
+  await eventually(() => (answers.length >= count + 2 ? true : null), { what: "two changes" });
   const keys = answers.slice(count).flatMap(({ events }) => events.map((event) => event.kv.key.toString()));
   expect(keys.sort()).toEqual(["watched/0", "watched/599"]);
 
   const { revision } = await kv.put("elsewhere", "1");
-  const progress = await until(
+  const progress = await eventually(
     () => {
       send({ progress_request: {} });
       const last = answers.at(-1);
@@ -156,7 +159,7 @@ test("one call has many watches, and tells their progress on request", async () 
   const watch_id = 9_999;
   send({ create_request: { key: Buffer.from("never"), start_revision: 1, progress_notify: true, watch_id } });
   const own = () => answers.filter((answer) => answer.watch_id.toNumber() === watch_id);
-  await until(() => (own().length >= 2 ? true : null), { what: "progress without a request" });
+  await eventually(() => (own().length >= 2 ? true : null), { what: "progress without a request" });
   expect(own()).toMatchObject([{ created: true }, { created: false, events: [] }]);
   expect(own()[1]?.header.revision.toNumber()).toBeGreaterThanOrEqual(Number(revision));
 });
@@ -175,11 +178,13 @@ test("a large range is deleted at one revision, a watch gets all deletions, and 
   }
   const { answers, send } = openWatches(apiServer);
   send({ create_request: { key: Buffer.from("large/"), range_end: Buffer.from("large0") } });
-  await until(() => answers[0] ?? null, { what: "the watch" });
+  await eventually(() => answers[0] ?? null, { what: "the watch" });
   const { deleted, header } = await connectEtcd3(apiServer).delete().prefix("large/").exec();
   expect(deleted).toBe(String(count));
   const told = () => answers.flatMap(({ events }) => events);
-  await until(() => (told().length >= count ? true : null), { what: () => `${count} deletions, not ${told().length}` });
+  await eventually(() => (told().length >= count ? true : null), {
+    what: () => `${count} deletions, not ${told().length}`,
+  });
   expect(told()).toHaveLength(count);
   const revisions = answers
     .filter(({ events }) => events.length > 0)
@@ -190,7 +195,10 @@ test("a large range is deleted at one revision, a watch gets all deletions, and 
     const url = `http://${apiServer.address}/v3/maintenance/${call}`;
     return (await (await fetch(url, { method: "POST", body: "{}" })).json()) as { dbSize?: string; alarms?: unknown[] };
   };
-  const size = await until(async () => Number((await ask("status")).dbSize) || null, { what: "a size", everyMs: 500 });
+  const size = await eventually(async () => Number((await ask("status")).dbSize) || null, {
+    what: "a size",
+    everyMs: 500,
+  });
   expect(size).toBeGreaterThan(count);
   expect((await ask("alarm")).alarms ?? []).toEqual([]);
 });

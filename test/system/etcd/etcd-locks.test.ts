@@ -3,9 +3,9 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { EtcdLockFailedError } from "etcd3";
 import { expect, onTestFinished, test } from "vitest";
-import { PATIENT, TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { connectEtcd3, ETCDCTL_MISSING, startApiServer, startEtcdctl } from "../../support/etcd-api-server.ts";
-import { isBack } from "../../support/leadership.ts";
+import { eventually } from "../../support/eventually.ts";
 
 const LIAR = new URL("../../support/lying-replica.ts", import.meta.url);
 const TTL_SECONDS = 60;
@@ -14,7 +14,7 @@ const TEST_MS_MAX = 400_000;
 test(
   "a lock holds while replicas are killed and one lies",
   async () => {
-    const cluster = await TestCluster.create({ ...PATIENT, replicas: 7 });
+    const cluster = await TestCluster.create({ replicas: 7 });
     const liar = 5;
     await Promise.all(cluster.ids.map((id) => cluster.startOne(id, id === liar ? { program: LIAR } : {})));
     const apiServer = await startApiServer(cluster);
@@ -52,9 +52,9 @@ test(
     for (const replica of [0, 2]) {
       await cluster.kill(replica, "SIGKILL");
       const target = tries + 3;
-      await until(() => (tries >= target ? true : null), { what: `refused locks without replica ${replica}` });
+      await eventually(() => (tries >= target ? true : null), { what: `refused locks without replica ${replica}` });
       await cluster.startOne(replica);
-      await isBack(cluster, replica);
+      await cluster.isBack(replica);
     }
     going = false;
     await others;

@@ -1,11 +1,10 @@
 /** Moving from a real etcd (docs/guides/coming-from-etcd.md, "Move the data"). The tests need the programs `etcd` and `etcdctl`. */
 import { spawnSync } from "node:child_process";
 import { readFileSync } from "node:fs";
-import { type AddressInfo, createServer } from "node:net";
 import { join } from "node:path";
 import { Etcd3 } from "etcd3";
 import { expect, onTestFinished, test } from "vitest";
-import { TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import {
   connectEtcd3,
   ETCDCTL_MISSING,
@@ -13,6 +12,8 @@ import {
   issueCertificate,
   startApiServer,
 } from "../../support/etcd-api-server.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { type Ended, Program } from "../../support/programs.ts";
 
 const KEYS = 100_000;
@@ -26,11 +27,7 @@ async function ended(name: string, args: readonly string[]): Promise<Ended> {
 }
 
 async function freeAddress(): Promise<string> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return `127.0.0.1:${port}`;
+  return `127.0.0.1:${await freeBasePort()}`;
 }
 
 /** Starts an etcd with one member. `tls` is the certificate of etcd, of its clients, and their authority. */
@@ -49,7 +46,7 @@ async function startEtcd({
   onTestFinished(async () => void (await program.kill("SIGKILL")));
   const options = ["--endpoints", url, ...(tls ? ["--cacert", tls.cert, "--cert", tls.cert, "--key", tls.key] : [])];
   const ctl = (...args: string[]) => ended("etcdctl", [...options, ...args]);
-  await until(async () => ((await ctl("endpoint", "health")).code === 0 ? true : null), {
+  await eventually(async () => ((await ctl("endpoint", "health")).code === 0 ? true : null), {
     what: () => `etcd: ${program.stderr}`,
   });
   return { url, ctl, options };

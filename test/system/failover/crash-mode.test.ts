@@ -2,7 +2,6 @@
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import { isBack, leadership, leadershipFrom } from "../../support/leadership.ts";
 import { expectRecords, fetched, filledCluster, rob, votes, write } from "../../support/lost-data.ts";
 import { underLoad } from "../../support/under-load.ts";
 
@@ -13,39 +12,39 @@ test("leaders killed with SIGKILL under load and started again: another leads ea
   const { stdout } = await cluster.kv(["status", "--timeout", "10s"]);
   expect(stdout).toContain(`n=3 f=1 quorum=2 reachable=3 mode=cft level=${LEVEL_NEWEST}\n`);
   for (let round = 0; round < 3; round++) {
-    const { regency, leader } = await leadershipFrom(cluster, { regency: round });
+    const { regency, leader } = await cluster.leadership({ from: round });
     const others = cluster.ids.filter((id) => id !== leader);
     await cluster.kill(leader, "SIGKILL");
-    const next = await leadershipFrom(cluster, { regency: regency + 1, replicas: others });
+    const next = await cluster.leadership({ from: regency + 1, ids: others });
     expect(next.leader).not.toBe(leader);
     await load.progress(100);
     await cluster.startOne(leader);
-    await isBack(cluster, leader);
+    await cluster.isBack(leader);
   }
   await conclude();
 });
 
 test("all replicas killed at once under load, and the leader gone for good: the two others go on", async () => {
   const { cluster, load, conclude } = await underLoad(CRASH_MODE);
-  await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGKILL")));
+  await cluster.killAll("SIGKILL");
   await cluster.startAll();
   await load.progress(100, 60_000);
-  const { leader } = await leadershipFrom(cluster, { regency: 0 });
+  const { leader } = await cluster.leadership();
   const others = cluster.ids.filter((id) => id !== leader);
-  await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGKILL")));
+  await cluster.killAll("SIGKILL");
   await Promise.all(others.map((id) => cluster.startOne(id)));
   await load.progress(100, 60_000);
-  expect((await leadership(cluster, others))?.leader).not.toBe(leader);
+  expect((await cluster.leadership({ ids: others })).leader).not.toBe(leader);
   await conclude(others);
 });
 
 test("five replicas, two of them killed at once, the leader among them: the third leads", async () => {
   const { cluster, load, conclude } = await underLoad({ mode: "cft", replicas: 5 });
-  const { regency, leader } = await leadershipFrom(cluster, { regency: 0 });
+  const { regency, leader } = await cluster.leadership();
   const victims = [leader, (leader + 1) % 5];
   const others = cluster.ids.filter((id) => !victims.includes(id));
   await Promise.all(victims.map((id) => cluster.kill(id, "SIGKILL")));
-  await leadershipFrom(cluster, { regency: regency + 2, replicas: others });
+  await cluster.leadership({ from: regency + 2, ids: others });
   await load.progress(100, 60_000);
   await conclude(others);
 });
@@ -53,7 +52,7 @@ test("five replicas, two of them killed at once, the leader among them: the thir
 test("all stopped with SIGTERM under load and started again go on", async () => {
   const { cluster, load, conclude } = await underLoad(CRASH_MODE);
   for (let round = 0; round < 2; round++) {
-    const exits = await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")));
+    const exits = await cluster.killAll("SIGTERM");
     expect(exits).toEqual(cluster.ids.map(() => ({ code: 0, signal: null })));
     await cluster.startAll();
     await load.progress(100, 60_000);

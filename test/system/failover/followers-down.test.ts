@@ -1,7 +1,10 @@
 /** What a cluster does with one and with two of four replicas down (protocol section 1), with real processes. */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import type { TestCluster as Cluster } from "../../support/cluster.ts";
-import { sleep, TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 
 /** Every operation once, through the command line where it has a word for it. */
 async function everyOperation(cluster: Cluster, name: string): Promise<void> {
@@ -93,6 +96,6 @@ test("two followers down: service resumes when one stopped with SIGSTOP goes on"
   await sent;
   expect((await kv.get("sent"))?.version).toBe(1n);
   expect(await kv.get("before")).toMatchObject({ value: "safe", modRevision: revision, version: 1n });
-  await until(async () => ((await cluster.http(2, "/readyz")).code === 200 ? true : null), { what: "readiness" });
+  await eventually(async () => ((await cluster.http(2, "/readyz")).code === 200 ? true : null), { what: "readiness" });
   await cluster.agreement([0, 2, 3]);
 });

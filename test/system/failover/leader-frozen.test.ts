@@ -3,23 +3,22 @@
  * connections stay open all the while, and it wakes up believing that it leads.
  */
 import { expect, test } from "vitest";
-import { until } from "../../support/cluster.ts";
-import { leadershipFrom } from "../../support/leadership.ts";
+import { eventually } from "../../support/eventually.ts";
 import { underLoad } from "../../support/under-load.ts";
 
 test("three leaders in a row frozen under load and thawed: each follows the next one, and its vote counts again", async () => {
   const { cluster, load, conclude } = await underLoad();
   let thawed = -1;
   for (let round = 0; round < 3; round++) {
-    const { regency, leader } = await leadershipFrom(cluster, { regency: round });
+    const { regency, leader } = await cluster.leadership({ from: round });
     const others = cluster.ids.filter((id) => id !== leader);
     cluster.signal(leader, "SIGSTOP");
-    await leadershipFrom(cluster, { regency: regency + 1, replicas: others });
+    await cluster.leadership({ from: regency + 1, ids: others });
     await load.progress(100);
     const target = Math.max(...(await Promise.all(others.map(async (id) => (await cluster.status(id)).executed))));
     cluster.signal(leader, "SIGCONT");
     thawed = leader;
-    await until(
+    await eventually(
       async () => {
         const status = await cluster.status(leader);
         return status.regency > regency && status.executed >= target ? true : null;
@@ -28,7 +27,7 @@ test("three leaders in a row frozen under load and thawed: each follows the next
     );
   }
   // With one of the others gone no quorum is without the one that was thawed last.
-  const { leader } = await leadershipFrom(cluster, { regency: 3 });
+  const { leader } = await cluster.leadership({ from: 3 });
   const follower = cluster.ids.find((id) => id !== leader && id !== thawed);
   expect(follower).toBeDefined();
   await cluster.kill(follower as number, "SIGKILL");
@@ -39,7 +38,7 @@ test("three leaders in a row frozen under load and thawed: each follows the next
 test("a leader frozen for a moment, shorter than T: it may go on leading, and nothing is lost", async () => {
   const { cluster, load, conclude } = await underLoad();
   for (let round = 0; round < 3; round++) {
-    const { leader } = await leadershipFrom(cluster, { regency: 0 });
+    const { leader } = await cluster.leadership();
     cluster.signal(leader, "SIGSTOP");
     await new Promise((resolve) => setTimeout(resolve, 300));
     cluster.signal(leader, "SIGCONT");

@@ -1,8 +1,9 @@
 /** `kv status`, `kv leader move` and etcd's MoveLeader on real processes (docs/operating/leader.md). */
 import { dirname, join } from "node:path";
 import { expect, test } from "vitest";
-import { TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { type ApiServer, startApiServer } from "../../support/etcd-api-server.ts";
+import { eventually } from "../../support/eventually.ts";
 
 async function transfer({ address }: ApiServer, targetID: string) {
   const body = JSON.stringify({ targetID });
@@ -18,7 +19,7 @@ test("the leader moves by the command, by a proposal and by etcd's API, and the 
     return stdout;
   };
   const leads = (leader: number) =>
-    until(
+    eventually(
       async () => {
         const { leaderAdvice } = JSON.parse(await kv("status", "-o", "json"));
         return leaderAdvice?.leader === leader && leaderAdvice.estimates.length === 4 ? true : null;

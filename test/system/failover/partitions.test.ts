@@ -2,14 +2,16 @@
  * Links between real replicas that fail (protocol sections 2 and 4): cut, one-way, flapping, late. After each, service goes
  * on or resumes by itself, nothing acknowledged is lost, and what all clients saw is linearizable.
  */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { PROXY_WORKS, sleep, type TestCluster, until } from "../../support/cluster.ts";
-import { leadershipFrom } from "../../support/leadership.ts";
+import { PROXY_WORKS, type TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { underLoad } from "../../support/under-load.ts";
 
 /** Until `replica` has noticed that it hears from exactly these. */
 async function hearsFrom(cluster: TestCluster, replica: number, peers: readonly number[]): Promise<void> {
-  await until(
+  await eventually(
     async () => {
       const status = await cluster.status(replica);
       const connected = status.peers.filter((peer) => peer.connected).map((peer) => peer.replica);
@@ -22,7 +24,7 @@ async function hearsFrom(cluster: TestCluster, replica: number, peers: readonly 
 /** Until a replica that hears from nobody has executed all it knows; the last instance of that. */
 async function restsAt(cluster: TestCluster, replica: number): Promise<number> {
   let before = -1;
-  return until(
+  return eventually(
     async () => {
       const { decided, executed } = await cluster.status(replica);
       const rests = executed === decided && executed === before;
@@ -56,7 +58,7 @@ test.runIf(PROXY_WORKS)(
     cluster.proxy.swallow([2], cluster.proxy.others(2));
     // The others close a link on which they hear nothing for `silenceMs`: a busy machine has time for a few instances before that.
     const { executed } = await cluster.status(0);
-    await until(async () => ((await cluster.status(2)).executed >= executed + 5 ? true : null), {
+    await eventually(async () => ((await cluster.status(2)).executed >= executed + 5 ? true : null), {
       what: "the unheard follower to execute what it hears",
     });
     await load.progress(200);
@@ -93,14 +95,14 @@ test.runIf(PROXY_WORKS)(
   "the leader cut off from everybody: another leads within 4 T, and it follows when healed",
   async () => {
     const { cluster, load, conclude } = await underLoad({ proxied: true });
-    const before = await leadershipFrom(cluster, { regency: 0 });
+    const before = await cluster.leadership();
     const others = cluster.proxy.others(before.leader);
     cluster.proxy.cut([before.leader], others);
-    const after = await leadershipFrom(cluster, { regency: before.regency + 1, replicas: others });
+    const after = await cluster.leadership({ from: before.regency + 1, ids: others });
     expect(after.leader).not.toBe(before.leader);
     await load.progress(200);
     cluster.proxy.heal();
-    await until(async () => ((await cluster.status(before.leader)).regency >= after.regency ? true : null), {
+    await eventually(async () => ((await cluster.status(before.leader)).regency >= after.regency ? true : null), {
       what: "the old leader to learn of the new one",
     });
     await load.progress(100);
@@ -110,13 +112,13 @@ test.runIf(PROXY_WORKS)(
 
 test.runIf(PROXY_WORKS)("a leader that hears and is not heard is replaced, and follows when healed", async () => {
   const { cluster, load, conclude } = await underLoad({ proxied: true });
-  const before = await leadershipFrom(cluster, { regency: 0 });
+  const before = await cluster.leadership();
   const others = cluster.proxy.others(before.leader);
   cluster.proxy.swallow([before.leader], others);
-  const after = await leadershipFrom(cluster, { regency: before.regency + 1, replicas: others });
+  const after = await cluster.leadership({ from: before.regency + 1, ids: others });
   await load.progress(200);
   cluster.proxy.heal();
-  await until(async () => ((await cluster.status(before.leader)).regency >= after.regency ? true : null), {
+  await eventually(async () => ((await cluster.status(before.leader)).regency >= after.regency ? true : null), {
     what: "the old leader to learn of the new one",
   });
   await conclude();
@@ -126,10 +128,10 @@ test.runIf(PROXY_WORKS)(
   "a leader that is heard and hears nothing is replaced; what was held for it arrives late and harms nothing",
   async () => {
     const { cluster, load, conclude } = await underLoad({ proxied: true });
-    const before = await leadershipFrom(cluster, { regency: 0 });
+    const before = await cluster.leadership();
     const others = cluster.proxy.others(before.leader);
     cluster.proxy.hold(others, [before.leader]);
-    await leadershipFrom(cluster, { regency: before.regency + 1, replicas: others });
+    await cluster.leadership({ from: before.regency + 1, ids: others });
     await load.progress(200);
     cluster.proxy.heal();
     await load.progress(100);

@@ -1,7 +1,8 @@
 /** The proxy does what tests rely on: each fault befalls the pair and direction it was asked for, and no other. */
 import { createServer, connect as dialTcp, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
-import { sleep, until } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { TcpProxy } from "../../support/tcp-proxy.ts";
 
 /** A HELLO as far as the proxy reads it. */
@@ -63,14 +64,14 @@ class Dialer {
   }
 
   async hears(text: string): Promise<void> {
-    await until(() => (this.heard.includes(`{${text}}`) ? true : null), {
+    await eventually(() => (this.heard.includes(`{${text}}`) ? true : null), {
       everyMs: 5,
       what: () => `${text} in ${this.heard}`,
     });
   }
 
   async closes(): Promise<void> {
-    await until(() => (this.closed ? true : null), { everyMs: 5, what: "the connection to be reset" });
+    await eventually(() => (this.closed ? true : null), { everyMs: 5, what: "the connection to be reset" });
   }
 }
 

@@ -2,7 +2,9 @@
 import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { freeBasePort, PATIENT, TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { releasedPrograms } from "../../support/released.ts";
 import { MISSING, RELEASES } from "../../support/released-package.ts";
 import { kv } from "../../unit/cli/streams.ts";
@@ -28,13 +30,13 @@ async function founded(names: readonly string[], ...options: string[]) {
   const files = names.map((name, id) => join(home(id), `${name}.party.json`));
   for (const id of names.keys()) await ok("party", "found", "--dir", home(id), ...files, ...options);
   for (const name of ["cluster.json", "client.key"]) copyFileSync(join(home(0), name), join(folder, "cluster", name));
-  const cluster = TestCluster.over(folder, PATIENT.settings);
+  const cluster = TestCluster.over(folder);
   return { cluster, port, run: (...args: string[]) => ok("--cluster", cluster.clusterPath, ...args) };
 }
 
 async function voting(cluster: TestCluster, id: number): Promise<void> {
   const votes = async () => (await cluster.status(id)).state === "voting" || null;
-  await until(votes, { what: `the votes of replica ${id}`, timeoutMs: 120_000 });
+  await eventually(votes, { what: `the votes of replica ${id}`, timeoutMs: 120_000 });
   await cluster.agreement();
 }
 

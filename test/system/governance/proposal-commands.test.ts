@@ -11,8 +11,9 @@ import { hex } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { type Proposal, proposalId } from "../../../protocol/governance/proposal.ts";
 import { encodeClientLimit } from "../../../protocol/ordering/settings.ts";
-import { freeBasePort, PATIENT, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { prepared } from "../../support/joining.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program } from "../../support/programs.ts";
 import { type Ran, kv as run } from "../../unit/cli/streams.ts";
 
@@ -37,7 +38,7 @@ test("two of three administrators raise the level, name the parties and change t
   const at = (name: string): string => join(folder, name);
   const where = { directory: at("cluster"), hosts: ["127.0.0.1"], basePort: await freeBasePort(4) };
   await writeCluster({ ...where, replicas: 4, clients: "listed", signedRequests: false, level: 4 });
-  const cluster = TestCluster.over(folder, PATIENT.settings);
+  const cluster = TestCluster.over(folder);
   await cluster.startAll();
   const global = ["--cluster", cluster.clusterPath, "--timeout", "30s"];
   const kv = (...argv: string[]): Promise<Ran> => run([...global, ...argv]);

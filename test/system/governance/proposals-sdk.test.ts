@@ -12,14 +12,16 @@ import { clientIdOf, publicKeysBytes } from "../../../protocol/crypto/identity.t
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";
-import { freeBasePort, PATIENT, TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { prepared } from "../../support/joining.ts";
+import { freeBasePort } from "../../support/ports.ts";
 
 async function clusterAtLevel0(): Promise<TestCluster> {
   const folder = temporaryFolder();
   const where = { directory: join(folder, "cluster"), hosts: ["127.0.0.1"], basePort: await freeBasePort(4) };
   await writeCluster({ ...where, replicas: 4, clients: "listed", signedRequests: false, level: 0 });
-  const cluster = TestCluster.over(folder, PATIENT.settings);
+  const cluster = TestCluster.over(folder);
   await cluster.startAll();
   return cluster;
 }
@@ -46,11 +48,11 @@ test("administrators on their own machines raise the level, grant, add a replica
   // Ballots outlast a crash of all replicas, and a replica that lost them gets them back.
   const upgrade = await alice.propose({ type: "upgrade" });
   expect(upgrade).toMatchObject({ state: "pending", needed: 3, approvals: [{ key: hex(keys[0].signKey) }] });
-  await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGKILL")));
+  await cluster.killAll("SIGKILL");
   rmSync(ballotsOf(2), { recursive: true, force: true });
   await cluster.startAll();
   expect(await dave.reject(upgrade.id.slice(0, 6))).toMatchObject({ rejections: [{ key: hex(keys[3].signKey) }] });
-  await until(async () => ((await reader.list()) && readdirSync(ballotsOf(2)).length === 2 ? true : null), {
+  await eventually(async () => ((await reader.list()) && readdirSync(ballotsOf(2)).length === 2 ? true : null), {
     what: "both ballots at replica 2",
   });
   await expect(reader.approve(upgrade.id)).rejects.toMatchObject({ code: "NOT_ADMINISTRATOR" });

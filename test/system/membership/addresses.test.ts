@@ -2,7 +2,8 @@
 import { existsSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { connect } from "../../../client/index.ts";
-import { PROXY_WORKS, TestCluster, until } from "../../support/cluster.ts";
+import { PROXY_WORKS, TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 
 const MANUAL = new URL("../../../docs/operating/members.md", import.meta.url);
 const SECTION = "## Change all addresses";
@@ -27,7 +28,7 @@ test.skipIf(!PROXY_WORKS)(
   async () => {
     const cluster = await TestCluster.start();
     expect(await cluster.kv(["put", "kept", "yes"])).toMatchObject({ code: 0 });
-    await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGTERM")));
+    await cluster.killAll("SIGTERM");
 
     const [sign, ...afterwards] = commands(readFileSync(MANUAL, "utf8"));
     expect(sign?.slice(0, 2)).toEqual(["view", "set-addresses"]);
@@ -52,7 +53,9 @@ test.skipIf(!PROXY_WORKS)(
     const show = await cluster.kv(["view", "show", "-o", "json", "--timeout", "30s"]);
     const { view, members } = JSON.parse(show.stdout) as { view: number; members: { host: string }[] };
     expect([view, members.map(({ host }) => host)]).toEqual([4, [1, 2, 3, 4].map((last) => `127.0.1.${last}`)]);
-    await until(async () => ((await kv.put("after", "moved")) ? true : null), { what: "a write in the last view" });
+    await eventually(async () => ((await kv.put("after", "moved")) ? true : null), {
+      what: "a write in the last view",
+    });
     await kv.close();
   },
   240_000,

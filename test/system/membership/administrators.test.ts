@@ -2,7 +2,8 @@
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { freeBasePort, TestCluster } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program } from "../../support/programs.ts";
 
 /** A new administrator's key file, and what its owner hands to the others. */
@@ -52,7 +53,7 @@ test("a stolen key is replaced: it has no say from then on, after restarts and f
   expect(await listed()).toContain(client.id);
 
   // All start again; and the client knows the first view alone, which names the stolen key.
-  await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGKILL")));
+  await cluster.killAll("SIGKILL");
   await cluster.startAll();
   rmSync(`${cluster.clusterPath}.views`);
   await accepted([bob.key, carol.key], "client", "list");

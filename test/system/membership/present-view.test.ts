@@ -2,7 +2,8 @@
 import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { change, prepared } from "../../support/joining.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
 
@@ -21,7 +22,7 @@ async function votes(cluster: TestCluster, id: number): Promise<void> {
     shown = (await cluster.kv(["status"])).stdout;
     return new RegExp(`^${id} .*voting`, "m").test(shown) || null;
   };
-  await until(look, { what: () => `replica ${id} to vote:\n${shown}`, everyMs: 500 });
+  await eventually(look, { what: () => `replica ${id} to vote:\n${shown}`, everyMs: 500 });
 }
 
 test(

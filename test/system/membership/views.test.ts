@@ -4,8 +4,10 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { connect } from "../../../client/index.ts";
 import type { TestCluster as Cluster } from "../../support/cluster.ts";
-import { freeBasePort, TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { change, prepared } from "../../support/joining.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 
 /** Writes as fast as answers come until it is stopped; every acknowledged write, in order. */
@@ -22,7 +24,7 @@ function writer(cluster: Cluster) {
   })();
   const more = (): Promise<true> => {
     const before = acknowledged.length;
-    return until(() => (acknowledged.length >= before + 20 ? true : null), {
+    return eventually(() => (acknowledged.length >= before + 20 ? true : null), {
       timeoutMs: 60_000,
       what: "acknowledged writes",
     });
@@ -102,13 +104,13 @@ test("a member moves: its admin port as well, and it is found there after a rest
       ({ ok }) => ok || null,
       () => null,
     );
-  await until(answers, { timeoutMs: 30_000, what: "the admin port in its new place" });
+  await eventually(answers, { timeoutMs: 30_000, what: "the admin port in its new place" });
   const status = await cluster.kv(["status", "-o", "json", "--timeout", "10s"]);
   expect(JSON.parse(status.stdout)).toMatchObject({ reachable: 4 });
   await cluster.kill(3, "SIGKILL");
   const ready = await cluster.launch(3).line((line) => line.startsWith("ready replica=3 "), 30_000);
   expect(ready).toMatch(new RegExp(`:${port}/ peers=[^ ]*:${port + 1} http=[^ ]*:${port + 2}/`));
-  await until(answers, { timeoutMs: 30_000, what: "the admin port after a restart" });
+  await eventually(answers, { timeoutMs: 30_000, what: "the admin port after a restart" });
 }, 120_000);
 
 test("a member that has moved and has other keys since loses its data: it begins where it was founded, and is told", async () => {
@@ -139,7 +141,7 @@ async function votesAt(adminPort: number): Promise<void> {
       async (answer) => ((await answer.json()) as { state: string }).state === "voting" || null,
       () => null,
     );
-  await until(votes, { timeoutMs: 60_000, what: `a vote of whoever answers at port ${adminPort}` });
+  await eventually(votes, { timeoutMs: 60_000, what: `a vote of whoever answers at port ${adminPort}` });
 }
 
 test("a member without its data, back after everybody it knew was replaced, is told of the new members, and goes on", async () => {
@@ -157,7 +159,7 @@ test("a member without its data, back after everybody it knew was replaced, is t
     expect(await cluster.server(gone).exited).toMatchObject({ code: 0 });
   }
   await cluster.startOne(3);
-  await until(async () => ((await cluster.status(3)).state === "voting" ? true : null), {
+  await eventually(async () => ((await cluster.status(3)).state === "voting" ? true : null), {
     timeoutMs: 60_000,
     what: "replica 3 to vote among members it had never heard of",
   });

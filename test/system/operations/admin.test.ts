@@ -1,11 +1,12 @@
 /** Admin HTTP of a running replica (docs/operating/monitoring.md): what it tells, and when it is not ready. */
 import { expect, test } from "vitest";
-import { PATIENT, TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 
 const DIGEST = expect.stringMatching(/^[0-9a-f]{64}$/);
 
 test("livez, readyz, metrics and status of a cluster that works, and of one that lost its quorum", async () => {
-  const cluster = await TestCluster.start(PATIENT);
+  const cluster = await TestCluster.start();
   const kv = await cluster.connect();
   for (let index = 0; index < 20; index++) await kv.put(`key/${index}`, "value");
   await kv.get("key/1");
@@ -16,9 +17,9 @@ test("livez, readyz, metrics and status of a cluster that works, and of one that
   const linked = async (): Promise<true | null> => {
     const all = await Promise.all(cluster.ids.map((replica) => cluster.status(replica)));
     const stand = all.every(({ peers }) => peers.every(({ connected, decided }) => connected && decided !== null));
-    return (stand && all.every(({ queues }) => queues.clientConnections === 1)) || null;
+    return (stand && all.every(({ queues }) => queues?.clientConnections === 1)) || null;
   };
-  await until(linked, { what: "every link to stand" });
+  await eventually(linked, { what: "every link to stand" });
   for (const replica of cluster.ids) {
     const pid = cluster.server(replica).pid;
     await expect
@@ -60,7 +61,7 @@ test("livez, readyz, metrics and status of a cluster that works, and of one that
   await cluster.kill(3, "SIGKILL");
   await cluster.kill(2, "SIGKILL");
   for (const replica of [0, 1]) {
-    const unready = await until(
+    const unready = await eventually(
       async () => {
         const answer = await cluster.http(replica, "/readyz");
         return answer.code === 503 ? answer : null;
@@ -77,5 +78,5 @@ test("livez, readyz, metrics and status of a cluster that works, and of one that
   expect(status.stderr).toMatch(/^kv: no quorum: 2 of 4 [^\n]*\n$/);
   expect(status.stdout).toContain("not running");
   await cluster.startOne(2);
-  await until(async () => ((await cluster.http(0, "/readyz")).code === 200 ? true : null), { what: "readiness" });
+  await eventually(async () => ((await cluster.http(0, "/readyz")).code === 200 ? true : null), { what: "readiness" });
 });

@@ -2,7 +2,8 @@
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { CLOCK } from "../../support/shifted-clock.ts";
 
@@ -74,7 +75,7 @@ test("clocks that were ahead everywhere are set right: writes go on, and an alar
   const kv = await cluster.connect();
   await kv.put("a", "1");
   clocks.set(0);
-  const alarm = await until(
+  const alarm = await eventually(
     async () => {
       await kv.put("a", "2");
       return (await cluster.status(1)).alarms.find(({ code }) => code === "TIME_AHEAD") ?? null;
@@ -96,7 +97,7 @@ test("the clock of one machine jumps by a day, both ways: writes go on, and that
   const { leader } = await cluster.status(0);
   for (const aheadS of [DAY_S, -DAY_S]) {
     clocks.set(aheadS, [leader]);
-    await until(
+    await eventually(
       async () => {
         await kv.put("a", String(aheadS));
         return (await alarmsOf(cluster, leader)).includes("CLOCK_WRONG") ? true : null;
@@ -122,7 +123,7 @@ test.each([
     await clocks.startAll();
     const kv = await cluster.connect();
     for (let count = 0; count < 20; count++) await kv.put("a", String(count));
-    await until(async () => ((await alarmsOf(cluster, 0)).includes("CLOCK_WRONG") ? true : null), {
+    await eventually(async () => ((await alarmsOf(cluster, 0)).includes("CLOCK_WRONG") ? true : null), {
       timeoutMs: 60_000,
       what: "the alarm CLOCK_WRONG",
     });

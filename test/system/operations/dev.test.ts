@@ -4,7 +4,9 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { findDevControl } from "../../../apps/console/dev-control.ts";
 import { startReplica } from "../../../cli/local/replica-process.ts";
-import { freeBasePort, temporaryFolder, until } from "../../support/cluster.ts";
+import { temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
 
 /** Does this process exist (a zombie counts as gone)? */
@@ -62,7 +64,7 @@ test("kv dev starts a cluster, Ctrl-C stops every replica, and the next one goes
   expect((await kv("put", "kept", "by three")).code).toBe(0);
 
   await second.dev.kill("SIGKILL");
-  await until(() => (second.pids.some(exists) ? null : true), {
+  await eventually(() => (second.pids.some(exists) ? null : true), {
     what: "every replica to end with the kv dev that was killed",
   });
 });
@@ -126,7 +128,7 @@ test("the console can put a replica into each fault and back, and the cluster go
     const get = await run(compiled("cli/main"), ["get", "condition", "--cluster", cluster, "--timeout", "30s"]);
     expect(get.stdout).toBe(`${condition}\n`);
   }
-  await until(async () => ((await connected()).every((each) => each) ? true : null), {
+  await eventually(async () => ((await connected()).every((each) => each) ? true : null), {
     what: "the links of replica 3",
   });
   expect(dev.stdout).not.toContain("down");

@@ -6,8 +6,9 @@ import { appendFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test, vi } from "vitest";
-import { freeBasePort, PATIENT, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { prepared } from "../../support/joining.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { MISSING } from "../../support/released-package.ts";
 
@@ -34,7 +35,7 @@ function moveApart(): void {
 
 test("kv status, kv view and kv snapshot save work from afar with a key, and nobody reads the status without one", async () => {
   moveApart();
-  const cluster = await TestCluster.start({ ...PATIENT, clients: "listed" });
+  const cluster = await TestCluster.start({ clients: "listed" });
   // kv would find the keys beside the cluster file by itself.
   const [client, admin, stranger] = ["client.key", "admin.key", "stranger.key"].map((name) =>
     join(cluster.folder, name),

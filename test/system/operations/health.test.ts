@@ -37,7 +37,7 @@ test.each(["bft", "cft"] as const)(
       await cluster.startOne(replica);
       await allReady(cluster);
     }
-    await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGKILL")));
+    await cluster.killAll("SIGKILL");
     await cluster.startAll();
     await allReady(cluster);
     await loseDisk(cluster, 1);

@@ -8,7 +8,8 @@ import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import { connectAdministration } from "../../../client/index.ts";
 import { clusterFileText } from "../../../protocol/membership/cluster.ts";
-import { freeBasePort, PROXY_WORKS, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { PROXY_WORKS, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
 import { madeCertificate } from "../../unit/network/certificates.ts";
 

@@ -9,9 +9,10 @@ import { type Identity, parseKeyFile } from "../../../protocol/crypto/identity.t
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import type { Member } from "../../../protocol/ordering/view.ts";
-import { freeBasePort, PATIENT, PROXY_WORKS, TestCluster } from "../../support/cluster.ts";
+import { PROXY_WORKS, TestCluster } from "../../support/cluster.ts";
 import { connectEtcd3, startApiServer } from "../../support/etcd-api-server.ts";
 import { change, prepared } from "../../support/joining.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { MISSING, SKIPPED } from "../../support/released-package.ts";
 
@@ -42,7 +43,7 @@ test.skipIf(!PROXY_WORKS)(
   async () => {
     vi.stubEnv("QUORATE_LISTEN_ADMIN_HOST", HIDDEN.QUORATE_LISTEN_ADMIN_HOST);
     onTestFinished(() => void vi.unstubAllEnvs());
-    const cluster = await TestCluster.start({ ...PATIENT, clients: "listed" });
+    const cluster = await TestCluster.start({ clients: "listed" });
     await expect(cluster.http(0, "/livez")).rejects.toThrow();
     const kv = (...args: string[]) => output(cluster, args);
 

@@ -5,8 +5,10 @@ import { copyFileSync, cpSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { freeBasePort, PATIENT, TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { Party } from "../../support/parties.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, type Ended, Program } from "../../support/programs.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
@@ -38,7 +40,7 @@ function follower(cluster: TestCluster, archive: string): Program {
 }
 
 test("an archive outlasts kills, a full disk and changes of members; older disks do not pass it", LONG, async () => {
-  const cluster = await TestCluster.start(PATIENT);
+  const cluster = await TestCluster.start();
   const kv = commands(cluster);
   const file = (name: string): string => join(cluster.folder, name);
   const archive = file("archive");
@@ -92,7 +94,7 @@ test("an archive outlasts kills, a full disk and changes of members; older disks
   expect(cut).toMatchObject({ status: 0, stdout: '{"type":', stderr: "" });
   expect(readdirSync(archive).sort()).toEqual([".lock", "00000001.qlog"]);
 
-  const stopAll = () => Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGKILL")));
+  const stopAll = () => cluster.killAll("SIGKILL");
   await cluster.agreement();
   await stopAll();
   for (const id of cluster.ids) cpSync(join(cluster.home(id), "data"), file(`older-${id}`), { recursive: true });
@@ -124,7 +126,7 @@ test("a log that is cut gives a gap; a restored cluster is audited from its foun
     await client.put("a", "1");
     return (await logFirst()) > Number(kept) + 1 || null;
   };
-  await until(cut, { what: "a cut of the log", everyMs: 10, timeoutMs: WAIT_MS });
+  await eventually(cut, { what: "a cut of the log", everyMs: 10, timeoutMs: WAIT_MS });
   expect(await kv("audit", "follow", file("archive"), "--once")).toMatchObject([
     { type: "snapshot", lostFrom: Number(kept) + 1 },
     { type: "kept" },

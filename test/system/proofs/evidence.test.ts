@@ -3,20 +3,21 @@ import { readdirSync, renameSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { bundled } from "../../support/bundled.ts";
-import { PATIENT, TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { compiled, run } from "../../support/programs.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-replica.ts", import.meta.url));
 
 test("the file names the liar to an outsider, and the alarm lasts as long as the file, also across a restart", async () => {
-  const cluster = await TestCluster.create(PATIENT);
+  const cluster = await TestCluster.create();
   await Promise.all([0, 1, 2].map((replica) => cluster.startOne(replica)));
   await cluster.startOne(3, { program: LIAR, args: ["--lies", "votes"] });
   const kv = await cluster.connect();
   const alarm = async () => (await cluster.status(1)).alarms.find(({ code }) => code === "CONTRADICTION") ?? null;
   // The liar sends two valid WRITEs in one ballot of seven.
   const writeAndLook = () => kv.put("a", "1", { timeoutMs: 60_000 }).then(alarm);
-  const { detail } = await until(writeAndLook, { what: "the alarm", everyMs: 20, timeoutMs: 150_000 });
+  const { detail } = await eventually(writeAndLook, { what: "the alarm", everyMs: 20, timeoutMs: 150_000 });
   expect(detail).toMatch(/^replica 3 signed two different votes .* evidence\/0-3 /);
   expect(await cluster.metric(1, "quorate_contradiction", 'replica="3"')).toBe(1);
 
@@ -29,7 +30,7 @@ test("the file names the liar to an outsider, and the alarm lasts as long as the
 
   const kept = join(cluster.folder, "kept");
   renameSync(join(folder, "0-3"), kept);
-  await until(async () => ((await alarm()) === null ? true : null), { what: "the end of the alarm" });
+  await eventually(async () => ((await alarm()) === null ? true : null), { what: "the end of the alarm" });
   const verify = ["verify", kept, "--cluster", join(cluster.directory, "cluster.json")];
   const { code, stdout } = await run(compiled("cli/main"), verify);
   expect(stdout).toMatch(/is valid evidence.*\nfaulty +replica 3, key /);

@@ -5,7 +5,7 @@ import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
 import { expect, onTestFinished, test } from "vitest";
 import { connectMirror, op } from "../../../client/index.ts";
-import { PATIENT, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { compiled, Program } from "../../support/programs.ts";
 
 const SOURCES = fileURLToPath(new URL("go-verifier", import.meta.url));
@@ -60,7 +60,7 @@ function withAlteredProof(receipt: string): string[] {
 test("Go accepts today's receipts and proofs, and refuses altered ones", { timeout: 600_000 }, async ({ skip }) => {
   if (spawnSync("go", ["version"]).status !== 0) skip("Go is not installed");
   const program = await built();
-  const cluster = await TestCluster.start({ settings: { ...PATIENT.settings, mirrored: ["pub/"] } });
+  const cluster = await TestCluster.start({ settings: { mirrored: ["pub/"] } });
   const kv = await cluster.connect({ timeoutMs: WAIT_MS });
   const keys = Array.from({ length: 40 }, (_, at) => `pub/${at * 7}`);
   // The length of a key of 128 bytes or more takes two bytes in its leaf.

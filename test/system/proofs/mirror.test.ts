@@ -6,7 +6,7 @@ import { servePublic } from "../../../apps/mirror/public-server.ts";
 import { bytes, connectMirror, type Kv, type Mirror } from "../../../client/index.ts";
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { installedNginx, startNginx } from "../../bench/harness/nginx.ts";
-import { PATIENT, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
 import { SignedStore, site } from "../../unit/apps/mirror/signed-store.ts";
 
@@ -39,7 +39,7 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
   const cluster = await TestCluster.start({
     replicas: 5,
     clients: "listed",
-    settings: { ...PATIENT.settings, mirrored: ["pub/"] },
+    settings: { mirrored: ["pub/"] },
   });
   const patiently = async (...args: string[]) => {
     const done = await cluster.kv([...args, "--timeout", "60s"], { timeoutMs: SOON.timeout });
@@ -79,7 +79,7 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
   await kv.deletePrefix("pub/many/10");
   await expectSame(kv, reader, 990);
 
-  await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")));
+  await cluster.killAll("SIGTERM");
   // While the mirror is frozen, the replicas restart and forget the changes that its watch needs.
   mirror.signal("SIGSTOP");
   await cluster.startAll();

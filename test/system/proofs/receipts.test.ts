@@ -7,8 +7,9 @@ import { expect, onTestFinished, test } from "vitest";
 import { verifyReceipt } from "../../../client/index.ts";
 import { KEPT_HISTORY_NOTE } from "../../../storage/base/kept-history.ts";
 import { Browser, CHROMIUM_MISSING } from "../../support/chromium.ts";
-import { freeBasePort, PATIENT, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { change, prepared } from "../../support/joining.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { MISSING, SKIPPED } from "../../support/released-package.ts";
@@ -57,7 +58,7 @@ test(
   "receipts of the command line, the SDK and a browser verify across changes of the leader and the members",
   TIMEOUT,
   async () => {
-    const cluster = await TestCluster.start({ clients: "listed", ...PATIENT });
+    const cluster = await TestCluster.start({ clients: "listed" });
     const { file, kv, verify, proven } = outsiderOf(cluster);
     const sdk = await cluster.connect({ timeoutMs: 60_000 });
     expect(await kv(["put", "deeds/elm", "alice", "--receipt", file("put")])).toMatchObject({ code: 0, stderr: "" });
@@ -118,10 +119,10 @@ test(
   "liars: all operators, with older disks, cannot sign a lower revision with a later time without giving evidence",
   TIMEOUT,
   async () => {
-    const cluster = await TestCluster.start(PATIENT);
+    const cluster = await TestCluster.start();
     const { file, kv, verify } = outsiderOf(cluster);
     const restart = async (meanwhile: (data: string, id: number) => void): Promise<void> => {
-      await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")));
+      await cluster.killAll("SIGTERM");
       for (const id of cluster.ids) meanwhile(join(cluster.home(id), "data"), id);
       await cluster.startAll();
     };

@@ -2,7 +2,7 @@
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { until } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { damage, dataOf, expectRecords, filledCluster, votes, write } from "../../support/lost-data.ts";
 
 for (const store of ["journal", "state"] as const) {
@@ -14,7 +14,7 @@ for (const store of ["journal", "state"] as const) {
     damage(dataOf(filled, 3), store);
     await cluster.startOne(3);
     // The state is not read as a whole at the start: a scrub, a checkpoint or the replay of the log finds it.
-    await until(
+    await eventually(
       async () => {
         await write(filled, 40);
         const { alarms } = await cluster.status(3);

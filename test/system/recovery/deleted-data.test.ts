@@ -1,7 +1,9 @@
 /** Data deleted under a running replica is noticed and made good like other damage (protocol section 6): real processes. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { type Status, TestCluster, until } from "../../support/cluster.ts";
+import type { StatusDocument } from "../../../protocol/status.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import {
   dataOf,
   deleteInUse,
@@ -16,7 +18,7 @@ import {
 /** What the alarm says, by what the replica missed first: the directory, a file that it needed, or the whole store at its next start. */
 const GONE = /are not where they were opened any more|its files are gone|is missing/;
 
-const tellsLoss = ({ code, detail }: Status["alarms"][number]) => code === "REPAIRED" && GONE.test(detail);
+const tellsLoss = ({ code, detail }: StatusDocument["alarms"][number]) => code === "REPAIRED" && GONE.test(detail);
 
 /** Until the replica says that it lost this store and began it anew; nobody else does anything meanwhile. */
 async function notices({ cluster }: Filled, replica: number, store: "journal" | "state"): Promise<void> {
@@ -24,7 +26,7 @@ async function notices({ cluster }: Filled, replica: number, store: "journal" | 
     const { alarms } = await cluster.status(replica);
     return alarms.some((alarm) => tellsLoss(alarm) && alarm.detail.startsWith(`the ${store} store`)) || null;
   };
-  await until(named, {
+  await eventually(named, {
     what: `replica ${replica} to notice that its ${store} is gone`,
   });
 }

@@ -2,7 +2,7 @@
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { until } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { advance, dataOf, type Filled, filledCluster, rob, SHORT_PERIOD, votes } from "../../support/lost-data.ts";
 
 const KEYS = Array.from({ length: 12 }, (_, key) => `large/${key}`);
@@ -19,7 +19,7 @@ async function clusterWithLargeValues(): Promise<Filled> {
   for (const key of KEYS) await kv.put(key, largeValue(key));
   await kv.close();
   const written = async () => valueFiles(filled, 3, "state").length > 0 || null;
-  await until(written, { what: "replica 3 to write a value file" });
+  await eventually(written, { what: "replica 3 to write a value file" });
   return filled;
 }
 
@@ -36,7 +36,7 @@ async function expectValues(filled: Filled): Promise<void> {
 test("large values survive a crash of all replicas", async () => {
   const filled = await clusterWithLargeValues();
   const { cluster } = filled;
-  await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGKILL")));
+  await cluster.killAll("SIGKILL");
   expect(valueFiles(filled, 3, "journal")).toHaveLength(1);
   await cluster.startAll();
   expect(await cluster.metric(3, "quorate_repairs_total")).toBe(0);

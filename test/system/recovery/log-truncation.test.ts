@@ -1,6 +1,6 @@
 /** Checkpoints make the log below them superfluous, and it goes (protocol section 6, "Checkpoints"). */
 import { expect, test } from "vitest";
-import { until } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { advance, expectRecords, fetched, filledCluster, SHORT_PERIOD, votes } from "../../support/lost-data.ts";
 
 test("the log is truncated as checkpoints are taken, and a replica that was down for long fetches one", async () => {
@@ -15,7 +15,7 @@ test("the log is truncated as checkpoints are taken, and a replica that was down
   }
   for (const id of [0, 1, 2]) {
     // The log reaches down to the second-newest checkpoint: two periods, and what is decided while one is computed.
-    const log = await until(
+    const log = await eventually(
       async () => {
         const { log: now } = await cluster.status(id);
         return now && now.first > away + 1 && now.last - now.first <= 4 * SHORT_PERIOD ? now : null;

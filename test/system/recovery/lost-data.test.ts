@@ -2,8 +2,9 @@
 import { cpSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
+import type { StatusDocument } from "../../../protocol/status.ts";
 import { bundled } from "../../support/bundled.ts";
-import { type Status, until } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import {
   advance,
   expectRecords,
@@ -57,7 +58,7 @@ test("a new directory with the key, node.yaml and cluster.json of a replica, and
 test("the receiver and then the donor are killed in the middle of a transfer, which is completed all the same", async () => {
   const filled = await filledCluster({ records: 6_000, together: 20 });
   const { cluster } = filled;
-  let status: Status;
+  let status: StatusDocument;
   do {
     await robUntilTransfers(filled, 3);
     await cluster.kill(3, "SIGKILL");
@@ -66,7 +67,7 @@ test("the receiver and then the donor are killed in the middle of a transfer, wh
   } while (!isTransferring(status));
   const donor = status.recovery?.donor ?? 0;
   await cluster.kill(donor, "SIGKILL");
-  await until(() => (fetched(filled, 3) ? true : null), { what: "replica 3 to complete its state" });
+  await eventually(() => (fetched(filled, 3) ? true : null), { what: "replica 3 to complete its state" });
   // With the donor and the votes of one that forgot its own, two are missing: a quorum needs one of them back.
   await cluster.startOne(donor);
   await votes(filled, 3);

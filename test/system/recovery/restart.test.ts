@@ -1,7 +1,8 @@
 /** Restarts of real processes under load (protocol section 4, restart rules; section 6). */
+
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { sleep, TestCluster } from "../../support/cluster.ts";
-import { isBack } from "../../support/leadership.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { Load } from "../../support/load.ts";
 
 test("all four stopped with SIGTERM under load and started again go on, and every acknowledged write is there", async () => {
@@ -22,7 +23,7 @@ test("all four stopped with SIGTERM under load and started again go on, and ever
   await load.stop();
   await load.verify(await cluster.connect());
   await cluster.agreement();
-  for (const id of cluster.ids) await isBack(cluster, id);
+  for (const id of cluster.ids) await cluster.isBack(id);
 });
 
 test("a follower killed with SIGKILL again and again under load catches up each time, and nothing is lost", async () => {
@@ -41,7 +42,7 @@ test("a follower killed with SIGKILL again and again under load catches up each 
     await load.progress(300);
     await cluster.startOne(victim);
     // Its vote, too, is needed when the next one is killed.
-    await isBack(cluster, victim);
+    await cluster.isBack(victim);
   }
   await load.stop();
   await cluster.agreement();

@@ -5,7 +5,8 @@ import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
-import { freeBasePort, PATIENT, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { releasedPrograms } from "../../support/released.ts";
 import { MISSING, RELEASED, RELEASES, SKIPPED, unpack } from "../../support/released-package.ts";
@@ -31,7 +32,7 @@ async function salvaged(nodeFile: string, file: string, ...options: string[]): P
 }
 
 test("a running replica is refused; after SIGKILL its data founds a new cluster", { timeout: TIMEOUT_MS }, async () => {
-  const cluster = await TestCluster.start(PATIENT);
+  const cluster = await TestCluster.start();
   const file = (name: string): string => join(cluster.folder, name);
   const nodeFile = join(cluster.home(3), "node.yaml");
   const client = await cluster.connectBytes();
@@ -42,7 +43,7 @@ test("a running replica is refused; after SIGKILL its data founds a new cluster"
   for (const key of ["large/1", "large/2", "large/1", "last"]) await client.put(key, randomBytes(900_000));
   const entries = linesOf((await cluster.kv(["range", "--stamps", "-o", "json", "--timeout", "60s"])).stdout);
   await cluster.agreement();
-  await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGKILL")));
+  await cluster.killAll("SIGKILL");
 
   const proven = await salvaged(nodeFile, file("proven.qsnap"), "--base", file("base.qsnap"));
   expect(proven).toMatchObject({ standing: "current", entries: expect.toSatisfy((count: number) => count >= 3) });

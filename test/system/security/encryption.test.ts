@@ -11,7 +11,8 @@ import { expect, onTestFinished, test, vi } from "vitest";
 import { adminGet, askerOf } from "../../../client/admin/admin-port.ts";
 import { fromHex, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { type Identity, parseKeyFile } from "../../../protocol/crypto/identity.ts";
-import { temporaryFolder, until } from "../../support/cluster.ts";
+import { temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { change, prepared } from "../../support/joining.ts";
 import { fetched, filledCluster, rob, votes, write } from "../../support/lost-data.ts";
 import { record } from "./recorder.ts";
@@ -81,7 +82,7 @@ test("a recording of all traffic shows no key and no value, and all static keys 
   const joined = await prepared(cluster, 4);
   await change(cluster, ["add", join(joined.folder, "join.json")]);
   await kv.put(KEY, VALUE.repeat(20_001));
-  await until(async () => (bytesOf((each) => isLinkOf(each, 4)) > STATE_BYTES_MIN ? true : null), {
+  await eventually(async () => (bytesOf((each) => isLinkOf(each, 4)) > STATE_BYTES_MIN ? true : null), {
     what: "the state of the new member in the recording",
   });
 

@@ -1,10 +1,10 @@
 /** Clients' rights on real processes, from the command line to the disk (protocol section 2, "Rights"). */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { connect, connectAdministration, QuorateError } from "../../../client/index.ts";
-import { sleep, TestCluster } from "../../support/cluster.ts";
-import { isBack } from "../../support/leadership.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { compiled, type Ended, run } from "../../support/programs.ts";
 
 interface Person {
@@ -96,13 +96,13 @@ test("granted, used within its rights, refused outside, revoked; all of it survi
   await within();
 
   // Everybody forgets what he learned from connections; one replica forgets everything.
-  await Promise.all(cluster.ids.map((replica) => cluster.kill(replica, "SIGKILL")));
+  await cluster.killAll("SIGKILL");
   rmSync(join(cluster.home(3), "data"), { recursive: true });
   await cluster.startAll();
   await within();
   await cluster.agreement();
   // And the one that did is needed for the quorum, once it votes again: until then it is one of the f that may fail.
-  await isBack(cluster, 3);
+  await cluster.isBack(3);
   await cluster.kill(0, "SIGKILL");
   await within();
   const listed = await cluster.kv(["client", "list", "--timeout", "20s"]);

@@ -3,6 +3,7 @@
  * log gets one line per kind, and the load that goes on meanwhile sees no error.
  */
 import { connect, type Socket } from "node:net";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { newIdentity } from "../../../client/index.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
@@ -12,7 +13,8 @@ import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { authStatement, encodeAuth, encodeRequestFrame } from "../../../protocol/gateway/client-frames.ts";
 import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import { openTcpLinks } from "../../../server/network/links/tcp-links.ts";
-import { PATIENT, sleep, TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { Load } from "../../support/load.ts";
 import { Stranger, WireClient } from "../../support/wire.ts";
 
@@ -137,7 +139,7 @@ async function poseAsReplica(
   onTestFinished(() => links.close());
   const refused = async (): Promise<true | null> =>
     (await cluster.faults(POSED_TO)).some(({ code }) => code === options.refusal) || null;
-  await until(refused, { what: `replica ${POSED_TO} to refuse with ${options.refusal}` });
+  await eventually(refused, { what: `replica ${POSED_TO} to refuse with ${options.refusal}` });
   await sleep(1_000);
   expect(links.connected()).toEqual([]);
   await links.close();
@@ -156,7 +158,7 @@ async function atTheAdminPort(cluster: TestCluster, replica: number): Promise<vo
 }
 
 test("hostile connections to every port are closed, counted and logged once, and disturb nobody", async () => {
-  const cluster = await TestCluster.start(PATIENT);
+  const cluster = await TestCluster.start();
   const connections = [await cluster.connect()];
   const load = new Load({ connections, writers: 8, readers: 1, strict: true, putTimeoutMs: 30_000 });
   await load.progress(50);

@@ -10,7 +10,7 @@ import { writeCluster } from "../../../../cli/local/write-cluster.ts";
 import { adminUrl } from "../../../../client/admin/admin-port.ts";
 import { askReplicas } from "../../../../client/admin/replica-status.ts";
 import { type ClusterFile, clusterFileText } from "../../../../protocol/membership/cluster.ts";
-import { freePort } from "../../network/free-port.ts";
+import { freeBasePort } from "../../../support/ports.ts";
 import { kv, temporaryFolder } from "../streams.ts";
 
 const MIB = 1024 * 1024;
@@ -61,7 +61,7 @@ beforeEach(async () => {
     });
     await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
     servers.push(server);
-    member.clientPort = await freePort();
+    member.clientPort = await freeBasePort();
     member.adminPort = (server.address() as AddressInfo).port;
   }
   writeFileSync(folder.in("c/cluster.json"), clusterFileText(file));

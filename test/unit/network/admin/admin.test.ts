@@ -9,7 +9,7 @@ import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { sealRequest } from "../../../../protocol/gateway/sealed-request.ts";
 import { type Admin, type AdminRoutes, type Health, openAdmin } from "../../../../server/network/admin/admin.ts";
 import { AdminAccess, type AdminAccessOptions } from "../../../../server/network/admin/admin-access.ts";
-import { freePort } from "../free-port.ts";
+import { freeBasePort } from "../../../support/ports.ts";
 import { until } from "../links/tcp-harness.ts";
 
 /** How long something may take that takes a moment, on a machine that stands still now and then. */
@@ -306,7 +306,7 @@ describe("admin", () => {
   });
 
   test("a port in use is PORT_IN_USE, and closing frees it", async () => {
-    const port = await freePort();
+    const port = await freeBasePort();
     const listen = { host: "127.0.0.1", port };
     const routes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}) };
     await admin.close();

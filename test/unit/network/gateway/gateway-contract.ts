@@ -30,9 +30,9 @@ import {
 import type { ClientConnection, Gateway, GatewayEvents } from "../../../../server/network/base/contract.ts";
 import { type GatewayLimits, PLAIN_REASON } from "../../../../server/network/gateway/client-session.ts";
 import { openGateway } from "../../../../server/network/gateway/gateway.ts";
+import { freeBasePort } from "../../../support/ports.ts";
 import { fakeTimers } from "../../../support/virtual-time.ts";
 import type { MadeCertificate } from "../certificates.ts";
-import { freePort } from "../free-port.ts";
 import { until } from "../links/tcp-harness.ts";
 
 const CLUSTER = latin1(new Uint8Array(32).fill(9)) as Digest;
@@ -831,7 +831,7 @@ export function gatewayContract(
     });
 
     test("closing says GOING_AWAY to everybody, accepts nobody after, and frees the port at once", async () => {
-      const port = await freePort();
+      const port = await freeBasePort();
       await openWith({}, { port });
       const [one, two] = [await login(1), await login(2)];
       const stranger = open();
@@ -903,7 +903,7 @@ export function gatewayContract(
     });
 
     test("a port in use is PORT_IN_USE: two gateways never share one", async () => {
-      const port = await freePort();
+      const port = await freeBasePort();
       await openWith({}, { port });
       const error = await openWith({}, { port }).catch((caught: unknown) => caught);
       expect(error).toMatchObject({ code: "PORT_IN_USE", message: expect.stringMatching(/clientPort of replica 3/) });

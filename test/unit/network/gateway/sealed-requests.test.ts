@@ -15,7 +15,7 @@ import { type Answering, answerAtClientPort } from "../../../../server/network/a
 import { AdminAccess } from "../../../../server/network/admin/admin-access.ts";
 import { type GatewayOptions, openGateway } from "../../../../server/network/gateway/gateway.ts";
 import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
-import { freePort } from "../free-port.ts";
+import { freeBasePort } from "../../../support/ports.ts";
 
 const cluster = latin1(new Uint8Array(32).fill(9)) as Digest;
 const [replica, client, administrator, stranger] = [0, 1, 2, 3].map(() => newIdentity(crypto)) as [
@@ -68,7 +68,7 @@ async function started(more: Partial<GatewayOptions> & { released?: boolean; ahe
     identity: replica,
     view: 0,
     replica: 3,
-    listen: { host: "127.0.0.1", port: await freePort() },
+    listen: { host: "127.0.0.1", port: await freeBasePort() },
     events: {
       admit: (id) => id === clientIdOf(crypto, client),
       administers: (signKey) => sameBytes(signKey, administrator.signKey),
@@ -214,7 +214,7 @@ describe("problems", () => {
     const requests = requestsOf(client);
     const problemAt = async (other: Partial<Member>, more = {}) =>
       (await requests.ask({ ...member, ...other }, { ...STATUS, ...more })).problem;
-    expect(await problemAt({ clientPort: await freePort() })).toBe("not running");
+    expect(await problemAt({ clientPort: await freeBasePort() })).toBe("not running");
     expect(await problemAt({ id: 2 })).toBe("is replica 3");
     expect(await problemAt({ boxKey: stranger.boxKey })).toMatch(/^has another key/);
     expect(await problemAt({ boxKey: new Uint8Array(32) })).toBe("has a weak key");

@@ -5,6 +5,7 @@ import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { Writer } from "../../../../protocol/base/layout.ts";
 import { LINK_BYTES_MAX, LINKS_PER_ANSWER_MAX, WIRE_VERSION } from "../../../../protocol/base/limits.ts";
 import type { ChainPort, PeerAddress } from "../../../../server/network/links/presentation.ts";
+import { freeBasePort } from "../../../support/ports.ts";
 import { fakeTimers } from "../../../support/virtual-time.ts";
 import { Recorder } from "./links-contract.ts";
 import { CLUSTER, TcpHarness, until } from "./tcp-harness.ts";
@@ -116,25 +117,16 @@ test.each([
 
 test("a member that listens where it was before it moved is found there, too", async () => {
   const { host, peerPort } = harness.member(SLEEPER);
-  const nobody = await freePort();
+  const nobody = await freeBasePort();
   const members = [{ ...harness.member(SLEEPER), peerPort: nobody }, harness.member(HIGHER)];
   const theirs = new Chain(4);
   theirs.former.set(SLEEPER, [
-    { host, peerPort: await freePort() },
+    { host, peerPort: await freeBasePort() },
     { host, peerPort },
   ]);
   await harness.start(HIGHER, new Recorder(), { members, chain: theirs, limits: { silenceMs: 100 } });
   await until(() => chain.newest() === 4, "links to be followed");
 });
-
-/** Where nobody listens. */
-async function freePort(): Promise<number> {
-  const server = createServer();
-  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
-  const { port } = server.address() as AddressInfo;
-  await new Promise((resolve) => server.close(resolve));
-  return port;
-}
 
 test("large links come a few at a time, until all are there", async () => {
   const members = [harness.member(SLEEPER), harness.member(HIGHER)];
