@@ -133,7 +133,7 @@ async function fill(kv: Kv<string>): Promise<void> {
   }
 }
 
-async function ownReads({ path }: BenchCluster): Promise<void> {
+async function ownReads({ clusterPath: path }: BenchCluster): Promise<void> {
   const load = { clients: 100, connections: 4, seconds: options.seconds, warmup: 2 };
   const size = ["--value-bytes", `${options["value-bytes"]}`];
   await measuredBy(path, { ...load, seconds: 1, warmup: 0 }, ["--mix", "put=1,get=0", ...size]);
