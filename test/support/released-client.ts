@@ -2,11 +2,13 @@
  * `released-client.ts SDK CLUSTER PREFIX`: writes with the SDK at that address until its standard input ends, reads everything back, and
  * prints a `ClientReport`. The types are those of today's SDK, which the released one has to fit.
  */
+
 import type { Kv } from "../../client/index.ts";
 import type { ClientReport } from "./released.ts";
+import { SOAK } from "./soak.ts";
 
-const WRITERS = 4;
-const PAUSE_MS = 10;
+const WRITERS = SOAK ? 4 : 2;
+const PAUSE_MS = SOAK ? 10 : 500;
 
 const [sdk = "", cluster = "", prefix = ""] = process.argv.slice(2);
 const { connect } = (await import(sdk)) as typeof import("../../client/index.ts");

@@ -4,7 +4,7 @@ import { existsSync, mkdirSync, mkdtempSync, readFileSync, rmSync, symlinkSync, 
 import { tmpdir } from "node:os";
 import { join, resolve } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
-import { MISSING, unpackedPackage } from "../../support/released-package.ts";
+import { cacheRelease, releasedPrograms } from "../../support/released-cache.ts";
 import { type Programs, programsIn } from "../harness/programs.ts";
 
 export interface Release extends Programs {
@@ -32,7 +32,7 @@ export async function withRival<T>(
   const folder = mkdtempSync(join(tmpdir(), "quorate-released-"));
   const checkout = join(folder, "checkout");
   try {
-    return await compare([place === undefined ? releasedIn(folder) : rivalFrom(place, checkout), today], folder);
+    return await compare([place === undefined ? await firstRelease() : rivalFrom(place, checkout), today], folder);
   } finally {
     if (existsSync(checkout)) run("git", ["worktree", "remove", "--force", checkout]);
     rmSync(folder, { recursive: true, force: true });
@@ -58,9 +58,9 @@ function rivalFrom(place: string, checkout: string): Release {
   return { name: place, kv: program("cli/main.js"), server: program("server/main.js") };
 }
 
-function releasedIn(folder: string): Release {
-  if (MISSING) throw new Error(MISSING);
-  return { name: "released", ...unpackedPackage(folder) };
+async function firstRelease(): Promise<Release> {
+  await cacheRelease("3b6550c");
+  return { name: "released", ...releasedPrograms("3b6550c") };
 }
 
 /**

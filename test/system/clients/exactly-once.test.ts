@@ -8,9 +8,8 @@ import type { Transport } from "../../../client/base/ports.ts";
 import * as today from "../../../client/index.ts";
 import { webSockets, wsTransport } from "../../../client/transports/transport-ws.ts";
 import { bundled } from "../../support/bundled.ts";
-import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
-import { eventually } from "../../support/eventually.ts";
-import { MISSING, RELEASES, type Release, SKIPPED, unpackedPackage } from "../../support/released-package.ts";
+import { TestCluster, until } from "../../support/cluster.ts";
+import { MISSING, RELEASES, type Release, releasedPrograms, SKIPPED } from "../../support/released-package.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.url));
 const LEADER = 0;
@@ -45,7 +44,7 @@ async function expireSessions(cluster: TestCluster): Promise<void> {
 }
 
 async function withLyingLeader(release: Release | null): Promise<void> {
-  const sdk: typeof today = release ? await import(unpackedPackage(temporaryFolder(), release).sdk.href) : today;
+  const sdk: typeof today = release ? await import(releasedPrograms(release).sdk.href) : today;
   const cluster = await TestCluster.create({ settings: { requestTimeoutMs: 10_000 } });
   await Promise.all([1, 2, 3].map((replica) => cluster.startOne(replica)));
   await cluster.startOne(LEADER, { program: LIAR, args: ["--way", "marking"] });

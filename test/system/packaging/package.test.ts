@@ -54,7 +54,7 @@ function documented(): string[] {
 }
 
 /** What `npm pack` takes: paths from the root of the package. */
-async function packed(): Promise<string[]> {
+async function packedFiles(): Promise<string[]> {
   const npm = process.env.npm_execpath ?? join(process.execPath, "../../lib/node_modules/npm/bin/npm-cli.js");
   const args = ["pack", "--dry-run", "--json", "--ignore-scripts"];
   const { code, stdout, stderr } = await run(pathToFileURL(npm), args, { cwd: root });
@@ -64,10 +64,10 @@ async function packed(): Promise<string[]> {
 }
 
 /** A project that has the package among its modules, as npm installs it, and nothing else of this repository. */
-async function project(programs: readonly string[], compilerOptions: { skipLibCheck: boolean }): Promise<string> {
+function project(programs: readonly string[], compilerOptions: { skipLibCheck: boolean }): string {
   const folder = temporaryFolder();
   const names = programs.map((_, index) => `program${index}.ts`);
-  for (const path of await packed()) cpSync(join(root, path), join(folder, "node_modules/quorate", path));
+  for (const path of packed) cpSync(join(root, path), join(folder, "node_modules/quorate", path));
   mkdirSync(join(folder, "node_modules/@types"));
   for (const name of ["@types/node", ...Object.keys(manifest().dependencies)]) {
     symlinkSync(join(root, "node_modules", name), join(folder, "node_modules", name));
@@ -88,26 +88,28 @@ function manifest(): { exports: object; dependencies: object } {
 const compile = (folder: string): Promise<Ended> =>
   run(tsc, ["-p", folder], { cwd: folder, timeoutMs: COMPILE_MS_MAX });
 
-beforeAll(() => {
+let packed: readonly string[] = [];
+beforeAll(async () => {
   compiled("server/main");
+  packed = await packedFiles();
 });
 
 test("a project that imports the package is typed, compiles and runs; the programs in the documents compile, too", async () => {
   const examples = documented();
   expect(examples).toHaveLength(6);
-  const folder = await project([PROGRAM, ...examples], { skipLibCheck: false });
+  const folder = project([PROGRAM, ...examples], { skipLibCheck: false });
   expect(await compile(folder)).toMatchObject({ code: 0, stdout: "" });
   const { code, stdout, stderr } = await run(pathToFileURL(join(folder, "program0.js")), [], { cwd: folder });
   expect({ code, stdout, stderr }).toEqual({ code: 0, stdout: "null true\n", stderr: "" });
 }, 300_000);
 
 test("a page is typed without the types of Node.js", async () => {
-  const folder = await project([PAGE], { skipLibCheck: false, ...FOR_BROWSERS });
+  const folder = project([PAGE], { skipLibCheck: false, ...FOR_BROWSERS });
   expect(await compile(folder)).toMatchObject({ code: 0, stdout: "" });
 }, 300_000);
 
 test("the types refuse a service that is none: the check above can fail", async () => {
-  const folder = await project(
+  const folder = project(
     [PROGRAM.replace("execute(command: Uint8Array): Uint8Array", "execute(command: string): string")],
     { skipLibCheck: true },
   );
@@ -124,19 +126,19 @@ test("both programs name the package's version, and in a checkout the commit of 
   }
 });
 
-test("every file that package.json exports is in the package", async () => {
+test("every file that package.json exports is in the package", () => {
   const { exports } = manifest();
   const targetsOf = (target: string | object): string[] =>
     typeof target === "string" ? [target] : Object.values(target).flatMap(targetsOf);
   expect(Object.keys(exports)).toEqual(["./client", "./verify", "./server", "./package.json"]);
-  const paths = (await packed()).map((path) => `./${path}`);
+  const paths = packed.map((path) => `./${path}`);
   expect(paths).toEqual(expect.arrayContaining(targetsOf(exports)));
   expect(paths).toEqual(expect.arrayContaining(["./examples/counter/counter.ts", "./dist/LICENSES.txt"]));
 });
 
-test("beside node itself the compiled files need native packages alone", async () => {
+test("beside node itself the compiled files need native packages alone", () => {
   const needed = new Set<string>();
-  for (const path of await packed()) {
+  for (const path of packed) {
     if (!/\.c?js$/.test(path)) continue;
     const text = readFileSync(join(root, path), "utf8");
     const asked = text.matchAll(
@@ -170,11 +172,11 @@ function declared(dist: string): Map<string, Listed> {
   return new Map(all(list).map((each) => [each.name, each]));
 }
 
-test("the package declares what is bundled, and nothing native", async () => {
+test("the package declares what is bundled, and nothing native", () => {
   const names = [...declared(join(root, "dist")).keys()];
   expect(names).toEqual(expect.arrayContaining(["ws", "zod", "@noble/hashes", "protobufjs"]));
   expect(names).not.toContain("BoringSSL");
-  expect(await packed()).toContain("dist/sbom.cdx.json");
+  expect(packed).toContain("dist/sbom.cdx.json");
 });
 
 test("the package for servers takes uWebSockets.js from a named folder, says so, and declares what is in its binaries", async () => {

@@ -1,12 +1,20 @@
 /** A removed member of a released package retires beside members of today (protocol section 7, "Removed members"). */
+
 import { expect, test } from "vitest";
 import { freeBasePort } from "../../support/cluster.ts";
 import { change } from "../../support/joining.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
-import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { variants } from "../../support/soak.ts";
 
-const CASES = RELEASES.flatMap((release) =>
-  (release === "b39d6f0e" ? [2] : [0, 2]).map((views) => [release, views] as const),
+const CASES = variants(
+  [["3b6550c", 2]],
+  [
+    ["3b6550c", 0],
+    ["ec15e44a", 0],
+    ["ec15e44a", 2],
+    ["b39d6f0e", 2],
+  ],
 );
 
 test.skipIf(MISSING).each(CASES)(

@@ -1,14 +1,20 @@
 /** Data that released versions stored opens whole with today's programs (docs/internals/formats.md). */
 
-import { readFileSync, rmSync } from "node:fs";
+import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { TestCluster } from "../../support/cluster.ts";
 import { isBack } from "../../support/leadership.ts";
-import { storedCluster } from "../../support/released.ts";
-import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
+import { run } from "../../support/programs.ts";
+import { releasedPrograms } from "../../support/released.ts";
+import { SAMPLES } from "../../support/released-cache.ts";
+import { MISSING, RELEASES, type Release, SKIPPED } from "../../support/released-package.ts";
+import { dumpedKeys, linesOf, salvaged } from "../../support/salvage.ts";
 import { setDateOfPrograms } from "../../support/shifted-clock.ts";
+import { SOAK } from "../../support/soak.ts";
+import { kv } from "../../unit/cli/streams.ts";
+import { storedCluster, writtenCluster } from "./old-data.ts";
 
 const TIMEOUT_MS = 240_000;
 /** An hour after the clusters of b39d6f0e stopped, and a week before their pending proposal expires. */
@@ -47,16 +53,49 @@ async function checkProofs(cluster: TestCluster): Promise<void> {
   expect(await printed(cluster, "audit", "log", archive, "--key", "alice/today")).toContain("p0/alice");
 }
 
-const STORED = RELEASES.flatMap((release) => (["bft", "cft"] as const).map((mode) => ({ release, mode })));
+/** The data is salvaged whole, and its release accepts only a proven result. */
+async function checkSalvage(cluster: TestCluster, release: Release): Promise<void> {
+  const file = (name: string): string => join(cluster.directory, name);
+  const named = ["--cluster", file("cluster.json")];
+  const released = releasedPrograms(release).kv;
+  const current = await kv(["snapshot", "verify", file("backup.qsnap"), ...named, "--current"]);
+  expect(current).toMatchObject({ code: 0, err: "" });
 
-test.skipIf(MISSING !== null).each(STORED)(
-  `a $mode cluster of $release: entries, history, snapshot, rights, a higher level, restart, state transfer${SKIPPED}`,
-  async ({ release, mode }) => {
-    const cluster = await storedCluster(release, mode);
+  await salvaged(file("replica-2/node.yaml"), file("unproven.qsnap"));
+  const entries = linesOf(readFileSync(file("entries.jsonl"), "utf8")).map(({ writerName: _, ...entry }) => entry);
+  expect(await dumpedKeys(file("unproven.qsnap"))).toEqual(entries);
+  // Later releases know unproven files.
+  if (release === "3b6550c" || release === "ec15e44a") {
+    const refusal = { code: 2, stderr: expect.stringContaining("unknown kind 9") };
+    expect(await run(released, ["snapshot", "verify", file("unproven.qsnap"), ...named])).toMatchObject(refusal);
+    const init = ["init", "--dir", file("new"), "--from-snapshot", file("unproven.qsnap")];
+    expect(await run(released, init)).toMatchObject(refusal);
+  }
+
+  if (cluster.file.mode === "cft") return;
+  const proven = await salvaged(file("replica-2/node.yaml"), file("proven.qsnap"), "--base", file("backup.qsnap"));
+  expect(proven).toMatchObject({ standing: "current" });
+  expect(await run(released, ["snapshot", "verify", file("proven.qsnap"), ...named])).toMatchObject({ code: 0 });
+}
+
+const CASES = RELEASES.flatMap((release) =>
+  (["bft", "cft"] as const).flatMap((mode) => ["written", "sample"].map((source) => ({ release, mode, source }))),
+);
+/** The gate has each release once in each mode, and once from each source. */
+const IN_GATE = CASES.filter(({ mode, source }) => mode === (source === "sample" ? "bft" : "cft"));
+
+test.skipIf(MISSING !== null).for(SOAK || !existsSync(SAMPLES) ? CASES : IN_GATE)(
+  `$source $mode data of $release: salvage, entries, history, snapshot, rights, a higher level, restart, state transfer${SKIPPED}`,
+  { timeout: TIMEOUT_MS },
+  async ({ release, mode, source }, { skip }) => {
+    const isSample = source === "sample";
+    skip(isSample && !existsSync(SAMPLES), `${SAMPLES} does not exist`);
+    const cluster = await (isSample ? storedCluster : writtenCluster)(release, mode);
+    await checkSalvage(cluster, release);
     const file = (name: string): string => join(cluster.directory, name);
-    const hasParties = release === "b39d6f0e";
+    const hasParties = isSample && release === "b39d6f0e";
     if (hasParties) setDateOfPrograms(SOON_AFTER_THE_STOP);
-    const stamps = hasParties ? ["--stamps"] : [];
+    const stamps = release === "b39d6f0e" ? ["--stamps"] : [];
     const isWhole = async (): Promise<void> => {
       expect(await printed(cluster, "range", ...stamps)).toBe(readFileSync(file("entries.jsonl"), "utf8"));
       if (release === "3b6550c") return;
@@ -88,7 +127,8 @@ test.skipIf(MISSING !== null).each(STORED)(
     if (hasParties && mode === "bft") await checkProofs(cluster);
     await isWhole();
 
-    for (const id of cluster.ids) expect(await cluster.kill(id, "SIGTERM")).toMatchObject({ code: 0 });
+    for (const { code } of await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM"))))
+      expect(code).toBe(0);
     rmSync(join(cluster.home(1), "data"), { recursive: true });
     await cluster.startAll();
     await isBack(cluster, 1);
@@ -96,5 +136,4 @@ test.skipIf(MISSING !== null).each(STORED)(
     await isWhole();
     for (const id of cluster.ids) expect(await cluster.metric(id, "quorate_root_mismatches_total")).toBe(0);
   },
-  TIMEOUT_MS,
 );

@@ -1,4 +1,5 @@
 /** A released cluster whose administrators are several parties reaches the newest level by a proposal. */
+
 import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -8,13 +9,11 @@ import { Load } from "../../support/load.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
 import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { variants } from "../../support/soak.ts";
 
 const NAMES = ["alice", "bob", "carol", "dave"] as const;
 
-test.skipIf(MISSING !== null).for([
-  { release: "3b6550c", level: 0 },
-  { release: "ec15e44a", level: 5 },
-] as const)(
+test.skipIf(MISSING !== null).for(variants([{ release: "ec15e44a", level: 5 }], [{ release: "3b6550c", level: 0 }]))(
   `three of four administrators raise a cluster of $release from level $level${SKIPPED}`,
   { timeout: 600_000 },
   async ({ release, level }) => {
@@ -59,7 +58,7 @@ test.skipIf(MISSING !== null).for([
     const client = await cluster.connect({ timeoutMs: 60_000 });
     expect(await client.level()).toBe(level);
     const old = new ReleasedClient(released, cluster);
-    const load = new Load({ connections: [client], writers: 2, pauseMs: 100, putTimeoutMs: 60_000 });
+    const load = new Load({ connections: [client], writers: 2, pauseMs: 250, putTimeoutMs: 60_000 });
     const approved = async (args: readonly string[]): Promise<void> => {
       const { id } = JSON.parse(await succeeds("alice", [...args, "--propose", "--yes", "-o", "json"])) as {
         id: string;

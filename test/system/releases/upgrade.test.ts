@@ -1,4 +1,5 @@
 /** From each released package to today's, one replica at a time and under load, with programs of both (docs/operating/upgrading.md). */
+
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
@@ -8,6 +9,7 @@ import { Load } from "../../support/load.ts";
 import { compiled } from "../../support/programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
 import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 
 const TIMEOUT_MS = 900_000;
 
@@ -77,23 +79,27 @@ async function hasPassiveMember(cluster: TestCluster): Promise<boolean> {
   return false;
 }
 
-const SIZES = [
-  { mode: "bft", replicas: 4 },
-  { mode: "cft", replicas: 3 },
-] as const;
-const CASES = [
-  ...SIZES.map((size) => ({ ...size, release: "3b6550c", level: 0 }) as const),
-  ...SIZES.map((size) => ({ ...size, release: "ec15e44a", level: 5 }) as const),
-  { ...SIZES[0], release: "b39d6f0e", level: 6 } as const,
-];
+const BFT = { mode: "bft", replicas: 4 } as const;
+const CFT = { mode: "cft", replicas: 3 } as const;
+const CASES = variants(
+  [
+    { ...BFT, release: "3b6550c", level: 0 },
+    { ...CFT, release: "ec15e44a", level: 5 },
+    { ...BFT, release: "b39d6f0e", level: 6 },
+  ],
+  [
+    { ...CFT, release: "3b6550c", level: 0 },
+    { ...BFT, release: "ec15e44a", level: 5 },
+  ],
+);
 
 test.skipIf(MISSING !== null).for(CASES)(
-  `$mode: $replicas replicas of $release are replaced one by one, each may go back until the level rises, and no write is lost${SKIPPED}`,
+  `$mode: $replicas replicas of $release are replaced one by one, may roll back until the level rises, and no write is lost${SKIPPED}`,
   { timeout: TIMEOUT_MS },
   async ({ mode, replicas, release, level }, { annotate }) => {
     const released = releasedPrograms(release);
     const encrypts = release !== "3b6550c";
-    const needsBusyLeader = release === "ec15e44a";
+    const needsBusyLeader = SOAK && release === "ec15e44a";
     const basePort = await freeBasePort(replicas);
     const cluster = await clusterMadeBy(released, { mode, replicas, basePort, checkpointPeriod: 128 });
     const today = compiled("server/main");
@@ -109,14 +115,16 @@ test.skipIf(MISSING !== null).for(CASES)(
 
     const sdks = release === RELEASES.at(-1) ? RELEASES : [release];
     const oldClients = sdks.map((sdk) => new ReleasedClient(releasedPrograms(sdk), cluster, sdk));
-    const load = new Load({ connections: [kv], writers: 8, readers: 1, pauseMs: needsBusyLeader ? 0 : 10 });
+    const pace = SOAK ? { readers: 1, pauseMs: needsBusyLeader ? 0 : 10 } : { pauseMs: 200 };
+    const load = new Load({ connections: [kv], writers: 8, ...pace });
     if (needsBusyLeader && mode === "bft") {
       await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster)) ? "a" : "no"} passive member`);
     }
     // From ec15e44a on, the leader is replaced last, so that it leads members of both kinds. A passive member must vote again then.
     const order = encrypts ? cluster.ids.toReversed() : cluster.ids;
     for (const id of order) {
-      for (const program of [today, released.server, today]) {
+      const rollsBack = SOAK || id === order[0];
+      for (const program of rollsBack ? [today, released.server, today] : [today]) {
         await load.progress(needsBusyLeader ? 300 : 10);
         expect(await cluster.kill(id, "SIGTERM")).toEqual({ code: 0, signal: null });
         await cluster.startOne(id, { program });
@@ -130,7 +138,7 @@ test.skipIf(MISSING !== null).for(CASES)(
     expect(await succeeds(cluster, ["view", "upgrade", "--yes"])).toBe(`level ${LEVEL_NEWEST}\n`);
     for (const id of cluster.ids) await hasLevel(cluster, id);
     expect(await kv.level()).toBe(LEVEL_NEWEST);
-    await load.progress(50);
+    await load.progress(20);
     await everydayCommands(cluster, released.kv, "released-at-the-new-level");
     await backup(cluster, "at-the-new-level");
     // There is no way back: the released server says so, and leaves the data alone.

@@ -1,7 +1,9 @@
 /**
  * Every example of every `--help` runs in a shell, and ends well. It runs as it is printed, except that its addresses, ports and ids are
- * replaced by some of this test, and that `CASES` may add options that confirm it or shorten it.
+ * replaced by some of this test, and that `CASES` may add options that confirm it or shorten it. The gate runs only one example of each
+ * top-level command, and none that needs its own cluster.
  */
+
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from "node:fs";
@@ -10,7 +12,8 @@ import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import { freeBasePort, TestCluster, until } from "../../../support/cluster.ts";
 import { compiled } from "../../../support/programs.ts";
-import { helpsOf, sectionOf } from "./help.ts";
+import { SOAK } from "../../../support/soak.ts";
+import { type Help, helpsOf, sectionOf } from "./help.ts";
 
 const TIMEOUT_MS = 900_000;
 /** Other addresses than 127.0.0.1 are there without being set up. */
@@ -165,6 +168,10 @@ function localized(example: string): string {
     .replace(/ (ID|HEX)\b/, " $$$1");
 }
 
+function examplesOf({ text }: Help): string[] {
+  return sectionOf(text, "Examples").map((example) => localized(example.replace(/^\$ /, "")));
+}
+
 function caseOf(example: string): Case {
   return CASES.find(([pattern]) => pattern.test(example))?.[1] ?? {};
 }
@@ -223,8 +230,7 @@ test.skipIf(!RUNS_HERE)("the examples of every --help", { timeout: TIMEOUT_MS },
   const programs = { kv: compiled("cli/main"), "kv-server": compiled("server/main") };
   const helps = [...(await helpsOf("kv", programs.kv)), ...(await helpsOf("kv-server", programs["kv-server"]))];
   expect(helps.filter(({ text }) => sectionOf(text, "Examples").length === 0)).toEqual([]);
-  const printed = helps.flatMap(({ text }) => sectionOf(text, "Examples"));
-  const examples = [...new Set(printed.map((example) => localized(example.replace(/^\$ /, ""))))];
+  const examples = [...new Set(helps.flatMap(examplesOf))];
   const used = new Set(examples.map(caseOf));
   expect(
     CASES.filter(([, each]) => !used.has(each)),
@@ -241,7 +247,9 @@ test.skipIf(!RUNS_HERE)("the examples of every --help", { timeout: TIMEOUT_MS },
   }
   const port = await freeBasePort(7);
   const env = { ...process.env, PATH: `${bin}:${process.env.PATH}`, PORT: `${port}`, KV_TIMEOUT: "60s" };
-  for (const example of examples) {
+  const topLevel = helps.filter(({ command }) => command.split(" ").length === 2);
+  const inGate = topLevel.flatMap((help) => examplesOf(help).find((each) => caseOf(each).place !== "alone") ?? []);
+  for (const example of SOAK ? examples : inGate) {
     const { before = ":", options = "", beside, place, stopped, until: sign } = caseOf(example);
     const own = place === "alone" ? await folderOfCluster(stopped) : null;
     const cwd = place === "empty" ? mkdtempSync(join(shared.folder, "empty-")) : (own ?? shared).directory;

@@ -1,4 +1,5 @@
-import { run } from "../../../support/programs.ts";
+import { compiled, run } from "../../../support/programs.ts";
+import { kv } from "../../../unit/cli/streams.ts";
 
 export interface Help {
   /** Such as `kv view add`. */
@@ -15,10 +16,16 @@ export function sectionOf(text: string, heading: string): string[] {
     .filter((entry) => entry !== "");
 }
 
+/** Today's `kv` has about a hundred commands, so it runs in this process. */
+async function printed(program: URL, args: readonly string[]): Promise<string> {
+  const result = program.href === compiled("cli/main").href ? await kv(args) : await run(program, args);
+  if (result.code !== 0) throw new Error(`${args.join(" ")}: ${JSON.stringify(result)}`);
+  return "out" in result ? result.out : result.stdout;
+}
+
 /** What `--help` prints for a command and for all verbs below it. */
 export async function helpsOf(command: string, program: URL): Promise<Help[]> {
-  const { code, stdout: text, stderr } = await run(program, [...command.split(" ").slice(1), "--help"]);
-  if (code !== 0) throw new Error(`${command} --help: ${stderr}`);
+  const text = await printed(program, [...command.split(" ").slice(1), "--help"]);
   const helps = [{ command, text }];
   for (const [verb] of sectionOf(text, "Commands").map((entry) => entry.split(" "))) {
     if (verb !== "help") helps.push(...(await helpsOf(`${command} ${verb}`, program)));

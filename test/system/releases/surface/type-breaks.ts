@@ -38,9 +38,8 @@ export function exportsIn(program: ts.Program, entry: string): Map<string, ts.Sy
   return new Map(checker.getExportsOfModule(module).map((symbol) => [symbol.name, symbol]));
 }
 
-/** Both arguments are paths of declaration files. */
-export function typeBreaks(oldEntry: string, newEntry: string): string[] {
-  const program = programOf([oldEntry, newEntry]);
+/** The entries are paths of declaration files in `program`. */
+export function typeBreaks(program: ts.Program, oldEntry: string, newEntry: string): string[] {
   const checker = program.getTypeChecker();
   const comparison = new Comparison(program);
   const today = exportsIn(program, newEntry);

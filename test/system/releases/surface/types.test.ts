@@ -7,7 +7,7 @@ import { temporaryFolder } from "../../../support/cluster.ts";
 import { compiled } from "../../../support/programs.ts";
 import { releasedPrograms } from "../../../support/released.ts";
 import { MISSING, RELEASES, type Release, SKIPPED } from "../../../support/released-package.ts";
-import { typeBreaks } from "./type-breaks.ts";
+import { programOf, typeBreaks } from "./type-breaks.ts";
 
 const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   // Only `loadServerConfig` can make a configuration and the view in it, and it sets these.
@@ -22,12 +22,16 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   b39d6f0e: [],
 };
 
-test.skipIf(MISSING !== null).each(RELEASES)(`the exports of %s and their types${SKIPPED}`, (release) => {
-  const { sdk } = releasedPrograms(release);
-  const breaks = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"].flatMap((entry) =>
-    typeBreaks(fileURLToPath(new URL(entry, sdk)), fileURLToPath(new URL(entry, compiled("client/index")))),
-  );
-  expect([...new Set(breaks)].sort()).toEqual(KNOWN[release]);
+const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
+
+test.skipIf(MISSING !== null)(`the exports of every release and their types${SKIPPED}`, () => {
+  const pathOf = (entry: string, release?: Release): string =>
+    fileURLToPath(new URL(entry, release ? releasedPrograms(release).sdk : compiled("client/index")));
+  const program = programOf(ENTRIES.flatMap((entry) => [pathOf(entry), ...RELEASES.map((old) => pathOf(entry, old))]));
+  for (const release of RELEASES) {
+    const breaks = ENTRIES.flatMap((entry) => typeBreaks(program, pathOf(entry, release), pathOf(entry)));
+    expect.soft([...new Set(breaks)].sort(), release).toEqual(KNOWN[release]);
+  }
 });
 
 test("the comparison tells what breaks a program from what does not", () => {
@@ -47,7 +51,8 @@ test("the comparison tells what breaks a program from what does not", () => {
     export interface Result { a: string | null; c: "x" | "y"; d: number; e: string }
     export declare class Made { #private; constructor(a: string, b: number); call(options: Options): Promise<Result[]> }
     export declare function grown(a: string, b?: number): void;`;
-  expect(typeBreaks(declared("old.d.ts", old), declared("now.d.ts", now))).toEqual([
+  const entries = [declared("old.d.ts", old), declared("now.d.ts", now)] as const;
+  expect(typeBreaks(programOf(entries), ...entries)).toEqual([
     "Made() needs more arguments",
     "Options.b is required",
     'Options.c was "x" | "y" | undefined, is "x" | undefined',

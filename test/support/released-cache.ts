@@ -1,0 +1,103 @@
+/**
+ * Builds old releases from git history, or unpacks their packages if these are next to the repository. The cache is outside
+ * the repository, so that a release cannot load today's dependencies.
+ */
+import { execFile, spawnSync } from "node:child_process";
+import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { join } from "node:path";
+import { setTimeout } from "node:timers/promises";
+import { fileURLToPath, pathToFileURL } from "node:url";
+import { promisify } from "node:util";
+import { isRunning } from "./programs.ts";
+
+const ROOT = fileURLToPath(new URL("../..", import.meta.url));
+const CACHE = process.env.QUORATE_TEST_RELEASES ?? join(homedir(), ".cache/quorate/releases");
+const NPM_FLAGS = ["--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"];
+const BUILD_MS_MAX = 600_000;
+
+/** Optional: the released packages, and samples of their data. */
+export const SAMPLES: string = join(ROOT, "../shared/data/released");
+
+/** Oldest first. */
+export const RELEASES = ["3b6550c", "ec15e44a", "b39d6f0e"] as const;
+export type Release = (typeof RELEASES)[number];
+
+const VERSIONS: Readonly<Record<Release, string>> = { "3b6550c": "0.1.0", ec15e44a: "0.1.0", b39d6f0e: "0.2.0" };
+
+export interface ReleasedPrograms {
+  readonly kv: URL;
+  readonly server: URL;
+  readonly sdk: URL;
+}
+
+const packageOf = (release: Release): string => join(SAMPLES, `quorate-${VERSIONS[release]}-${release}.tgz`);
+const isCached = (release: Release): boolean => existsSync(join(CACHE, release));
+const isInHistory = (release: Release): boolean =>
+  spawnSync("git", ["cat-file", "-e", `${release}^{commit}`], { cwd: ROOT }).status === 0;
+
+export function whyUnavailable(release: Release): string | null {
+  if (isCached(release) || existsSync(packageOf(release)) || isInHistory(release)) return null;
+  return `the git history lacks release ${release}; use a full clone, or run git fetch --unshallow`;
+}
+
+async function install(release: Release, cwd: string): Promise<void> {
+  const run = (program: string, ...args: string[]) =>
+    promisify(execFile)(program, args, { cwd, timeout: BUILD_MS_MAX });
+  const checkOut = async (path: string): Promise<void> => {
+    await run("git", "-C", ROOT, "archive", "--output", join(cwd, "source.tar"), `${release}^{commit}`, path);
+    await run("tar", "-xf", "source.tar");
+  };
+  if (!existsSync(packageOf(release))) {
+    await checkOut(".");
+    await run("npm", "ci", "--include=dev", ...NPM_FLAGS);
+    await run("npm", "run", "build");
+    return;
+  }
+  await run("tar", "-xzf", packageOf(release), "--strip-components=1");
+  // A package has no lockfile. Without history, only its direct dependencies are pinned.
+  if (isInHistory(release)) await checkOut("package-lock.json");
+  const path = join(cwd, "package.json");
+  const { devDependencies, peerDependencies = {}, ...manifest } = JSON.parse(readFileSync(path, "utf8"));
+  for (const name of Object.keys(peerDependencies)) manifest.dependencies[name] = devDependencies[name];
+  writeFileSync(path, JSON.stringify(manifest));
+  await run("npm", "install", ...NPM_FLAGS);
+}
+
+/** Waits while another process builds the release. The lock only saves work: a release enters the cache by an atomic rename. */
+async function waitForOtherBuild(lock: string): Promise<void> {
+  for (const deadline = Date.now() + BUILD_MS_MAX; Date.now() < deadline; await setTimeout(500)) {
+    try {
+      const builder = Number(readFileSync(lock, "utf8"));
+      if (builder === process.pid || !isRunning(builder)) return;
+    } catch {
+      return;
+    }
+  }
+}
+
+/** @throws Error if the release is unavailable, or its build fails */
+export async function cacheRelease(release: Release): Promise<void> {
+  const reason = whyUnavailable(release);
+  if (reason) throw new Error(reason);
+  mkdirSync(CACHE, { recursive: true });
+  const lock = join(CACHE, `${release}.lock`);
+  if (existsSync(lock)) await waitForOtherBuild(lock);
+  if (isCached(release)) return;
+  writeFileSync(lock, `${process.pid}`);
+  const folder = mkdtempSync(join(CACHE, "building-"));
+  try {
+    await install(release, folder);
+    renameSync(folder, join(CACHE, release));
+  } catch (error) {
+    if (!isCached(release)) throw error;
+  } finally {
+    for (const path of [folder, lock]) rmSync(path, { recursive: true, force: true });
+  }
+}
+
+/** Call `cacheRelease` first. */
+export function releasedPrograms(release: Release = "3b6550c"): ReleasedPrograms {
+  const program = (path: string): URL => pathToFileURL(join(CACHE, release, "dist", path));
+  return { kv: program("cli/main.js"), server: program("server/main.js"), sdk: program("client/index.js") };
+}
