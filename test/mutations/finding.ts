@@ -1,55 +1,29 @@
-/** The messages of a hunt, which is the search for one planted bug, and the ways in which a bug can show. */
-import { type Mutation, SUITES, type Suite } from "./mutation.ts";
+/** The messages between the runner and a hunting process, and the ways in which a bug can show. */
+import type { Seed } from "./mutation.ts";
 
-export interface TestPlace {
-  readonly file: string;
-  /** Its full name; empty for the whole file. */
-  readonly test: string;
+export interface SeedSearch {
+  readonly suite: Seed["suite"];
+  readonly seeds: readonly number[];
 }
 
-/** A seed, or a test of the suite "unit". */
-export type Place = number | TestPlace;
+export interface TestSearch {
+  readonly file: string;
+  /** Full titles. All tests run if there is none. */
+  readonly titles: readonly string[];
+}
+
+/** Stops at its first failure. */
+export type Search = SeedSearch | TestSearch;
 
 export interface Finding {
-  readonly place: Place;
-  /** An "assertion" is one of the product; a "test" is an expectation that failed. */
-  readonly how: "Violation" | "Stall" | "assertion" | "test" | "crash" | "silence";
+  /** A seed, or a test title, which is empty outside any test. */
+  readonly at: string;
+  /** A crash or timeout does not show that a check guards the rule. "invalid" means that the bug no longer fits the code. */
+  readonly how: "check" | "crash" | "timeout" | "invalid";
   readonly message: string;
 }
 
-export interface Outcome {
-  readonly name: Mutation["name"];
-  readonly suite: Suite;
-  readonly finding: Finding | null;
-  readonly seconds: number;
-}
-
-/** To a hunting process. It tries the places in their order, and stops when a check fails. */
-export interface Order {
-  readonly suite: Suite;
-  readonly places: readonly Place[];
-  /** Files that are not as they were for the last order. */
-  readonly changed: readonly string[];
-}
-
-/** From a hunting process. */
-export type Report = { readonly at: Place } | { readonly found: Finding } | "done";
-
-/** A crash or silence shows that the code is broken, but not that any check guards the rule. */
-export function isChecked({ how }: Finding): boolean {
-  return how !== "crash" && how !== "silence";
-}
-
-export function nameOfPlace(place: Place): string {
-  if (typeof place === "number") return `seed ${place}`;
-  return place.test === "" ? place.file : `${place.file} > ${place.test}`;
-}
-
-export function suiteNamed(name: string): Suite {
-  const suite = SUITES.find((known) => known === name);
-  if (suite === undefined) throw new Error(`no suite ${name}`);
-  return suite;
-}
+export type Report = { readonly at: string } | { readonly found: Finding } | "done";
 
 interface Thrown {
   readonly name?: string | undefined;
@@ -57,12 +31,16 @@ interface Thrown {
   readonly cause?: unknown;
 }
 
-const OF_THE_LANGUAGE = /^(Type|Range|Reference|Syntax)Error$/;
-
 /** A property test wraps the error of its counterexample, so the innermost cause decides. */
-export function howTestFailed({ name = "", message = "", cause }: Thrown): Finding["how"] {
-  if (typeof cause === "object" && cause !== null && name !== "AssertionError") return howTestFailed(cause);
-  if (/^(Test|Hook) timed out/.test(message)) return "silence";
-  if (name === "InvariantViolation") return "assertion";
-  return OF_THE_LANGUAGE.test(name) ? "crash" : "test";
+export function howFailed({ name = "", message = "", cause }: Thrown): Finding["how"] {
+  if (typeof cause === "object" && cause !== null && name !== "AssertionError") return howFailed(cause);
+  if (/^(Test|Hook) timed out/.test(message)) return "timeout";
+  // The simulator reports a replica's error only as text.
+  const text = `${name}: ${message}`;
+  if (/ReferenceError|Transform failed/.test(text)) return "invalid";
+  return name !== "AssertionError" && /(Type|Range|Syntax)Error/.test(text) ? "crash" : "check";
+}
+
+export function isFound(finding: Finding | null | undefined): finding is Finding {
+  return !!finding && finding.how !== "invalid";
 }

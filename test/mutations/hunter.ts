@@ -1,19 +1,9 @@
 /** A copy of the tree, and the processes that hunt in it. They are ended even if a bug makes them crash or loop. */
 import { type ChildProcess, fork } from "node:child_process";
 import { join } from "node:path";
-import { type Finding, isChecked, type Order, type Place, type Report } from "./finding.ts";
-import { filesOf, type Mutation, type Suite } from "./mutation.ts";
+import type { Finding, Report, Search } from "./finding.ts";
+import { filesOf, type Mutation } from "./mutation.ts";
 import { Tree } from "./tree.ts";
-
-/** After a crash a hunt goes on for so long, as a check may still find the bug. */
-const AFTER_FINDING_MS = 4_000;
-
-export interface Search {
-  readonly suite: Suite;
-  readonly places: readonly Place[];
-  /** A seed or a test that takes longer hangs. */
-  readonly silenceMs: number;
-}
 
 function isRunning({ exitCode, signalCode }: ChildProcess): boolean {
   return exitCode === null && signalCode === null;
@@ -31,10 +21,10 @@ export class Hunter {
   /** The files that the process for tests has last seen with a bug. */
   #stale: readonly string[] = [];
 
-  /** Without a mutation it searches the tree as it is. */
-  hunt(search: Search, mutation?: Mutation): Promise<Finding | null> {
-    if (!mutation) return this.#search(search, []);
-    return this.#tree.during(mutation, () => this.#search(search, filesOf(mutation)));
+  /** Without a mutation it searches the tree as it is. `timeoutMs` applies to each seed or test. */
+  hunt(search: Search, timeoutMs: number, mutation?: Mutation): Promise<Finding | null> {
+    if (!mutation) return this.#search(search, timeoutMs, []);
+    return this.#tree.during(mutation, () => this.#search(search, timeoutMs, filesOf(mutation)));
   }
 
   close(): void {
@@ -42,18 +32,20 @@ export class Hunter {
     this.#tree.remove();
   }
 
-  #search({ suite, places, silenceMs }: Search, planted: readonly string[]): Promise<Finding | null> {
-    if (suite !== "unit") return follow(this.#start("hunt.ts"), { suite, places, changed: planted }, silenceMs);
+  #search(search: Search, timeoutMs: number, planted: readonly string[]): Promise<Finding | null> {
+    if ("suite" in search) return follow(this.#start("hunt-seeds.ts"), search, timeoutMs);
     if (!this.#tests || !isRunning(this.#tests)) this.#tests = this.#start("hunt-tests.ts");
     const changed = [...this.#stale, ...planted];
     this.#stale = planted;
-    return follow(this.#tests, { suite, places, changed }, silenceMs);
+    return follow(this.#tests, { ...search, changed }, timeoutMs);
   }
 
   #start(script: string): ChildProcess {
     const { directory } = this.#tree;
     const child = fork(join(directory, "test/mutations", script), {
       cwd: directory,
+      // Full searches, with the same input in every run.
+      env: { ...process.env, QUORATE_TEST_SOAK: "1", QUORATE_TEST_SEED: "1", NODE_EXTRA_CA_CERTS: "" },
       execArgv: ["--import", "tsx"],
       stdio: ["ignore", "ignore", "pipe", "ipc"],
       detached: true,
@@ -64,38 +56,30 @@ export class Hunter {
   }
 }
 
-/** Resolves with the first finding of a check, or else with the first crash or silence. */
-function follow(child: ChildProcess, order: Order, silenceMs: number): Promise<Finding | null> {
-  let place: Place = order.places[0] ?? 0;
+/** Sends a search, and resolves with its first failure. */
+function follow(child: ChildProcess, search: object, timeoutMs: number): Promise<Finding | null> {
+  let at = "";
   let finding: Finding | null = null;
   let errors = "";
-  const onSilence = (): void => {
-    finding ??= { place, how: "silence", message: `nothing for ${silenceMs / 1000} s` };
+  const timer = setTimeout(() => {
+    finding ??= { at, how: "timeout", message: `no progress for ${timeoutMs / 1000} s` };
     end(child);
-  };
-  let timer = setTimeout(onSilence, silenceMs);
+  }, timeoutMs);
   return new Promise((resolve) => {
     const onErrors = (chunk: Buffer): void => {
       errors = (errors + chunk.toString()).slice(-4_000);
     };
     const onExit = (): void => {
-      finding ??= { place, how: "crash", message: /^.*Error.*/m.exec(errors)?.[0] ?? errors.trim() };
+      finding ??= { at, how: "crash", message: /^.*Error.*/m.exec(errors)?.[0] ?? errors.trim() };
       finish();
     };
     const onReport = (report: Report): void => {
       if (report === "done") finish();
-      else if ("found" in report) onFinding(report.found);
+      else if ("found" in report) finding ??= report.found;
       else if (!finding) {
-        place = report.at;
+        at = report.at;
         timer.refresh();
       }
-    };
-    const onFinding = (found: Finding): void => {
-      if (!finding) {
-        clearTimeout(timer);
-        timer = setTimeout(() => end(child), AFTER_FINDING_MS);
-      }
-      if (!finding || (isChecked(found) && !isChecked(finding))) finding = found;
     };
     const finish = (): void => {
       clearTimeout(timer);
@@ -104,6 +88,6 @@ function follow(child: ChildProcess, order: Order, silenceMs: number): Promise<F
     };
     child.on("message", onReport).on("close", onExit).stderr?.on("data", onErrors);
     // If it cannot be sent, the process has ended, and "close" says so.
-    child.send(order, () => {});
+    child.send(search, () => {});
   });
 }

@@ -1,68 +1,64 @@
 /**
- * `npm run planted-bugs`: plants one bug after the other in a copy of the tree and demands that a seed or a test finds each. Then the
- * tree as it is must pass these seeds and tests: else their failure would say nothing. Exits 1 when a bug survives, or when the tree
- * fails without one.
+ * `npm run planted-bugs` plants each bug in a copy of the tree, and requires its test file or seed to fail. The same tests and
+ * seeds must then pass without a bug. Exits 1 otherwise.
  */
-import { appendFileSync, existsSync, readFileSync } from "node:fs";
-import { join } from "node:path";
+import { existsSync, mkdirSync, readFileSync, writeFileSync } from "node:fs";
+import { homedir } from "node:os";
+import { dirname, join } from "node:path";
 import { parseArgs } from "node:util";
 import { SEARCH_MS_MAX } from "../support/soak.ts";
 import { PLANTED_BUGS } from "./all.ts";
-import { nameOfPlace, type Outcome, suiteNamed } from "./finding.ts";
-import { FoundLast } from "./found-last.ts";
+import { type Finding, isFound, type Search } from "./finding.ts";
 import { Hunter } from "./hunter.ts";
-import { type Mutation, SUITES } from "./mutation.ts";
-import { inChangedFiles, placesOf } from "./plan.ts";
-import { described, type Hunted, lineOf, summaryOf, survives } from "./summary.ts";
-import { ROOT } from "./tree.ts";
+import { filesOf, type Mutation } from "./mutation.ts";
+import { changedSince } from "./tree.ts";
 
 const USAGE = `npm run planted-bugs -- [options]
-  --only A,B,...  these bugs alone
+  --only A,B,...  only these bugs
   --changed REV   only the bugs in files that have changed since this commit
-  --results FILE  appends each result to this file, and skips the bugs that it lists as found
-  --seeds N       how many seeds each bug may survive (default 2000)
-  --from S        the first of them (default 1)
-  --silence S     a seed or test that takes so many seconds hangs (default 60)
-  --workers W     bugs hunted at a time (default 2)
-  --suite NAME    hunts every bug in ${SUITES.join(", ")}, whichever suite is expected to find it
-  --no-control    does not check that what found a bug passes without it
-
-Each bug is first tried with the seed or test that found it last. found-last.txt keeps these: commit it.`;
+  --results FILE  saves the results, and skips the bugs that the file lists as found
+  --seeds N       seeds to try if the recorded one no longer finds its bug (default 300)
+  --silence S     the timeout of one seed or test, in seconds (default 120)
+  --workers W     bugs to run in parallel (default 2)
+  --no-control    does not check that the tests and seeds pass without a bug`;
+/** The title of the test that last found each bug. Trying it first saves running the rest of its file. */
+const TITLES_CACHE = join(homedir(), ".cache/quorate/planted-bugs.json");
 
 const { values } = parseArgs({
   options: {
     only: { type: "string" },
     changed: { type: "string" },
     results: { type: "string" },
-    seeds: { type: "string", default: "2000" },
-    from: { type: "string", default: "1" },
-    silence: { type: "string", default: "60" },
+    seeds: { type: "string", default: "300" },
+    silence: { type: "string", default: "120" },
     workers: { type: "string", default: "2" },
-    suite: { type: "string" },
     "no-control": { type: "boolean", default: false },
     help: { type: "boolean", default: false },
   },
 });
 const hunters: Hunter[] = [];
-const foundLast = new FoundLast(
-  join(import.meta.dirname, "found-last.txt"),
-  PLANTED_BUGS.map(({ name }) => name),
-);
+const titles = load<string>(TITLES_CACHE);
+const results = load<Finding | null>(values.results);
+
+function load<T>(path: string | undefined): Record<string, T> {
+  return JSON.parse((path && existsSync(path) && readFileSync(path, "utf8")) || "{}");
+}
+
+function save(path: string, record: object): void {
+  mkdirSync(dirname(path), { recursive: true });
+  writeFileSync(path, JSON.stringify(record, null, 1));
+}
 
 function chosen(): readonly Mutation[] {
   const names = values.only?.split(",");
   const named = PLANTED_BUGS.filter(({ name }) => !names || names.includes(name));
-  if (names && named.length !== names.length) throw new Error(`not all of these are known: ${values.only}`);
-  return values.changed === undefined ? named : inChangedFiles(named, values.changed, ROOT);
+  if (names && named.length !== names.length) throw new Error(`unknown bug among ${values.only}`);
+  if (values.changed === undefined) return named;
+  const changed = changedSince(values.changed);
+  return named.filter((bug) => filesOf(bug).some((file) => changed.includes(file)));
 }
 
-function earlierOutcomes(): Map<string, Outcome> {
-  const text = values.results !== undefined && existsSync(values.results) ? readFileSync(values.results, "utf8") : "";
-  const outcomes = text.split("\n").flatMap((line) => (line === "" ? [] : [JSON.parse(line) as Outcome]));
-  return new Map(outcomes.map((outcome) => [outcome.name, outcome]));
-}
-
-async function shareOut<T>(jobs: readonly T[], work: (hunter: Hunter, job: T) => Promise<void>): Promise<void> {
+async function shareOut<T>(jobs: Iterable<T>, work: (hunter: Hunter, job: T) => Promise<void>): Promise<void> {
   const queue = [...jobs];
   await Promise.all(
     hunters.map(async (hunter) => {
@@ -71,47 +67,66 @@ async function shareOut<T>(jobs: readonly T[], work: (hunter: Hunter, job: T) =>
   );
 }
 
-async function plant(hunter: Hunter, mutation: Mutation): Promise<Outcome> {
-  const { name } = mutation;
-  const suite = suiteNamed(values.suite ?? mutation.suite);
-  const expected = suite === mutation.suite;
-  const last = expected ? foundLast.get(name) : undefined;
-  const places = placesOf(mutation, { suite, from: Number(values.from), seeds: Number(values.seeds), last });
-  const startedMs = performance.now();
-  const finding = await hunter.hunt({ suite, places, silenceMs: Number(values.silence) * 1000 }, mutation);
-  const outcome = { name, suite, finding, seconds: (performance.now() - startedMs) / 1000 };
-  if (finding && expected) foundLast.set(name, finding.place);
-  if (values.results !== undefined) appendFileSync(values.results, `${JSON.stringify(outcome)}\n`);
-  console.log(lineOf({ mutation, outcome }));
-  return outcome;
+function finderOf({ foundBy }: Mutation): string {
+  return typeof foundBy === "string" ? foundBy : foundBy.suite;
 }
 
-async function passesWithoutBugs(all: readonly Hunted[]): Promise<boolean> {
-  let clean = true;
-  await shareOut(SUITES, async (hunter, suite) => {
-    const found = all.flatMap(({ outcome }) => (outcome.suite === suite && outcome.finding?.place) || []);
-    const places = [...new Map(found.map((place) => [nameOfPlace(place), place])).values()];
-    if (places.length === 0) return;
-    const finding = await hunter.hunt({ suite, places, silenceMs: SEARCH_MS_MAX });
-    console.log(`without a bug: ${suite} ${finding ? `FAILS: ${described(finding)}` : `passes all ${places.length}`}`);
-    if (finding) clean = false;
+function described(bug: Mutation, finding: Finding | null | undefined): string {
+  if (!finding) return `SURVIVES ${finderOf(bug)}`;
+  return `${finding.how}: ${finderOf(bug)} > ${finding.at}: ${finding.message.split("\n")[0]?.slice(0, 100)}`;
+}
+
+/** Cheapest first. */
+function searchesFor({ name, foundBy }: Mutation): Search[] {
+  if (typeof foundBy !== "string") {
+    const others = Array.from({ length: Number(values.seeds) }, (_, index) => index + 1);
+    return [{ suite: foundBy.suite, seeds: [...new Set([foundBy.seed, ...others])] }];
+  }
+  const wholeFile = { file: foundBy, titles: [] };
+  return titles[name] ? [{ file: foundBy, titles: [titles[name]] }, wholeFile] : [wholeFile];
+}
+
+async function plant(hunter: Hunter, bug: Mutation): Promise<void> {
+  const { name, foundBy } = bug;
+  const startedMs = performance.now();
+  let finding: Finding | null = null;
+  for (const search of searchesFor(bug)) finding ??= await hunter.hunt(search, Number(values.silence) * 1000, bug);
+  results[name] = finding;
+  if (values.results) save(values.results, results);
+  const seconds = ((performance.now() - startedMs) / 1000).toFixed(1);
+  console.log(`${name.padEnd(50)} ${seconds.padStart(5)} s  ${finding?.how ?? "SURVIVES"}`);
+  if (finding?.how !== "check") return;
+  if (typeof foundBy === "string") save(TITLES_CACHE, Object.assign(titles, { [name]: finding.at }));
+  else if (finding.at !== `${foundBy.seed}`) console.log(`  record its new seed: ${finding.at}`);
+}
+
+async function passesWithoutBugs(found: readonly Mutation[]): Promise<boolean> {
+  let passes = true;
+  await shareOut(new Map(found.map((bug) => [finderOf(bug), bug])), async (hunter, [finder, bug]) => {
+    const sharing = found.filter((other) => finderOf(other) === finder);
+    const places = [...new Set(sharing.map(({ name }) => results[name]?.at ?? ""))];
+    const search =
+      typeof bug.foundBy === "string"
+        ? { file: bug.foundBy, titles: places.includes("") ? [] : places }
+        : { suite: bug.foundBy.suite, seeds: places.map(Number) };
+    const finding = await hunter.hunt(search, SEARCH_MS_MAX);
+    if (!finding) return;
+    console.log(`FAILS without a bug: ${described(bug, finding)}`);
+    passes = false;
   });
-  return clean;
+  return passes;
 }
 
 async function main(): Promise<boolean> {
-  const mutations = chosen();
-  const earlier = earlierOutcomes();
+  const bugs = chosen();
   for (let left = Number(values.workers); left > 0; left--) hunters.push(new Hunter());
-  const all: Hunted[] = [];
-  await shareOut(mutations, async (hunter, mutation) => {
-    const outcome = earlier.get(mutation.name);
-    const settled = outcome && !survives({ mutation, outcome });
-    all.push({ mutation, outcome: settled ? outcome : await plant(hunter, mutation) });
-  });
-  console.log(`\n${summaryOf(all)}`);
-  const clean = values["no-control"] || (await passesWithoutBugs(all));
-  return clean && !all.some(survives);
+  const pending = bugs.filter(({ name }) => !isFound(results[name]));
+  await shareOut(pending, plant);
+  const found = bugs.filter(({ name }) => isFound(results[name]));
+  const unchecked = bugs.filter(({ name }) => results[name]?.how !== "check");
+  for (const bug of unchecked) console.log(`${bug.name}: ${described(bug, results[bug.name])}`);
+  console.log(`${found.length} of ${bugs.length} bugs found, ${bugs.length - unchecked.length} by a check`);
+  return (values["no-control"] || (await passesWithoutBugs(found))) && found.length === bugs.length;
 }
 
 process.once("exit", () => {

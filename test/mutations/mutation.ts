@@ -1,56 +1,49 @@
-/**
- * A planted bug: a rule of the protocol, broken by a change of a few lines. Each change names text that occurs exactly
- * once in its file, so that an outdated bug fails loudly instead of testing nothing.
- */
+/** A planted bug: a small change that breaks a guarantee, with the test file or seed that must notice it. */
 
-export const SUITES = ["core", "targeted", "scenario", "world", "unit"] as const;
-
-/** What looks for a planted bug: `hunt-tests.ts` runs "unit", and `hunt.ts` the others, seed after seed. */
-export type Suite = (typeof SUITES)[number];
+export interface Seed {
+  readonly suite: "core" | "targeted" | "world";
+  readonly seed: number;
+}
 
 export interface Change {
-  /** From the root of the repository. */
   readonly file: string;
-  /** Occurs exactly once in `file`. */
+  /** A short quote that occurs exactly once in `file`. A space matches any whitespace. */
   readonly find: string;
   readonly replace: string;
 }
 
-export interface Mutation {
+export interface Mutation extends Change {
   readonly name: string;
-  /** What is broken, and where it is demanded. */
+  /** A bug that only costs speed or convenience is not planted. */
+  readonly breaks: "safety" | "durability" | "availability" | "authorization" | "verification";
+  /** The broken rule, after its protocol section. */
   readonly rule: string;
-  readonly changes: readonly Change[];
-  /** Who is expected to find it. */
-  readonly suite: Suite;
-  /** Of the suite "unit": the test files, from the root of the repository. */
-  readonly tests?: readonly string[];
-  /**
-   * Only for a rule that another one covers, so that no run can show the bug: which rule, and why. Such a bug need not
-   * be found.
-   */
-  readonly redundant?: string;
+  /** A test file, or a seed of the simulator. */
+  readonly foundBy: string | Seed;
+  /** Further changes, if the rule is enforced in several places. */
+  readonly also?: readonly Change[];
 }
 
-/** @throws Error when the text to be changed does not occur exactly once. */
-export function changed(text: string, change: Change): string {
-  const pieces = text.split(change.find);
-  if (pieces.length !== 2) {
-    throw new Error(`${change.file}: found ${pieces.length - 1} times instead of once: ${change.find}`);
+export function escaped(text: string): string {
+  return text.replace(/[$()*+.?[\\\]^{|}]/g, "\\$&");
+}
+
+/** @throws Error unless the quote occurs exactly once */
+export function changed(text: string, { file, find, replace }: Change): string {
+  const pieces = text.split(new RegExp(escaped(find).replace(/\s+/g, "\\s+")));
+  if (pieces.length !== 2) throw new Error(`${file}: found ${pieces.length - 1} times instead of once: ${find}`);
+  return pieces.join(replace);
+}
+
+/** The new text of each file that the bug changes. */
+export function planted(mutation: Mutation, read: (file: string) => string): Map<string, string> {
+  const texts = new Map<string, string>();
+  for (const change of [mutation, ...(mutation.also ?? [])]) {
+    texts.set(change.file, changed(texts.get(change.file) ?? read(change.file), change));
   }
-  return pieces.join(change.replace);
+  return texts;
 }
 
-export function filesOf({ changes }: Mutation): string[] {
-  return changes.map(({ file }) => file);
-}
-
-/** One change that one file of unit tests finds. `test` is its path under test/unit, without the ending. */
-export function unitBug(
-  name: string,
-  rule: string,
-  test: string,
-  [file, find, replace]: [string, string, string],
-): Mutation {
-  return { name, rule, changes: [{ file, find, replace }], suite: "unit", tests: [`test/unit/${test}.test.ts`] };
+export function filesOf({ file, also = [] }: Mutation): string[] {
+  return [file, ...also.map((change) => change.file)];
 }

@@ -1,28 +1,25 @@
-/**
- * Copies of the working tree in which bugs are planted. The working tree itself is only read. A copy holds one bug at a time:
- * files come back from the working tree as it was when the copy was made.
- */
+/** A copy of the working tree, which holds one bug at a time. */
+import { execFileSync } from "node:child_process";
 import { cpSync, mkdtempSync, readFileSync, rmSync, symlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
-import { changed, type Mutation } from "./mutation.ts";
+import { filesOf, type Mutation, planted } from "./mutation.ts";
 
 export const ROOT = join(import.meta.dirname, "../..");
-/** What hunting needs. */
-const PARTS = [
-  "protocol",
-  "files",
-  "storage",
-  "client",
-  "server",
-  "cli",
-  "deploy",
-  "examples",
-  "test",
-  "package.json",
-  "tsconfig.json",
-  "vitest.config.ts",
-];
+const SOURCES = ["protocol", "files", "storage", "client", "server", "apps", "cli", "deploy", "examples"];
+const PARTS = [...SOURCES, "test", "package.json", "tsconfig.json", "vitest.config.ts"];
+
+function git(cwd: string, ...args: string[]): string[] {
+  return execFileSync("git", args, { cwd, encoding: "utf8" }).split("\n").slice(0, -1);
+}
+
+/** Includes uncommitted changes and new files. */
+export function changedSince(revision: string, root: string = ROOT): string[] {
+  return [
+    ...git(root, "diff", "--name-only", revision, "--"),
+    ...git(root, "ls-files", "--others", "--exclude-standard"),
+  ];
+}
 
 export class Tree {
   readonly directory = mkdtempSync(join(tmpdir(), "quorate-planted-"));
@@ -32,20 +29,20 @@ export class Tree {
     symlinkSync(join(ROOT, "node_modules"), join(this.directory, "node_modules"));
   }
 
-  /** Plants a bug for as long as `hunt` runs. @throws Error when the list no longer fits the code. */
+  /** Plants a bug while `hunt` runs. @throws Error if a quote no longer fits */
   async during<T>(mutation: Mutation, hunt: () => Promise<T>): Promise<T> {
-    const originals = new Map<string, string>();
-    for (const change of mutation.changes) {
-      const path = join(this.directory, change.file);
-      const text = readFileSync(path, "utf8");
-      if (!originals.has(path)) originals.set(path, text);
-      writeFileSync(path, changed(text, change));
-    }
+    const read = (file: string): string => readFileSync(join(this.directory, file), "utf8");
+    const originals = new Map(filesOf(mutation).map((file) => [file, read(file)]));
+    this.#write(planted(mutation, read));
     try {
       return await hunt();
     } finally {
-      for (const [path, text] of originals) writeFileSync(path, text);
+      this.#write(originals);
     }
+  }
+
+  #write(texts: ReadonlyMap<string, string>): void {
+    for (const [file, text] of texts) writeFileSync(join(this.directory, file), text);
   }
 
   remove(): void {
