@@ -1,22 +1,28 @@
-// Prints "N passed, N failed[, N skipped]" from the JSON report of the test run; fails if there is none.
-import { readFileSync } from "node:fs";
+// `summary.mjs REPORT EXIT_CODE` prints "N passed, N failed" for a test run. An unexpected skip counts as a failure.
+import { existsSync, readFileSync } from "node:fs";
 
-function counted(file) {
-  let report;
-  try {
-    report = JSON.parse(readFileSync(file, "utf8"));
-  } catch {
-    console.log("the test run left no report: it ended before any test ran");
-    return { passed: 0, failed: 1, skipped: 0 };
+/** CI does not install these shells. */
+const ALLOWED_SKIPS = [/\/completion\.test\.ts > fish: /, /\/completion\.test\.ts > zsh /];
+
+const [report, exitCode] = process.argv.slice(2);
+const files = existsSync(report) ? JSON.parse(readFileSync(report, "utf8")).testResults : [];
+let passed = 0;
+let failed = 0;
+for (const file of files) {
+  if (file.status === "failed" && file.assertionResults.length === 0) failed++;
+  for (const { status, title } of file.assertionResults) {
+    const name = `${file.name} > ${title}`;
+    if (status === "passed") passed++;
+    else if (status === "failed") failed++;
+    else if (!ALLOWED_SKIPS.some((pattern) => pattern.test(name))) {
+      console.log(`unexpected skip: ${name}`);
+      failed++;
+    }
   }
-  const brokenSuites = report.testResults.filter((one) => one.status === "failed" && one.assertionResults.length === 0);
-  return {
-    passed: report.numPassedTests,
-    failed: report.numFailedTests + brokenSuites.length,
-    skipped: report.numPendingTests + report.numTodoTests,
-  };
 }
-
-const { passed, failed, skipped } = counted(process.argv[2]);
-console.log(`${passed} passed, ${failed} failed${skipped > 0 ? `, ${skipped} skipped` : ""}`);
-process.exit(failed > 0 || passed === 0 ? 1 : 0);
+if (failed === 0 && (exitCode !== "0" || passed === 0)) {
+  console.log("the run failed outside any test");
+  failed = 1;
+}
+console.log(`${passed} passed, ${failed} failed`);
+process.exitCode = failed > 0 ? 1 : 0;

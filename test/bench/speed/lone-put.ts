@@ -1,17 +1,15 @@
 /**
- * The latency of one client's puts on four new replicas, in the first seconds and after a warm-up, beside a yardstick (in-turn.ts).
+ * The latency of one client's puts on four new replicas, in the first seconds and after a warm-up, compared with skeleton.ts.
  *
- *   npm run bench -- lone-put --skeleton FILE
  *   npm run bench -- lone-put --seconds 8 --warmup 30 --rounds 3
- *
- * The skeleton is a program that has the messages, signatures and synced write of a put, but no other rule. It is run as
- * `node FILE FIRST_PORT SECONDS`, uses four ports, and prints JSON with `p50` in milliseconds. Without one, nothing is required.
  */
+
 import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
+import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { freeBasePort } from "../../support/ports.ts";
-import { BenchCluster } from "../harness/bench-cluster.ts";
+import { firstTaken } from "../../../cli/local/ports.ts";
+import { bundled } from "../../support/bundled.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 import { type Case, comparedInTurn, type Figure, ratioOf } from "../harness/in-turn.ts";
 import { programsIn } from "../harness/programs.ts";
@@ -45,20 +43,21 @@ function ofCluster(server: URL, { seconds, warmup }: { seconds: number; warmup: 
 }
 
 /** The skeleton has so little code that one measurement serves for both figures. */
-async function ofSkeleton(file: string, seconds: number): Promise<Latencies> {
-  const { stdout } = await promisify(execFile)(process.execPath, [file, `${await freeBasePort()}`, `${seconds}`]);
+async function ofSkeleton(seconds: number): Promise<Latencies> {
+  const file = fileURLToPath(await bundled(new URL("skeleton.ts", import.meta.url)));
+  const { stdout } = await promisify(execFile)(process.execPath, [file, `${await firstFreePort()}`, `${seconds}`]);
   const { p50 } = JSON.parse(stdout) as { readonly p50: number };
   return { firstMs: p50, warmMs: p50 };
 }
 
 await evaluate("lone-put", MINUTES_MAX, async () => {
-  const options = numbersFrom({ seconds: 8, warmup: 30, rounds: 3 }, ["skeleton"]);
-  const { skeleton: file } = options;
+  const options = numbersFrom({ seconds: 8, warmup: 30, rounds: 3 });
   const { server } = programsIn("dist");
   if (!existsSync(server)) throw new Error("the compiled programs are missing; run: npm run build");
-  if (file !== undefined && !existsSync(file)) throw new Error(`--skeleton: there is no file ${file}`);
-  const cases: Case<Latencies>[] = [{ name: "Quorate", measure: () => ofCluster(server, options) }];
-  if (file !== undefined) cases.unshift({ name: "skeleton", measure: () => ofSkeleton(file, options.seconds) });
+  const cases: Case<Latencies>[] = [
+    { name: "skeleton", measure: () => ofSkeleton(options.seconds) },
+    { name: "Quorate", measure: () => ofCluster(server, options) },
+  ];
   const [skeleton, quorate] = await comparedInTurn(cases, FIGURES, options.rounds);
   if (!skeleton || !quorate) return;
   const findings = new Findings();

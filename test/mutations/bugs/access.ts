@@ -214,7 +214,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "2: a client that sends a signed request without encryption says so in its path",
     foundBy: "test/unit/network/admin/admin.test.ts",
-    file: "cli/cluster/admin-port.ts",
+    file: "client/admin/admin-port.ts",
     find: "const marked = `",
     replace: "const marked = path || `",
   },
