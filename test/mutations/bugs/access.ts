@@ -198,7 +198,7 @@ export const BUGS: readonly Mutation[] = [
     foundBy: "test/unit/service/client-encryption.test.ts",
     file: "server/service/settings.ts",
     find: "if (this.#dirty) state.set(",
-    replace: "if (this.#dirty && this.definition.level !== ENCRYPTION_LEVEL) state.set(",
+    replace: "if (this.#dirty && this.definition.level !== 3) state.set(",
   },
   {
     name: "snapshot-in-plain-after-all",

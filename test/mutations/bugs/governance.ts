@@ -285,8 +285,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: below level 7 the REVOKE of a party is malformed",
     foundBy: "test/unit/service/party-removal.test.ts",
     file: "server/service/client-access.ts",
-    find: "parts.level.inForce >= ISOLATION_LEVEL ? partyRevocationIn",
-    replace: "true ? partyRevocationIn",
+    find: "SINCE.partyAccess ? partyRevocationIn",
+    replace: "0 ? partyRevocationIn",
   },
   {
     name: "grant-outlives-a-removal",
@@ -322,7 +322,7 @@ export const BUGS: readonly Mutation[] = [
     foundBy: "test/unit/service/record.test.ts",
     file: "server/service/administration.ts",
     find: "null || number > floor.number;",
-    replace: "null || number > floor.number || this.#options.level() >= HARDENING_LEVEL;",
+    replace: "null || number > floor.number || this.#options.level() >= 6;",
   },
   {
     name: "floor-not-raised",
@@ -384,8 +384,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "11: below level 6 a NAME is no statement",
     foundBy: "test/unit/service/record.test.ts",
     file: "server/service/settings.ts",
-    find: 'if (type === "name") return HARDENING_LEVEL;',
-    replace: "",
+    find: "SINCE.names",
+    replace: "0",
   },
   {
     name: "names-read-from-one-replica",

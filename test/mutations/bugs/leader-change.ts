@@ -442,7 +442,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: a MOVE needs level 6",
     foundBy: "test/unit/service/move.test.ts",
     file: "server/service/settings.ts",
-    find: 'if (type === "move") return HARDENING_LEVEL;',
-    replace: "",
+    find: "SINCE.leaderMove",
+    replace: "0",
   },
 ];

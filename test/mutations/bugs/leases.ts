@@ -8,8 +8,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "store, ids: nobody takes over a lease",
     foundBy: { suite: "world", seed: 1 },
     file: "server/service/store/leases.ts",
-    find: "const hardened = this.#level() >= HARDENING_LEVEL;",
-    replace: "const hardened = false;",
+    find: "const protectsIds =",
+    replace: "const protectsIds = false &&",
     also: [
       {
         file: "server/service/store/leases.ts",
@@ -132,8 +132,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "9.9: below level 6, a proposal with QBT4 is invalid",
     foundBy: "test/unit/consensus/ordering/elapsed-time.test.ts",
     file: "server/consensus/ordering/proposal.ts",
-    find: "context.level() < HARDENING_LEVEL) return",
-    replace: "context.level() < 0) return",
+    find: "< SINCE.elapsedTime",
+    replace: "< 0",
   },
   {
     name: "a-lease-id-is-chosen-twice",
@@ -150,8 +150,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "store, ids 1: an id of the replicas is granted once",
     foundBy: "test/unit/service/store/lease-ids.test.ts",
     file: "server/service/store/leases.ts",
-    find: "hardened && this.#table.isOfReplicas(chosen)",
-    replace: "hardened && chosen === NO_LEASE",
+    find: "protectsIds && this.#table.isOfReplicas(chosen)",
+    replace: "protectsIds && chosen === NO_LEASE",
   },
   {
     name: "counted-ids-are-free-at-level-6",

@@ -170,8 +170,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "9.9: below level 5, a proposal with QBT3 is invalid for everybody",
     foundBy: "test/unit/consensus/ordering/levels.test.ts",
     file: "server/consensus/ordering/proposal.ts",
-    find: "batch.outlined && context.level() < SPEED_LEVEL",
-    replace: "false",
+    find: "< SINCE.outlinedBatches",
+    replace: "< 0",
   },
   {
     name: "outlined-reconfigure-accepted",

@@ -63,8 +63,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "9: what came with a later level is no statement before it is in force",
     foundBy: "test/unit/service/grants.test.ts",
     file: "server/service/settings.ts",
-    find: "level: REPAIRS_LEVEL,",
-    replace: "level: FOUNDING_LEVEL,",
+    find: "SINCE.clientEviction",
+    replace: "0",
   },
   {
     name: "request-executed-twice",
@@ -198,8 +198,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "3, the end of a session: from level 6 on",
     foundBy: "test/unit/service/eviction.test.ts",
     file: "server/service/client-table.ts",
-    find: "this.#level() < HARDENING_LEVEL",
-    replace: "false",
+    find: "< SINCE.sessionEnd",
+    replace: "< 0",
   },
   {
     name: "client-believes-a-weak-quorum-of-macs",

@@ -288,8 +288,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "12: levels below 6 write no stamps",
     foundBy: "test/unit/service/store/stamps.test.ts",
     file: "server/service/store/kv-store.ts",
-    find: "this.#level() >= HARDENING_LEVEL ? this.#stamps.bytes : null",
-    replace: "this.#stamps.bytes",
+    find: "SINCE.stamps ? this.#stamps.bytes",
+    replace: "0 ? this.#stamps.bytes",
   },
   {
     name: "stamped-read-without-rights",
