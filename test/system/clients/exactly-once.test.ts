@@ -2,6 +2,7 @@
  * A lying leader has a put executed and keeps every answer from its client, and the session expires meanwhile (protocol section 3,
  * "Expired sessions"). No SDK may send that put again.
  */
+
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { Transport } from "../../../client/base/ports.ts";
@@ -9,7 +10,7 @@ import * as today from "../../../client/index.ts";
 import { webSockets, wsTransport } from "../../../client/transports/transport-ws.ts";
 import { bundled } from "../../support/bundled.ts";
 import { TestCluster, until } from "../../support/cluster.ts";
-import { MISSING, RELEASES, type Release, releasedPrograms, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, RELEASES, type Release, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.url));
 const LEADER = 0;
@@ -44,7 +45,7 @@ async function expireSessions(cluster: TestCluster): Promise<void> {
 }
 
 async function withLyingLeader(release: Release | null): Promise<void> {
-  const sdk: typeof today = release ? await import(releasedPrograms(release).sdk.href) : today;
+  const sdk: typeof today = release ? releasedSdk(release) : today;
   const cluster = await TestCluster.create({ settings: { requestTimeoutMs: 10_000 } });
   await Promise.all([1, 2, 3].map((replica) => cluster.startOne(replica)));
   await cluster.startOne(LEADER, { program: LIAR, args: ["--way", "marking"] });

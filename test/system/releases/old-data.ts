@@ -1,15 +1,16 @@
 /** Stopped clusters with the data of an old release: a stored sample, or data that the release writes now. Both have the same files. */
+
 import { execFileSync } from "node:child_process";
 import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
-import type * as today from "../../../client/index.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import { freeBasePort, occupy, TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
 import { run } from "../../support/programs.ts";
 import { randomBytes } from "../../support/random.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { type Release, SAMPLES } from "../../support/released-cache.ts";
+import { releasedSdk } from "../../support/released-package.ts";
 
 const CHECKPOINT_PERIOD = 128;
 
@@ -35,7 +36,7 @@ export async function storedCluster(release: Release, mode: Mode): Promise<TestC
 }
 
 async function writeKeys(release: Release, cluster: TestCluster): Promise<void> {
-  const { connect, bytes, op }: typeof today = await import(releasedPrograms(release).sdk.href);
+  const { connect, bytes, op } = releasedSdk(release);
   const client = await connect({ cluster: cluster.clusterPath, codec: bytes, timeoutMs: 60_000 });
   onTestFinished(() => client.close());
   for (let put = 0; put <= CHECKPOINT_PERIOD; put++) await client.put(`user/${put % 50}`, Buffer.from(`name ${put} é`));

@@ -1,15 +1,14 @@
 /** Level 6 protects the leases of the SDK of ec15e44a (docs/internals/store.md, "Ids of leases"). */
+
 import { expect, onTestFinished, test } from "vitest";
-import type { connect } from "../../../client/index.ts";
 import { fromHex } from "../../../protocol/base/bytes.ts";
 import { decodeStoreResult, encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
 import { TestCluster } from "../../support/cluster.ts";
-import { releasedPrograms } from "../../support/released.ts";
-import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
 test.skipIf(MISSING)(`nobody takes over the lock of a released client${SKIPPED}`, async () => {
   const cluster = await TestCluster.start();
-  const sdk = (await import(releasedPrograms("ec15e44a").sdk.href)) as { connect: typeof connect };
+  const sdk = releasedSdk("ec15e44a");
   const holder = await sdk.connect({ cluster: cluster.clusterPath });
   onTestFinished(() => holder.close());
   const other = await cluster.connect();

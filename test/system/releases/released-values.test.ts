@@ -1,10 +1,10 @@
 /** Values that level 6 allows and released clients cannot decode (docs/internals/store.md, "Large values"). */
+
 import { expect, onTestFinished, test } from "vitest";
-import { type connect, op } from "../../../client/index.ts";
+import { op } from "../../../client/index.ts";
 import { VALUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { TestCluster } from "../../support/cluster.ts";
-import { releasedPrograms } from "../../support/released.ts";
-import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { MISSING, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
 const UNREADABLE = { code: "DECODE_FAILED", message: expect.stringContaining("more than 1 MiB") };
 
@@ -32,7 +32,7 @@ test.skipIf(MISSING)(
     ).toHaveLength(5);
 
     for (const release of ["3b6550c", "ec15e44a"] as const) {
-      const sdk = (await import(releasedPrograms(release).sdk.href)) as { connect: typeof connect; op: typeof op };
+      const sdk = releasedSdk(release);
       const old = await sdk.connect({ cluster: cluster.clusterPath, timeoutMs: 60_000 });
       onTestFinished(() => old.close());
       const [refused, small] = await Promise.allSettled([old.get("large"), old.get("small")]);
