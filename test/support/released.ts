@@ -22,7 +22,7 @@ export async function clusterMadeBy(
   if (clients) sizes.push("--clients", clients);
   const made = await run(released.kv, ["init", "--dir", join(folder, "cluster"), ...sizes]);
   if (made.code !== 0) throw new Error(`kv init of the released package: ${made.stderr}`);
-  return TestCluster.over(folder, { checkpointPeriod });
+  return TestCluster.over(folder, { checkpointPeriod, requestTimeoutMs: 2_000 });
 }
 
 /** What `released-client.ts` says at its end. */

@@ -9,7 +9,8 @@ import type { Transport } from "../../../client/base/ports.ts";
 import * as today from "../../../client/index.ts";
 import { webSockets, wsTransport } from "../../../client/transports/transport-ws.ts";
 import { bundled } from "../../support/bundled.ts";
-import { TestCluster, until } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { MISSING, RELEASES, type Release, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.url));

@@ -1,139 +1,17 @@
-/** Data that released versions stored opens whole with today's programs (docs/internals/formats.md). */
+/** The samples that were stored when each release was made. They are optional, and not in the repository. */
 
-import { existsSync, readFileSync, rmSync } from "node:fs";
-import { join } from "node:path";
-import { expect, test } from "vitest";
-import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import type { TestCluster } from "../../support/cluster.ts";
-import { isBack } from "../../support/leadership.ts";
-import { run } from "../../support/programs.ts";
-import { releasedPrograms } from "../../support/released.ts";
+import { existsSync } from "node:fs";
+import { test } from "vitest";
 import { SAMPLES } from "../../support/released-cache.ts";
-import { MISSING, RELEASES, type Release, SKIPPED } from "../../support/released-package.ts";
-import { dumpedKeys, linesOf, salvaged } from "../../support/salvage.ts";
-import { setDateOfPrograms } from "../../support/shifted-clock.ts";
-import { SOAK } from "../../support/soak.ts";
-import { kv } from "../../unit/cli/streams.ts";
-import { storedCluster, writtenCluster } from "./old-data.ts";
+import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
+import { variants } from "../../support/soak.ts";
+import { storedCluster } from "./old-data.ts";
+import { checkOldData } from "./old-data-checks.ts";
 
-const TIMEOUT_MS = 240_000;
-/** An hour after the clusters of b39d6f0e stopped, and a week before their pending proposal expires. */
-const SOON_AFTER_THE_STOP = "2026-12-27T15:00:00Z";
+const CASES = RELEASES.flatMap((release) => variants(["bft"], ["cft"]).map((mode) => ({ release, mode })));
 
-async function printed(cluster: TestCluster, ...args: string[]): Promise<string> {
-  const { code, stdout, stderr } = await cluster.kv([...args, "-o", "json", "--timeout", "60s"]);
-  expect(code, stderr).toBe(0);
-  return stdout;
-}
-
-const keyOf = (cluster: TestCluster, party: number): string => join(cluster.home(party), "admin.key");
-
-/** One party signs the exported file, and the others approve what the replicas have stored. */
-async function finishPendingProposal(cluster: TestCluster): Promise<void> {
-  const file = join(cluster.directory, "pending.json");
-  const { id } = JSON.parse(readFileSync(file, "utf8")) as { id: string };
-  const shown = async (): Promise<unknown> => JSON.parse(await printed(cluster, "proposal", "show", id));
-  expect(await shown()).toMatchObject({ state: "pending", approvals: [{ name: "p0" }] });
-  if (cluster.file.mode === "bft")
-    await printed(cluster, "proposal", "approve", id, "--yes", "--admin-key", keyOf(cluster, 2));
-  await printed(cluster, "sign", file, "--yes", "--admin-key", keyOf(cluster, 1));
-  await printed(cluster, "proposal", "import", file);
-  expect(await shown()).toMatchObject({ state: "done" });
-}
-
-/** The archive continues across the upgrade, and confirms the receipt. */
-async function checkProofs(cluster: TestCluster): Promise<void> {
-  const [receipt, archive] = [join(cluster.directory, "user-7.receipt"), join(cluster.directory, "archive")];
-  expect(JSON.parse(await printed(cluster, "verify", receipt))).toMatchObject({
-    valid: true,
-    files: [{ entries: [{ key: "user/7", value: "name 357 é" }] }],
-  });
-  await printed(cluster, "audit", "follow", archive, "--once");
-  await printed(cluster, "audit", "check", archive, receipt);
-  expect(await printed(cluster, "audit", "log", archive, "--key", "alice/today")).toContain("p0/alice");
-}
-
-/** The data is salvaged whole, and its release accepts only a proven result. */
-async function checkSalvage(cluster: TestCluster, release: Release): Promise<void> {
-  const file = (name: string): string => join(cluster.directory, name);
-  const named = ["--cluster", file("cluster.json")];
-  const released = releasedPrograms(release).kv;
-  const current = await kv(["snapshot", "verify", file("backup.qsnap"), ...named, "--current"]);
-  expect(current).toMatchObject({ code: 0, err: "" });
-
-  await salvaged(file("replica-2/node.yaml"), file("unproven.qsnap"));
-  const entries = linesOf(readFileSync(file("entries.jsonl"), "utf8")).map(({ writerName: _, ...entry }) => entry);
-  expect(await dumpedKeys(file("unproven.qsnap"))).toEqual(entries);
-  // Later releases know unproven files.
-  if (release === "3b6550c" || release === "ec15e44a") {
-    const refusal = { code: 2, stderr: expect.stringContaining("unknown kind 9") };
-    expect(await run(released, ["snapshot", "verify", file("unproven.qsnap"), ...named])).toMatchObject(refusal);
-    const init = ["init", "--dir", file("new"), "--from-snapshot", file("unproven.qsnap")];
-    expect(await run(released, init)).toMatchObject(refusal);
-  }
-
-  if (cluster.file.mode === "cft") return;
-  const proven = await salvaged(file("replica-2/node.yaml"), file("proven.qsnap"), "--base", file("backup.qsnap"));
-  expect(proven).toMatchObject({ standing: "current" });
-  expect(await run(released, ["snapshot", "verify", file("proven.qsnap"), ...named])).toMatchObject({ code: 0 });
-}
-
-const CASES = RELEASES.flatMap((release) =>
-  (["bft", "cft"] as const).flatMap((mode) => ["written", "sample"].map((source) => ({ release, mode, source }))),
-);
-/** The gate has each release once in each mode, and once from each source. */
-const IN_GATE = CASES.filter(({ mode, source }) => mode === (source === "sample" ? "bft" : "cft"));
-
-test.skipIf(MISSING !== null).for(SOAK || !existsSync(SAMPLES) ? CASES : IN_GATE)(
-  `$source $mode data of $release: salvage, entries, history, snapshot, rights, a higher level, restart, state transfer${SKIPPED}`,
-  { timeout: TIMEOUT_MS },
-  async ({ release, mode, source }, { skip }) => {
-    const isSample = source === "sample";
-    skip(isSample && !existsSync(SAMPLES), `${SAMPLES} does not exist`);
-    const cluster = await (isSample ? storedCluster : writtenCluster)(release, mode);
-    await checkSalvage(cluster, release);
-    const file = (name: string): string => join(cluster.directory, name);
-    const hasParties = isSample && release === "b39d6f0e";
-    if (hasParties) setDateOfPrograms(SOON_AFTER_THE_STOP);
-    const stamps = release === "b39d6f0e" ? ["--stamps"] : [];
-    const isWhole = async (): Promise<void> => {
-      expect(await printed(cluster, "range", ...stamps)).toBe(readFileSync(file("entries.jsonl"), "utf8"));
-      if (release === "3b6550c") return;
-      expect(await printed(cluster, "history", "user/7", ...stamps)).toBe(
-        readFileSync(file("history-user-7.jsonl"), "utf8"),
-      );
-    };
-    await cluster.startAll();
-    await isWhole();
-    expect(await cluster.kv(["snapshot", "verify", file("backup.qsnap")])).toMatchObject({ code: 0 });
-
-    const user = release === "3b6550c" ? "user/0001" : "user/7";
-    const alice = (...args: string[]) => cluster.kv([...args, "--identity", file("alice.key")]);
-    expect(await alice("get", "alice/a")).toMatchObject({ code: 4 });
-    expect(await alice("get", user)).toMatchObject({ code: 0 });
-    expect(await alice("put", user, "x")).toMatchObject({ code: 4 });
-    expect(await alice("put", "alice/today", "x")).toMatchObject({ code: 0 });
-    expect(await cluster.kv(["delete", "alice/today"])).toMatchObject({ code: 0 });
-
-    if (hasParties) {
-      const record = JSON.parse(readFileSync(file("record.jsonl"), "utf8")) as object;
-      expect(JSON.parse(await printed(cluster, "proposal", "log"))).toMatchObject(record);
-    }
-    const signers = hasParties ? ["--admin-key", ...cluster.ids.map((id) => keyOf(cluster, id))] : [];
-    expect(await printed(cluster, "view", "upgrade", "--yes", ...signers)).toContain(
-      `"after":{"level":${LEVEL_NEWEST}}`,
-    );
-    if (hasParties) await finishPendingProposal(cluster);
-    if (hasParties && mode === "bft") await checkProofs(cluster);
-    await isWhole();
-
-    for (const { code } of await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM"))))
-      expect(code).toBe(0);
-    rmSync(join(cluster.home(1), "data"), { recursive: true });
-    await cluster.startAll();
-    await isBack(cluster, 1);
-    await cluster.agreement();
-    await isWhole();
-    for (const id of cluster.ids) expect(await cluster.metric(id, "quorate_root_mismatches_total")).toBe(0);
-  },
+test.skipIf(MISSING || !existsSync(SAMPLES)).for(CASES)(
+  `the $mode sample of $release opens whole${SKIPPED}`,
+  { timeout: 600_000 },
+  async ({ release, mode }) => checkOldData(await storedCluster(release, mode), release),
 );

@@ -1,0 +1,130 @@
+/** Data that released versions stored opens whole with today's programs (docs/internals/formats.md). */
+
+import { existsSync, readFileSync, rmSync } from "node:fs";
+import { join } from "node:path";
+import { expect } from "vitest";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
+import type { TestCluster } from "../../support/cluster.ts";
+import { isBack } from "../../support/leadership.ts";
+import { run } from "../../support/programs.ts";
+import { releasedPrograms } from "../../support/released.ts";
+import type { Release } from "../../support/released-package.ts";
+import { dumpedKeys, linesOf, salvaged } from "../../support/salvage.ts";
+import { setDateOfPrograms } from "../../support/shifted-clock.ts";
+import { kv, type Ran } from "../../unit/cli/streams.ts";
+
+/** An hour after the clusters of b39d6f0e stopped, and a week before their pending proposal expires. */
+const SOON_AFTER_THE_STOP = "2026-12-27T15:00:00Z";
+
+/** True for the samples of b39d6f0e, which several parties founded. */
+const hasPendingProposal = (cluster: TestCluster): boolean => existsSync(join(cluster.directory, "pending.json"));
+
+/** Runs in this process, unless it needs the shifted clock. */
+async function command(cluster: TestCluster, words: readonly string[]): Promise<Ran> {
+  const args = ["--timeout", "60s", ...words];
+  if (!hasPendingProposal(cluster)) return kv(["--cluster", cluster.clusterPath, ...args]);
+  const { code, stdout, stderr } = await cluster.kv(args);
+  return { code: code ?? -1, out: stdout, err: stderr };
+}
+
+async function printed(cluster: TestCluster, ...args: string[]): Promise<string> {
+  const { code, out, err } = await command(cluster, [...args, "-o", "json"]);
+  expect(code, err).toBe(0);
+  return out;
+}
+
+const keyOf = (cluster: TestCluster, party: number): string => join(cluster.home(party), "admin.key");
+
+/** One party signs the exported file, and the others approve what the replicas have stored. */
+async function finishPendingProposal(cluster: TestCluster): Promise<void> {
+  const file = join(cluster.directory, "pending.json");
+  const { id } = JSON.parse(readFileSync(file, "utf8")) as { id: string };
+  const shown = async (): Promise<unknown> => JSON.parse(await printed(cluster, "proposal", "show", id));
+  expect(await shown()).toMatchObject({ state: "pending", approvals: [{ name: "p0" }] });
+  if (cluster.file.mode === "bft")
+    await printed(cluster, "proposal", "approve", id, "--yes", "--admin-key", keyOf(cluster, 2));
+  await printed(cluster, "sign", file, "--yes", "--admin-key", keyOf(cluster, 1));
+  await printed(cluster, "proposal", "import", file);
+  expect(await shown()).toMatchObject({ state: "done" });
+}
+
+/** The archive continues across the upgrade, and confirms the receipt. */
+async function checkProofs(cluster: TestCluster): Promise<void> {
+  const [receipt, archive] = [join(cluster.directory, "user-7.receipt"), join(cluster.directory, "archive")];
+  expect(JSON.parse(await printed(cluster, "verify", receipt))).toMatchObject({
+    valid: true,
+    files: [{ entries: [{ key: "user/7", value: "name 357 é" }] }],
+  });
+  await printed(cluster, "audit", "follow", archive, "--once");
+  await printed(cluster, "audit", "check", archive, receipt);
+  expect(await printed(cluster, "audit", "log", archive, "--key", "alice/today")).toContain("p0/alice");
+}
+
+/** The data is salvaged whole, and its release accepts only a proven result. */
+async function checkSalvage(cluster: TestCluster, release: Release): Promise<void> {
+  const file = (name: string): string => join(cluster.directory, name);
+  const named = ["--cluster", file("cluster.json")];
+  const released = releasedPrograms(release).kv;
+  const current = await kv(["snapshot", "verify", file("backup.qsnap"), ...named, "--current"]);
+  expect(current).toMatchObject({ code: 0, err: "" });
+
+  await salvaged(file("replica-2/node.yaml"), file("unproven.qsnap"));
+  const entries = linesOf(readFileSync(file("entries.jsonl"), "utf8")).map(({ writerName: _, ...entry }) => entry);
+  expect(await dumpedKeys(file("unproven.qsnap"))).toEqual(entries);
+  // Later releases know unproven files.
+  if (release === "3b6550c" || release === "ec15e44a") {
+    const refusal = { code: 2, stderr: expect.stringContaining("unknown kind 9") };
+    expect(await run(released, ["snapshot", "verify", file("unproven.qsnap"), ...named])).toMatchObject(refusal);
+    const init = ["init", "--dir", file("new"), "--from-snapshot", file("unproven.qsnap")];
+    expect(await run(released, init)).toMatchObject(refusal);
+  }
+
+  if (cluster.file.mode === "cft") return;
+  const proven = await salvaged(file("replica-2/node.yaml"), file("proven.qsnap"), "--base", file("backup.qsnap"));
+  expect(proven).toMatchObject({ standing: "current" });
+  expect(await run(released, ["snapshot", "verify", file("proven.qsnap"), ...named])).toMatchObject({ code: 0 });
+}
+
+export async function checkOldData(cluster: TestCluster, release: Release): Promise<void> {
+  await checkSalvage(cluster, release);
+  const file = (name: string): string => join(cluster.directory, name);
+  const hasParties = hasPendingProposal(cluster);
+  if (hasParties) setDateOfPrograms(SOON_AFTER_THE_STOP);
+  const stamps = release === "b39d6f0e" ? ["--stamps"] : [];
+  const isWhole = async (): Promise<void> => {
+    expect(await printed(cluster, "range", ...stamps)).toBe(readFileSync(file("entries.jsonl"), "utf8"));
+    if (release === "3b6550c") return;
+    expect(await printed(cluster, "history", "user/7", ...stamps)).toBe(
+      readFileSync(file("history-user-7.jsonl"), "utf8"),
+    );
+  };
+  await cluster.startAll();
+  await isWhole();
+  expect(await command(cluster, ["snapshot", "verify", file("backup.qsnap")])).toMatchObject({ code: 0 });
+
+  const user = release === "3b6550c" ? "user/0001" : "user/7";
+  const alice = (...args: string[]) => command(cluster, [...args, "--identity", file("alice.key")]);
+  expect(await alice("get", "alice/a")).toMatchObject({ code: 4 });
+  expect(await alice("get", user)).toMatchObject({ code: 0 });
+  expect(await alice("put", user, "x")).toMatchObject({ code: 4 });
+  expect(await alice("put", "alice/today", "x")).toMatchObject({ code: 0 });
+  expect(await command(cluster, ["delete", "alice/today"])).toMatchObject({ code: 0 });
+
+  if (hasParties) {
+    const record = JSON.parse(readFileSync(file("record.jsonl"), "utf8")) as object;
+    expect(JSON.parse(await printed(cluster, "proposal", "log"))).toMatchObject(record);
+  }
+  const signers = hasParties ? ["--admin-key", ...cluster.ids.map((id) => keyOf(cluster, id))] : [];
+  expect(await printed(cluster, "view", "upgrade", "--yes", ...signers)).toContain(`"after":{"level":${LEVEL_NEWEST}}`);
+  if (hasParties) await finishPendingProposal(cluster);
+  if (hasParties && cluster.file.mode === "bft") await checkProofs(cluster);
+  await isWhole();
+
+  for (const { code } of await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")))) expect(code).toBe(0);
+  rmSync(join(cluster.home(1), "data"), { recursive: true });
+  await cluster.startAll();
+  await isBack(cluster, 1);
+  await cluster.agreement();
+  await isWhole();
+  for (const id of cluster.ids) expect(await cluster.metric(id, "quorate_root_mismatches_total")).toBe(0);
+}

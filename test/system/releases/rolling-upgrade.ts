@@ -1,0 +1,159 @@
+/** From each released package to today's, one replica at a time and under load, with programs of both (docs/operating/upgrading.md). */
+
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
+import type { Mode } from "../../../protocol/ordering/view.ts";
+import { freeBasePort, sleep, type TestCluster, until } from "../../support/cluster.ts";
+import { isBack } from "../../support/leadership.ts";
+import { Load } from "../../support/load.ts";
+import { compiled } from "../../support/programs.ts";
+import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
+import { MISSING, RELEASES, type Release, SKIPPED } from "../../support/released-package.ts";
+import { SOAK } from "../../support/soak.ts";
+import { kv as kvInProcess } from "../../unit/cli/streams.ts";
+
+const TIMEOUT_MS = 900_000;
+
+/** A machine that is busy gets its time: nothing here is about how long it takes. */
+const PATIENCE = ["--timeout", "60s"];
+
+/** Runs `kv`, today's by default. @returns what it wrote */
+async function succeeds(
+  cluster: TestCluster,
+  args: readonly string[],
+  program = compiled("cli/main"),
+): Promise<string> {
+  const { code, stdout, stderr } = await cluster.kv([...PATIENCE, ...args], { program, timeoutMs: 120_000 });
+  expect(code, `kv ${args.join(" ")}: ${stdout}${stderr}`).toBe(0);
+  return stdout;
+}
+
+/** What operators run every day, by the `kv` of either release. */
+async function everydayCommands(cluster: TestCluster, program: URL, name: string): Promise<void> {
+  const kv = (...args: string[]): Promise<string> => succeeds(cluster, args, program);
+  await kv("put", `commands/${name}`, "here");
+  expect(await kv("get", `commands/${name}`)).toBe("here\n");
+  expect(await kv("status")).toContain("voting");
+  expect(await kv("view", "show")).toContain("127.0.0.1");
+  await kv("client", "list");
+}
+
+/** A snapshot holds the whole state, so it takes a `kv` that knows its level. */
+async function backup(
+  cluster: TestCluster,
+  name: string,
+  programs: { readonly saves?: URL; readonly verifies?: URL } = {},
+) {
+  const file = join(cluster.folder, `${name}.qsnap`);
+  await succeeds(cluster, ["snapshot", "save", file], programs.saves);
+  expect(await succeeds(cluster, ["snapshot", "verify", file], programs.verifies)).toContain("is valid");
+}
+
+/** Waits until `kv view show` is connected to all members, and returns those that it names as not encrypted. */
+function notEncrypted(cluster: TestCluster): Promise<number[]> {
+  const named = async (): Promise<number[] | null> => {
+    const { code, out, err } = await kvInProcess(["--cluster", cluster.clusterPath, ...PATIENCE, "view", "show"]);
+    expect(code, err).toBe(0);
+    const rows = [...out.matchAll(/^(\d+) .* yes(, not encrypted)? /gm)];
+    return rows.length < cluster.ids.length ? null : rows.filter(([, , plain]) => plain).map(([, id]) => Number(id));
+  };
+  return until(named, { what: "kv view show to be connected to all members" });
+}
+
+async function hasLevel(cluster: TestCluster, id: number): Promise<void> {
+  const reached = async () => ((await cluster.status(id)).level === LEVEL_NEWEST ? true : null);
+  await until(reached, { what: `level ${LEVEL_NEWEST} at replica ${id}` });
+}
+
+/**
+ * A busy leader of ec15e44a makes members passive, unless the machine is so slow that it never looks busy. It shows in that such a member
+ * fetches the log ten times a second.
+ */
+async function hasPassiveMember(cluster: TestCluster): Promise<boolean> {
+  const fetches = async (): Promise<number> => {
+    const counts = await Promise.all(cluster.ids.map((id) => cluster.metric(id, "quorate_fetches_total")));
+    return counts.reduce((sum, count) => sum + count);
+  };
+  for (let look = 0; look < 30; look++) {
+    const before = await fetches();
+    await sleep(1_000);
+    if ((await fetches()) - before >= 6) return true;
+  }
+  return false;
+}
+
+export function testRollingUpgrade(release: Release, level: number, modes: readonly Mode[]): void {
+  test.skipIf(MISSING !== null).for(modes)(
+    `%s: replicas of ${release} are replaced one by one, may roll back until the level rises, and no write is lost${SKIPPED}`,
+    { timeout: TIMEOUT_MS },
+    async (mode, { annotate }) => {
+      const replicas = mode === "bft" ? 4 : 3;
+      const released = releasedPrograms(release);
+      const encrypts = release !== "3b6550c";
+      const needsBusyLeader = SOAK && release === "ec15e44a";
+      const basePort = await freeBasePort(replicas);
+      const cluster = await clusterMadeBy(released, { mode, replicas, basePort, checkpointPeriod: 128 });
+      const today = compiled("server/main");
+      await Promise.all(cluster.ids.map((id) => cluster.startOne(id, { program: released.server })));
+      await everydayCommands(cluster, compiled("cli/main"), "today-on-released");
+      await backup(cluster, "today-on-released", { verifies: released.kv });
+      expect(await notEncrypted(cluster)).toEqual(encrypts ? [] : cluster.ids);
+
+      const kv = await cluster.connect();
+      expect(await kv.level()).toBe(level);
+      const early = await cluster.kv([...PATIENCE, "view", "upgrade", "--yes"]);
+      expect(early).toMatchObject({ code: 2, stderr: expect.stringContaining("LEVEL_UNKNOWN") });
+
+      const sdks = release === RELEASES.at(-1) ? RELEASES : [release];
+      const oldClients = sdks.map((sdk) => new ReleasedClient(releasedPrograms(sdk), cluster, sdk));
+      const pace = SOAK ? { readers: 1, pauseMs: needsBusyLeader ? 0 : 10 } : { pauseMs: 200 };
+      const load = new Load({ connections: [kv], writers: 8, ...pace });
+      if (needsBusyLeader && mode === "bft") {
+        await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster)) ? "a" : "no"} passive member`);
+      }
+      // From ec15e44a on, the leader is replaced last, so that it leads members of both kinds. A passive member must vote again then.
+      const order = encrypts ? cluster.ids.toReversed() : cluster.ids;
+      for (const id of order) {
+        const rollsBack = SOAK || id === order[0];
+        for (const program of rollsBack ? [today, released.server, today] : [today]) {
+          await load.progress(needsBusyLeader ? 300 : 10);
+          expect(await cluster.kill(id, "SIGTERM")).toEqual({ code: 0, signal: null });
+          await cluster.startOne(id, { program });
+          await isBack(cluster, id);
+        }
+        expect(await notEncrypted(cluster)).toEqual(cluster.ids.filter((other) => !encrypts && other > id));
+      }
+      await everydayCommands(cluster, released.kv, "released-on-today");
+      await backup(cluster, "released-on-today", { saves: released.kv });
+
+      expect(await succeeds(cluster, ["view", "upgrade", "--yes"])).toBe(`level ${LEVEL_NEWEST}\n`);
+      for (const id of cluster.ids) await hasLevel(cluster, id);
+      expect(await kv.level()).toBe(LEVEL_NEWEST);
+      await load.progress(20);
+      await everydayCommands(cluster, released.kv, "released-at-the-new-level");
+      await backup(cluster, "at-the-new-level");
+      // There is no way back: the released server says so, and leaves the data alone.
+      expect(await cluster.kill(0, "SIGTERM")).toEqual({ code: 0, signal: null });
+      const refused = cluster.launch(0, { program: released.server });
+      expect((await refused.exited).code).not.toBe(0);
+      expect(refused.stderr).toContain(encrypts ? "LEVEL_UNKNOWN" : "STORAGE_FORMAT");
+      await cluster.startOne(0);
+      await isBack(cluster, 0);
+      await load.stop();
+      for (const { acknowledged, errors, lost } of await Promise.all(oldClients.map((old) => old.stop()))) {
+        expect({ errors, lost }).toEqual({ errors: [], lost: [] });
+        expect(acknowledged).toBeGreaterThan(0);
+      }
+      await load.verify(await cluster.connect());
+
+      // A replica whose data the released kv set aside fetches everything from the others.
+      await cluster.kill(1, "SIGTERM");
+      await succeeds(cluster, ["recover", "--replica", "1", "--yes"], released.kv);
+      await cluster.startOne(1);
+      await isBack(cluster, 1);
+      await cluster.agreement();
+      for (const id of cluster.ids) expect(await cluster.metric(id, "quorate_root_mismatches_total")).toBe(0);
+    },
+  );
+}

@@ -1,0 +1,3 @@
+import { testRollingUpgrade } from "./rolling-upgrade.ts";
+
+testRollingUpgrade("b39d6f0e", 6, ["bft"]);
