@@ -8,8 +8,9 @@ import { execFile } from "node:child_process";
 import { existsSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import { promisify } from "node:util";
-import { firstTaken } from "../../../cli/local/ports.ts";
 import { bundled } from "../../support/bundled.ts";
+import { freeBasePort } from "../../support/ports.ts";
+import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
 import { type Case, comparedInTurn, type Figure, ratioOf } from "../harness/in-turn.ts";
 import { programsIn } from "../harness/programs.ts";
@@ -45,7 +46,7 @@ function ofCluster(server: URL, { seconds, warmup }: { seconds: number; warmup: 
 /** The skeleton has so little code that one measurement serves for both figures. */
 async function ofSkeleton(seconds: number): Promise<Latencies> {
   const file = fileURLToPath(await bundled(new URL("skeleton.ts", import.meta.url)));
-  const { stdout } = await promisify(execFile)(process.execPath, [file, `${await firstFreePort()}`, `${seconds}`]);
+  const { stdout } = await promisify(execFile)(process.execPath, [file, `${await freeBasePort()}`, `${seconds}`]);
   const { p50 } = JSON.parse(stdout) as { readonly p50: number };
   return { firstMs: p50, warmMs: p50 };
 }
