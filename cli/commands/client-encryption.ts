@@ -1,6 +1,6 @@
 /** `kv client encryption`: decides whether clients must encrypt their connections. */
 
-import { Argument, Command } from "commander";
+import { Argument, type Command } from "commander";
 import { encryptionText } from "../../client/base/text.ts";
 import { type ClusterChoice, knownAddresses } from "../../client/files/known-cluster.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
@@ -9,19 +9,15 @@ import { followViews } from "../cluster/follow.ts";
 import { networkOf } from "../cluster/session.ts";
 import { type Globals, helpTail } from "../input/globals.ts";
 import { invocationOf } from "../proposal/connection.ts";
-import { handedOn } from "../proposal/handing-on.ts";
-import { PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
-import { ask } from "../terminal/ask.ts";
-import { type Io, writeErr, writeOut } from "../terminal/io.ts";
-import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
+import { PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
+import { submitChange } from "../proposal/submit.ts";
+import { type Io, writeErr } from "../terminal/io.ts";
 import { statusesOf } from "../view/levels.ts";
 import { plainClientsAmong, plainClientsText } from "../view/plain-clients.ts";
 
 export function encryptionCommand(io: Io): Command {
-  return withPropose(new Command("encryption"))
+  return settingCommand("encryption")
     .description("decide whether clients must encrypt their connections")
-    .option(...ADMIN_KEY_OPTION)
-    .option(...SIGN_ONLY_OPTION)
     .addArgument(new Argument("<rule>", "required or optional").choices(["required", "optional"]))
     .addHelpText(
       "after",
@@ -36,18 +32,15 @@ export function encryptionCommand(io: Io): Command {
     )
     .action(async (rule: "required" | "optional", options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      const { globals, format, cluster } = invocation;
+      const { globals, cluster } = invocation;
       const required = rule === "required";
       if (required) writeErr(io, await concerned(io, globals, cluster));
-      if (await handedOn(invocation, options, () => ({ type: "requireEncryption", required }))) return;
-      if (required && !options.yes) await ask(io, [encryptionText(required)]);
-      await administered({ globals, io, cluster, adminKey: options.adminKey }, (administration) =>
-        administration.requireEncryption(required),
-      );
-      await writeOut(
-        io,
-        format === "json" ? `${JSON.stringify({ encryption: rule })}\n` : `${encryptionText(required)}\n`,
-      );
+      await submitChange(invocation, options, {
+        kind: "setting",
+        change: () => ({ type: "requireEncryption", required }),
+        question: required && options.signOnly === undefined ? encryptionText(required) : null,
+        outcome: { json: { encryption: rule }, text: encryptionText(required) },
+      });
     });
 }
 

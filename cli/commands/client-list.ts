@@ -49,7 +49,7 @@ async function listOf(invocation: Invocation, adminKey: readonly string[] | unde
     const refused = error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED");
     if (!refused || adminKey === undefined) throw error;
     // Older releases answer only a LIST. And if the key is no administrator's, this says so.
-    const list = await administered({ ...invocation, adminKey }, (administration) => administration.list());
+    const list = await administered(invocation, adminKey, (administration) => administration.list());
     return { ...list, names: new Map() };
   }
 }

@@ -4,6 +4,7 @@ import { Argument, Command, InvalidArgumentError, Option } from "commander";
 import { readLimited } from "../../files/read-limited.ts";
 import { systemCause } from "../../files/system-cause.ts";
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { jsonExcess } from "../../protocol/base/json-limits.ts";
 import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
@@ -14,13 +15,13 @@ import { helpTail } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
 import { integerIn } from "../input/numbers.ts";
 import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
-import { handedOn } from "../proposal/handing-on.ts";
 import { keyMeant, mayName } from "../proposal/keys.ts";
-import { nameOption, PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
+import { nameOption, PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
+import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import type { Io } from "../terminal/io.ts";
 import { prefixJson, timeText } from "../terminal/text.ts";
-import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
+import { administered } from "../view/administrators.ts";
 import { encryptionCommand } from "./client-encryption.ts";
 import { listCommand } from "./client-list.ts";
 
@@ -59,10 +60,8 @@ function hexPrefixes(flags: string, text: string): Option {
 }
 
 function grantCommand(io: Io): Command {
-  return withPropose(new Command("grant"))
+  return settingCommand("grant")
     .description("give rights to a client; they replace its earlier rights")
-    .option(...ADMIN_KEY_OPTION)
-    .option(...SIGN_ONLY_OPTION)
     .addOption(nameOption("the client"))
     .option("--id <id>", "the client's id; the command checks that it belongs to the keys")
     .option("--keys <hex>", "the client's public keys, as kv id prints them")
@@ -97,7 +96,6 @@ function grantCommand(io: Io): Command {
     )
     .action(async (options: GrantCommandOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      const { globals, format, cluster } = invocation;
       const keys = keysOf(options);
       const id = hex(clientIdOf(nodeCrypto, publicKeysFrom(keys)));
       if (options.id !== undefined && options.id.toLowerCase() !== id) {
@@ -108,31 +106,30 @@ function grantCommand(io: Io): Command {
       const read = [...prefixes(options.read, "--read"), ...(options.readHex ?? [])];
       const write = [...prefixes(options.write, "--write"), ...(options.writeHex ?? [])];
       if (read.length + write.length === 0) throw usageError("name at least one prefix with --read or --write");
-      let expiresMs = options.expires === undefined ? undefined : Date.now() + options.expires;
-      const { name } = options;
-      if (await handedOn(invocation, options, () => ({ type: "grant", keys, read, write, expiresMs, name }))) return;
-      await administered({ globals, io, cluster, adminKey: options.adminKey }, async (administration) => {
-        // The name comes first, so that nothing changes if the level has no names.
-        if (name !== undefined) await administration.name(id, name);
-        if (options.expires !== undefined) expiresMs = administration.nowMs + options.expires;
-        await administration.grant({ keys, read, write, expiresMs });
+      const { name, expires } = options;
+      const expiresMs = expires === undefined ? undefined : (await clusterTimeMs(invocation, options)) + expires;
+      const shown = { id, keys: hex(keys), read: read.map(prefixJson), write: write.map(prefixJson) };
+      await submitChange(invocation, options, {
+        kind: "setting",
+        change: () => ({ type: "grant", keys, read, write, expiresMs, name }),
+        outcome: { json: { ...shown, expires: expiresMs ? timeText(expiresMs) : null }, text: `granted ${id}` },
       });
-      if (format === "simple") await writeOut(io, `granted ${id}\n`);
-      else {
-        const shown = { id, keys: hex(keys), read: read.map(prefixJson), write: write.map(prefixJson) };
-        await writeOut(
-          io,
-          `${JSON.stringify({ ...shown, expires: expiresMs == null ? null : timeText(expiresMs) })}\n`,
-        );
-      }
     });
 }
 
+/** `--sign-only` also works offline, and then uses this machine's clock. */
+async function clusterTimeMs(invocation: Invocation, { adminKey, signOnly }: ProposeOptions): Promise<number> {
+  try {
+    return await administered(invocation, adminKey, ({ nowMs }) => Math.floor(nowMs));
+  } catch (error) {
+    if (signOnly === undefined || !(error instanceof QuorateError)) throw error;
+    return Date.now();
+  }
+}
+
 function revokeCommand(io: Io): Command {
-  return withPropose(new Command("revoke"))
+  return settingCommand("revoke")
     .description("take all rights away from a client")
-    .option(...ADMIN_KEY_OPTION)
-    .option(...SIGN_ONLY_OPTION)
     .argument("<client>", "its id (64 hexadecimal digits, or at least the first 8), or its name", (id) =>
       id.toLowerCase(),
     )
@@ -147,13 +144,12 @@ function revokeCommand(io: Io): Command {
     )
     .action(async (client: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      const { globals, format, cluster } = invocation;
       const id = mayName(client) ? await clientMeant(invocation, options, client) : client;
-      if (await handedOn(invocation, options, () => ({ type: "revoke", id }))) return;
-      await administered({ globals, io, cluster, adminKey: options.adminKey }, (administration) =>
-        administration.revoke(id),
-      );
-      await writeOut(io, format === "json" ? `${JSON.stringify({ id, revoked: true })}\n` : `revoked ${id}\n`);
+      await submitChange(invocation, options, {
+        kind: "setting",
+        change: () => ({ type: "revoke", id }),
+        outcome: { json: { id, revoked: true }, text: `revoked ${id}` },
+      });
     });
 }
 
@@ -166,10 +162,8 @@ async function clientMeant(invocation: Invocation, options: ProposeOptions, word
 }
 
 function limitCommand(io: Io): Command {
-  return withPropose(new Command("limit"))
+  return settingCommand("limit")
     .description("change how many clients there may be (maxClients)")
-    .option(...ADMIN_KEY_OPTION)
-    .option(...SIGN_ONLY_OPTION)
     .addArgument(new Argument("<clients>", "from 1 to 1000000").argParser(integerIn({ min: 1, max: CLIENTS_MAX })))
     .addHelpText(
       "after",
@@ -185,12 +179,11 @@ function limitCommand(io: Io): Command {
     )
     .action(async (maxClients: number, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      const { globals, format, cluster } = invocation;
-      if (await handedOn(invocation, options, () => ({ type: "limitClients", maxClients }))) return;
-      await administered({ globals, io, cluster, adminKey: options.adminKey }, (administration) =>
-        administration.limitClients(maxClients),
-      );
-      await writeOut(io, format === "json" ? `${JSON.stringify({ maxClients })}\n` : `at most ${maxClients} clients\n`);
+      await submitChange(invocation, options, {
+        kind: "setting",
+        change: () => ({ type: "limitClients", maxClients }),
+        outcome: { json: { maxClients }, text: `at most ${maxClients} clients` },
+      });
     });
 }
 

@@ -96,7 +96,7 @@ function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: Et
 async function moverOf(io: Io, globals: Globals, adminKey: readonly string[]): Promise<MoveLeader> {
   const cluster = chooseCluster(globals);
   await administratorsOf(cluster, adminKey);
-  return (replica) => administered({ globals, io, cluster, adminKey }, (opened) => opened.moveLeader(replica));
+  return (replica) => administered({ globals, io, cluster }, adminKey, (opened) => opened.moveLeader(replica));
 }
 
 /** Leaves out the replicas that do not answer soon. */

@@ -4,10 +4,9 @@ import { Argument, Command } from "commander";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
-import { handedOn } from "../proposal/handing-on.ts";
-import { PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
-import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
+import { PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
+import { submitChange } from "../proposal/submit.ts";
+import type { Io } from "../terminal/io.ts";
 
 export function leaderCommand(io: Io): Command {
   return new Command("leader")
@@ -23,10 +22,8 @@ export function leaderCommand(io: Io): Command {
 }
 
 function moveCommand(io: Io): Command {
-  return withPropose(new Command("move"))
+  return settingCommand("move")
     .description("make another replica the leader, without losing a request")
-    .option(...ADMIN_KEY_OPTION)
-    .option(...SIGN_ONLY_OPTION)
     .addArgument(new Argument("<id>", "the replica that shall lead").argParser(integerIn({ min: 0, max: 65_535 })))
     .addHelpText(
       "after",
@@ -41,12 +38,14 @@ function moveCommand(io: Io): Command {
     )
     .action(async (replica: number, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      if (await handedOn(invocation, options, () => ({ type: "moveLeader", replica }))) return;
-      const { leader, previous } = await administered({ ...invocation, adminKey: options.adminKey }, (administration) =>
-        administration.moveLeader(replica),
-      );
-      const before = previous === leader ? " already" : previous === null ? "" : ` instead of replica ${previous}`;
-      const text = `replica ${leader} leads${before}`;
-      await writeOut(io, `${invocation.format === "json" ? JSON.stringify({ leader, previous }) : text}\n`);
+      await submitChange(invocation, options, {
+        kind: "setting",
+        change: () => ({ type: "moveLeader", replica }),
+        async outcome(administration) {
+          const { leader, previous } = await administration.moveLeader(replica);
+          const before = previous === leader ? " already" : previous === null ? "" : ` instead of replica ${previous}`;
+          return { json: { leader, previous }, text: `replica ${leader} leads${before}` };
+        },
+      });
     });
 }

@@ -11,6 +11,7 @@ import { namedKeyIn } from "../input/public-keys.ts";
 import { invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
 import { keyMeant, mayName, WHOLE_KEY } from "../proposal/keys.ts";
 import { forceOption, PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
+import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
 import { tableText } from "../terminal/text.ts";
@@ -102,8 +103,7 @@ function setCommand(io: Io): Command {
       const known = await reading(invocation, options, knownTo);
       const names = wanted.map(({ who, name }): KeyName => ({ key: keyOf(who, known), name }));
       if (new Set(names.map(({ key }) => key)).size < names.length) throw usageError("one key is given twice");
-      const { madeOrProposed } = await import("../proposal/at-once.ts");
-      await madeOrProposed(invocation, options, { type: "name", names });
+      await submitChange(invocation, options, { kind: "reviewed", change: () => ({ type: "name", names }) });
     });
 }
 

@@ -13,10 +13,11 @@ import {
   PROPOSED_JSON,
   type ProposeOptions,
   withPropose,
+  withWait,
 } from "../proposal/options.ts";
+import { submitChange } from "../proposal/submit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
-import { withWait } from "../view/change.ts";
 
 interface PartyOptions extends ProposeOptions {
   readonly threshold?: number;
@@ -90,9 +91,8 @@ export function partyChangeCommands(io: Io): Command[] {
 async function changeParties(io: Io, command: Command, change: ProposedChange): Promise<void> {
   const invocation = invocationOf(io, command);
   const options = command.opts<PartyOptions>();
-  const { madeOrProposed } = await import("../proposal/at-once.ts");
   if (change.type !== "addParty") writeErr(io, await reading(invocation, options, unnamedClientsText));
-  await madeOrProposed(invocation, options, change);
+  await submitChange(invocation, options, { kind: "reviewed", change: () => change });
 }
 
 /** Nothing tells whose they are, so the party that leaves may hold their keys. */

@@ -5,10 +5,9 @@ import { shellPath } from "../../protocol/config/shell-words.ts";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { governed, invocationOf, READER_KEY_OPTION, reading } from "../proposal/connection.ts";
-import { forceOption, type ProposeOptions, withoutOption } from "../proposal/options.ts";
+import { forceOption, type ProposeOptions, withoutOption, withWait } from "../proposal/options.ts";
 import { type Io, writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
-import { withWait } from "../view/change.ts";
 
 const PROPOSAL_JSON =
   '{"id","state":"pending"|"approved"|"partly-done"|"done"|"void"|"expired"|"superseded","reason","approvals":[{"key","name","castMs"}],' +

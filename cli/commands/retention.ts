@@ -11,11 +11,11 @@ import { withKv } from "../cluster/session.ts";
 import { DEFAULT_TIMEOUT_MS, type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
-import { handedOn } from "../proposal/handing-on.ts";
-import { PROPOSED_JSON, type ProposeOptions, withPropose } from "../proposal/options.ts";
+import { PROPOSED_JSON, type ProposeOptions, settingCommand } from "../proposal/options.ts";
+import { type Outcome, submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { ADMIN_KEY_OPTION, administered, administratorsOf, SIGN_ONLY_OPTION } from "../view/administrators.ts";
+import { administratorsOf } from "../view/administrators.ts";
 
 const NO_CLIENT: readonly ErrorCode[] = ["KEY_FILE_UNREADABLE", "REFUSED", "NOT_PERMITTED"];
 
@@ -62,10 +62,8 @@ const limitOption = (name: keyof HistoryLimits, text: string): Option =>
   );
 
 function setCommand(io: Io): Command {
-  return withPropose(new Command("set"))
+  return settingCommand("set")
     .description("change how much history the cluster keeps")
-    .option(...ADMIN_KEY_OPTION)
-    .option(...SIGN_ONLY_OPTION)
     .addOption(limitOption("seconds", "the largest age of a change"))
     .addOption(limitOption("changes", "the largest number of changes"))
     .addOption(limitOption("bytes", "the largest size of all changes together"))
@@ -90,15 +88,16 @@ function setCommand(io: Io): Command {
       );
       if (Object.keys(named).length === 0) throw usageError("name a limit: --seconds, --changes or --bytes");
       const invocation = invocationOf(io, command);
-      const { globals, format, cluster } = invocation;
+      const { globals, cluster } = invocation;
       const all = seconds && changes && bytes ? { seconds, changes, bytes } : null;
       const next = async (): Promise<HistoryLimits> =>
         all ?? { ...(await limitsInForce(globals, io, { cluster, adminKey })), ...named };
-      if (await handedOn(invocation, options, async () => ({ type: "limitHistory", limits: await next() }))) return;
-      const limits = await administered({ globals, io, cluster, adminKey }, (administration) =>
-        all ? administration.limitHistory(all).then(() => all) : administration.changeHistory(next),
-      );
-      await writeOut(io, format === "json" ? `${JSON.stringify(limits)}\n` : `${historyText(limits)}\n`);
+      const outcomeOf = (limits: HistoryLimits): Outcome => ({ json: limits, text: historyText(limits) });
+      await submitChange(invocation, options, {
+        kind: "setting",
+        change: async () => ({ type: "limitHistory", limits: await next() }),
+        outcome: all ? outcomeOf(all) : (administration) => administration.changeHistory(next).then(outcomeOf),
+      });
     });
 }
 

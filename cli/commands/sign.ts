@@ -10,12 +10,11 @@ import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
 import { type Globals, helpTail } from "../input/globals.ts";
 import { invocationOf } from "../proposal/connection.ts";
-import { forceOption, type ProposeOptions, withoutOption } from "../proposal/options.ts";
+import { forceOption, type ProposeOptions, withoutOption, withWait } from "../proposal/options.ts";
 import { ask } from "../terminal/ask.ts";
 import { type Io, writeErr, writeOut, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
-import { handedOnText, withWait } from "../view/change.ts";
-import { orderIn, outdated, writeOrderFile } from "../view/order-file.ts";
+import { handedOnText, orderIn, outdated, writeOrderFile } from "../view/order-file.ts";
 import { listText, putInForce, stepsText } from "../view/set-addresses.ts";
 
 export function signCommand(io: Io): Command {

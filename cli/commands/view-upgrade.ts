@@ -10,7 +10,6 @@ import { knownAddresses } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
-import { encodeUpgrade } from "../../protocol/ordering/administration.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { askerFor } from "../cluster/asker.ts";
 import { followViews } from "../cluster/follow.ts";
@@ -19,13 +18,11 @@ import { DEFAULT_TIMEOUT_MS, helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf } from "../proposal/connection.ts";
 import { PROPOSED_JSON, type ProposeOptions, withoutOption, withPropose } from "../proposal/options.ts";
-import { warnOfVoiding } from "../proposal/voiding.ts";
-import { ask } from "../terminal/ask.ts";
+import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
-import { ADMIN_KEY_OPTION, administered, SIGN_ONLY_OPTION } from "../view/administrators.ts";
+import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
-import { signedTo } from "../view/sign-only.ts";
 
 const LOOK_AGAIN_MS = 200;
 
@@ -74,43 +71,38 @@ export function upgradeCommand(io: Io): Command {
       const before = levels.inForce ?? FOUNDING_LEVEL;
       const { signOnly } = options;
       const to = options.to ?? Math.min(LEVEL_NEWEST, signOnly === undefined ? LEVEL_NEWEST : before + 1);
-      const say = (applied: boolean): string => {
-        const change = {
-          change: "raise the level",
-          applied,
-          before: { level: before },
-          after: { level: Math.max(before, to) },
-        };
-        if (format === "json") return `${JSON.stringify(change)}\n`;
-        return applied ? `level ${to}\n` : planText({ before, to }, options.without);
+      const json = {
+        change: "raise the level",
+        applied: false,
+        before: { level: before },
+        after: { level: Math.max(before, to) },
       };
-      if (before >= to) {
-        await writeOut(io, format === "json" ? say(false) : `level ${before} is in force: nothing to do\n`);
-        return;
-      }
-      if (options.propose) {
-        const { proposed } = await import("../proposal/voting.ts");
-        return await proposed(invocation, options, () => ({ type: "upgrade", to }));
-      }
-      requireEverybody(view, levels, { level: to, without: options.without ?? [] });
-      if (options.dryRun) return await writeOut(io, say(false));
-      writeErr(io, planText({ before, to }, options.without));
-      const step = { type: "upgrade", body: encodeUpgrade(before + 1) } as const;
-      if (signOnly !== undefined && to > before + 1)
-        throw usageError("--sign-only raises one level at a time; use --propose");
-      if (signOnly === undefined) await warnOfVoiding(invocation, options, () => [step]);
-      if (!options.yes) await ask(io, [`raise the level from ${before} to ${to}, which cannot be undone`]);
-      if (signOnly !== undefined) return await signedTo(signOnly, { ...options, globals, io }, step);
-      await administered({ globals, io, cluster, adminKey: options.adminKey }, async (administration) => {
-        for (let level = before + 1; level <= to; level++) {
-          // A failed request may still have taken effect; the members' reports tell.
-          const done = (): Promise<boolean> => reached(network, view, { level, timeoutMs });
-          await administration.upgrade(level).catch(async (error: unknown) => {
-            if (!(error instanceof QuorateError) || !(await done())) throw error;
-          });
-        }
+      const say = (text: string): Promise<void> => writeOut(io, format === "json" ? `${JSON.stringify(json)}\n` : text);
+      if (before >= to) return await say(`level ${before} is in force: nothing to do\n`);
+      await submitChange(invocation, options, {
+        kind: "setting",
+        change: () => ({ type: "upgrade", to }),
+        level: before,
+        async preview() {
+          requireEverybody(view, levels, { level: to, without: options.without ?? [] });
+          const plan = planText({ before, to }, options.without);
+          if (options.dryRun) return await say(plan);
+          writeErr(io, plan);
+          if (signOnly !== undefined && to > before + 1)
+            throw usageError("--sign-only raises one level at a time; use --propose");
+        },
+        question: `raise the level from ${before} to ${to}, which cannot be undone`,
+        async outcome(administration) {
+          for (let level = before + 1; level <= to; level++) {
+            // A failed request may still have taken effect; the members' reports tell.
+            await administration.upgrade(level).catch(async (error: unknown) => {
+              if (!(error instanceof QuorateError) || !(await reached(network, view, { level, timeoutMs })))
+                throw error;
+            });
+          }
+          return { json: { ...json, applied: true }, text: `level ${to}` };
+        },
       });
-      await writeOut(io, say(true));
     });
 }
 

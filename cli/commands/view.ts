@@ -1,16 +1,17 @@
 /** `kv view`: shows the members of the cluster, and lets administrators change them after seeing the effects. */
 
 import { Command, Option } from "commander";
-import { type ClusterChoice, knownAddresses } from "../../client/files/known-cluster.ts";
-import type { ReviewContext } from "../../client/governance/review.ts";
-import type { KeyName, ProposedChange } from "../../client/governance/steps.ts";
+import { knownAddresses } from "../../client/files/known-cluster.ts";
+import type { KeyName, MembershipChange } from "../../client/governance/steps.ts";
+import type { Digest } from "../../protocol/base/bytes.ts";
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { parseJoinFile, parseRotationFile } from "../../protocol/config/member-file.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
-import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import type { Address } from "../../protocol/membership/reconfiguration.ts";
+import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { askerFor } from "../cluster/asker.ts";
 import { networkOf, withKv } from "../cluster/session.ts";
 import { chooseCluster, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
@@ -18,7 +19,7 @@ import { parseHost } from "../input/hosts.ts";
 import { integerIn } from "../input/numbers.ts";
 import { readJson, signKeyIn } from "../input/public-keys.ts";
 import { invocationOf } from "../proposal/connection.ts";
-import { NAME_NEEDS_PROPOSAL } from "../proposal/handing-on.ts";
+import { knownMember } from "../proposal/keys.ts";
 import {
   dropOldClientsOption,
   forceOption,
@@ -26,11 +27,13 @@ import {
   type ProposeOptions,
   parseName,
   withPropose,
+  withWait,
 } from "../proposal/options.ts";
-import { contextIfTold, warnOfVoiding } from "../proposal/voiding.ts";
+import { submitChange } from "../proposal/submit.ts";
+import { parseValidityMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { applied, changeCommand, type Intent, unattended, withWait } from "../view/change.ts";
+import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 import { levelsAmong, statusesOf } from "../view/levels.ts";
 import { plainClientsAmong } from "../view/plain-clients.ts";
 import { setAddressesCommand } from "../view/set-addresses.ts";
@@ -120,57 +123,45 @@ function unlessRefused(error: unknown): void {
 const replicaId = integerIn({ min: 0, max: 65_535 });
 
 interface Options extends ProposeOptions {
-  readonly name?: string | readonly string[];
+  readonly name?: string;
 }
 
 function proposable(name: string, description: string, examples: readonly string[]): Command {
-  return withPropose(changeCommand(name, description, examples)).addOption(forceOption());
+  const command = new Command(name)
+    .description(description)
+    .option(...ADMIN_KEY_OPTION)
+    .option("--dry-run", "show what the change would do, but do not make it")
+    .option("--yes", "do not ask for confirmation")
+    .option(
+      "--valid-for <duration>",
+      "how long the signed change is valid (default: 10m; with --propose 7d, with --sign-only 24h; at most 30d)",
+      parseValidityMs,
+    )
+    .option(...SIGN_ONLY_OPTION)
+    .addHelpText(
+      "after",
+      helpTail({
+        json:
+          '{"change":"add replica 4 at …","applied":true,"before":{"view":0,"n":4,"f":1,"quorum":3,"mayStop":1},' +
+          '"after":{…}}; with --dry-run "applied":false; with --sign-only {"file","signatures":1,"needed":2}; ' +
+          "with --propose as kv proposal show",
+        examples,
+      }),
+    );
+  return withPropose(command).addOption(forceOption());
 }
 
 function withReadiness(command: Command): Command {
   return withWait(command).addOption(dropOldClientsOption());
 }
 
-/** Proposes the change, or makes it with the keys at hand. */
-async function changed(
-  io: Io,
-  command: Command,
-  options: Options,
-  intentOf: (cluster: ClusterChoice) => Intent,
-): Promise<void> {
+function submit(io: Io, command: Command, change: (view: View) => MembershipChange): Promise<void> {
   const invocation = invocationOf(io, command, ["simple", "table", "json"]);
-  const intent = intentOf(invocation.cluster);
-  const { names = [] } = intent;
-  const changeIn = (view: View): ProposedChange => {
-    const change = intent.change(view, null);
-    if (change.type === "administrators") return { ...change, names };
-    return "member" in change ? { ...change, name: names[0]?.name } : change;
-  };
-  if (options.propose) {
-    const { proposed } = await import("../proposal/voting.ts");
-    return await proposed(invocation, options, changeIn);
-  }
-  if (options.signOnly !== undefined && names.length > 0) throw usageError(NAME_NEEDS_PROPOSAL);
-  if (options.signOnly !== undefined) return await applied(io, command, options, intent);
-  const { stepsOf } = await import("../../client/governance/steps.ts");
-  const unnamed = { level: 0, names: new Map(), clients: { open: false, clients: [] } };
-  await warnOfVoiding(invocation, options, (view) => stepsOf(nodeCrypto, changeIn(view), { view, ...unnamed }));
-  const rotates = intent.joins !== null && !intent.invited;
-  const kept = rotates ? keptName(await contextIfTold(invocation, options), intent) : names;
-  await applied(io, command, options, { ...intent, names: kept });
-}
-
-/** A replica's new key gets the name of its old one. */
-function keptName(context: ReviewContext | null, { joins }: Intent): KeyName[] {
-  if (!context || !joins) return [];
-  const view = context.chain.newest;
-  const member = joins(view);
-  return namesOf([member.signKey], context.names.get(hex(knownMember(view, member.id).signKey)));
+  return submitChange(invocation, command.opts(), { kind: "membership", change });
 }
 
 /** @throws CommandExit (usage) unless there is one name for each key, or none */
-function namesOf(keys: readonly Uint8Array[], given: Options["name"]): KeyName[] {
-  const names = [given ?? []].flat();
+function namesOf(keys: readonly Uint8Array[], names: readonly string[] = []): KeyName[] {
   if (names.length > 0 && names.length !== keys.length) {
     throw usageError(`--name has ${names.length} names for ${keys.length} keys; give one for each key, in their order`);
   }
@@ -185,25 +176,16 @@ function addCommand(io: Io): Command {
   )
     .argument("<join.json>", "the file that kv init --join wrote for it")
     .addOption(nameOption("the new replica"))
-    .action((path: string, options: Options, command: Command) =>
-      changed(io, command, options, (cluster) => {
-        const member = joining(path, cluster);
-        return {
-          change: (_, ready) => ({ type: "add", member, ready }),
-          joins: () => member,
-          invited: true,
-          names: namesOf([member.signKey], options.name),
-        };
-      }),
-    );
+    .action((path: string, { name }: Options, command: Command) => {
+      const { member } = readMemberFile(command, path, parseJoinFile);
+      return submit(io, command, () => ({ type: "add", member, name }));
+    });
 }
 
 function removeCommand(io: Io): Command {
   return proposable("remove", "remove a replica", ["kv view remove 4"])
     .argument("<id>", "id of the replica", replicaId)
-    .action((id: ReplicaId, options: Options, command: Command) =>
-      changed(io, command, options, () => unattended(() => ({ type: "remove", id }))),
-    );
+    .action((id: ReplicaId, _: Options, command: Command) => submit(io, command, () => ({ type: "remove", id })));
 }
 
 function replaceCommand(io: Io): Command {
@@ -213,32 +195,16 @@ function replaceCommand(io: Io): Command {
     .argument("<id>", "id of the replica to remove", replicaId)
     .argument("<join.json>", "the file that kv init --join wrote for the new replica")
     .addOption(nameOption("the new replica"))
-    .action((id: ReplicaId, path: string, options: Options, command: Command) =>
-      changed(io, command, options, (cluster) => {
-        const member = joining(path, cluster);
-        return {
-          change: (_, ready) => ({ type: "replace", id, member, ready }),
-          joins: () => member,
-          invited: true,
-          names: namesOf([member.signKey], options.name),
-        };
-      }),
-    );
+    .action((id: ReplicaId, path: string, { name }: Options, command: Command) => {
+      const { member } = readMemberFile(command, path, parseJoinFile);
+      return submit(io, command, () => ({ type: "replace", id, member, name }));
+    });
 }
 
 function setFCommand(io: Io): Command {
   return proposable("set-f", "set how many faulty replicas the cluster tolerates", ["kv view set-f 2 --dry-run"])
     .argument("<f>", "at most (n-1)/3; in cft mode at most (n-1)/2", integerIn({ min: 0, max: 63 }))
-    .action((f: number, options: Options, command: Command) =>
-      changed(io, command, options, () => unattended(() => ({ type: "setF", f }))),
-    );
-}
-
-interface AddressOptions extends Options {
-  readonly host?: string;
-  readonly clientPort?: number;
-  readonly peerPort?: number;
-  readonly adminPort?: number;
+    .action((f: number, _: Options, command: Command) => submit(io, command, () => ({ type: "setF", f })));
 }
 
 function setAddressCommand(io: Io): Command {
@@ -249,20 +215,11 @@ function setAddressCommand(io: Io): Command {
     .addOption(new Option("--client-port <port>", "port for clients").argParser(port))
     .addOption(new Option("--peer-port <port>", "port for the other replicas").argParser(port))
     .addOption(new Option("--admin-port <port>", "port for operators").argParser(port))
-    .action((id: ReplicaId, options: AddressOptions, command: Command) =>
-      changed(io, command, options, () =>
-        unattended((view) => {
-          const { host, clientPort, peerPort, adminPort } = knownMember(view, id);
-          const { host: newHost = host, clientPort: clients = clientPort, peerPort: peers = peerPort } = options;
-          const address = {
-            host: newHost,
-            clientPort: clients,
-            peerPort: peers,
-            adminPort: options.adminPort ?? adminPort,
-          };
-          return { type: "setAddress", id, address };
-        }),
-      ),
+    .action((id: ReplicaId, options: Partial<Address>, command: Command) =>
+      submit(io, command, (view) => {
+        const { host, clientPort, peerPort, adminPort } = { ...knownMember(view, id), ...options };
+        return { type: "setAddress", id, address: { host, clientPort, peerPort, adminPort } };
+      }),
     );
 }
 
@@ -273,20 +230,14 @@ function rotateKeyCommand(io: Io): Command {
     ]),
   )
     .argument("<rotate.json>", "the file with its new public keys")
-    .action((path: string, options: Options, command: Command) =>
-      changed(io, command, options, (cluster) => {
-        const { replica: id, cluster: theirs, signKey, boxKey } = parseRotationFile(readJson(path), path);
-        refuseForeign(path, theirs === clusterOf(nodeCrypto, cluster.file).id);
-        return {
-          change: (_, ready) => ({ type: "rotateKey", id, signKey, boxKey, ready }),
-          joins: (view) => ({ ...knownMember(view, id), signKey, boxKey }),
-          invited: false,
-        };
-      }),
-    );
+    .action((path: string, _: Options, command: Command) => {
+      const { replica, signKey, boxKey } = readMemberFile(command, path, parseRotationFile);
+      return submit(io, command, (view) => ({ type: "rotateKey", id: knownMember(view, replica).id, signKey, boxKey }));
+    });
 }
 
-interface AdministratorsOptions extends Options {
+interface AdministratorsOptions {
+  readonly name?: readonly string[];
   readonly threshold?: number;
 }
 
@@ -309,47 +260,24 @@ function setAdministratorsCommand(io: Io): Command {
         (name, earlier: readonly string[] | undefined) => [...(earlier ?? []), parseName(name)],
       ),
     )
-    .action((words: readonly string[], options: AdministratorsOptions, command: Command) =>
-      changed(io, command, options, () => {
-        const given = words.map(signKeyIn);
-        const keys = administratorKeys(given);
-        const intent = unattended((view) => ({
-          type: "administrators",
-          keys,
-          threshold: options.threshold ?? view.administratorThreshold,
-        }));
-        return { ...intent, names: namesOf(given, options.name) };
-      }),
-    );
-}
-
-/** In ascending order. @throws CommandExit (usage) */
-function administratorKeys(given: readonly Uint8Array[]): readonly Uint8Array[] {
-  const keys = new Map(given.map((key) => [latin1(key), key]));
-  if (keys.size < given.length) throw usageError("the same key is given twice");
-  if (keys.size > ADMINISTRATORS_MAX) throw usageError(`there are at most ${ADMINISTRATORS_MAX} administrators`);
-  return [...keys.entries()].sort(([a], [b]) => (a < b ? -1 : 1)).map(([, key]) => key);
-}
-
-/** @throws QuorateError REFUSED */
-function knownMember(view: View, id: ReplicaId): Member {
-  const member = memberOf(view, id);
-  if (member) return member;
-  const ids = view.members.map((other) => other.id).join(", ");
-  throw new QuorateError("REFUSED", `replica ${id} is not a member; the members are ${ids}`, {
-    reason: "NOT_A_MEMBER",
-  });
+    .action((words: readonly string[], { name, threshold }: AdministratorsOptions, command: Command) => {
+      const keys = words.map(signKeyIn);
+      if (new Set(keys.map(latin1)).size < keys.length) throw usageError("the same key is given twice");
+      if (keys.length > ADMINISTRATORS_MAX) throw usageError(`there are at most ${ADMINISTRATORS_MAX} administrators`);
+      const names = namesOf(keys, name);
+      return submit(io, command, () => ({ type: "administrators", keys, threshold, names }));
+    });
 }
 
 /** @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, CLUSTER_MISMATCH */
-function joining(path: string, cluster: ClusterChoice): Member {
-  const { cluster: theirs, member } = parseJoinFile(readJson(path), path);
-  refuseForeign(path, theirs === clusterOf(nodeCrypto, cluster.file).id);
-  return member;
-}
-
-function refuseForeign(path: string, ours: boolean): void {
-  if (ours) return;
+function readMemberFile<T extends { readonly cluster: Digest }>(
+  command: Command,
+  path: string,
+  parse: (text: string, path: string) => T,
+): T {
+  const { id } = clusterOf(nodeCrypto, chooseCluster(globalsOf(command)).file);
+  const file = parse(readJson(path), path);
+  if (file.cluster === id) return file;
   throw new QuorateError("CLUSTER_MISMATCH", `${path} was made for another cluster; name a file of this cluster`, {
     path,
   });

@@ -4,14 +4,13 @@ import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import type { Command } from "commander";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
-import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
+import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import type { Governance } from "../../client/governance/governance.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
-import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { networkOf } from "../cluster/session.ts";
-import { chooseCluster, DEFAULT_TIMEOUT_MS, type Globals, globalsOf, requireFormat } from "../input/globals.ts";
+import { chooseCluster, type Globals, globalsOf, requireFormat } from "../input/globals.ts";
 import type { Format, Io } from "../terminal/io.ts";
+import { sessionOptionsOf } from "../view/administrators.ts";
 
 /** One run of a command. */
 export interface Invocation {
@@ -33,19 +32,12 @@ export function invocationOf(io: Io, command: Command, formats: readonly Format[
 }
 
 export async function governed<T>(
-  { io, globals, cluster }: Invocation,
+  invocation: Invocation,
   identity: Identity,
   use: (governance: Governance) => Promise<T>,
 ): Promise<T> {
   const { Governance } = await import("../../client/governance/governance.ts");
-  const governance = await Governance.open({
-    cluster: cluster.file,
-    identity,
-    crypto: nodeCrypto,
-    transport: (await networkOf(io)).transport,
-    timeoutMs: globals.timeout ?? DEFAULT_TIMEOUT_MS,
-    views: viewStoreOf(cluster),
-  });
+  const governance = await Governance.open({ ...(await sessionOptionsOf(invocation)), identity });
   try {
     return await use(governance);
   } finally {

@@ -1,6 +1,8 @@
-/** Finds the key or client that a user means by a name, or by the digits that are shown beside a name. */
+/** Finds the key, client or member that a user means by an id, a name, or by the digits that are shown beside a name. */
 
+import { QuorateError } from "../../protocol/base/errors.ts";
 import { isName, shownName } from "../../protocol/governance/names.ts";
+import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { usageError } from "../terminal/exit.ts";
 
 export const WHOLE_KEY = /^[0-9a-f]{64}$/;
@@ -28,4 +30,14 @@ export function keyMeant(
   if (others.length === 0) return first;
   const all = [first, ...others].map((key) => `${shownName(names.get(key), key)} ${key}`).join(", ");
   throw usageError(`${word} can mean several; give the 64 digits of one: ${all}`);
+}
+
+/** @throws QuorateError REFUSED */
+export function knownMember(view: View, id: ReplicaId): Member {
+  const member = memberOf(view, id);
+  if (member) return member;
+  const ids = view.members.map((other) => other.id).join(", ");
+  throw new QuorateError("REFUSED", `replica ${id} is not a member; the members are ${ids}`, {
+    reason: "NOT_A_MEMBER",
+  });
 }

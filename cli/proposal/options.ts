@@ -1,14 +1,16 @@
 /** The options with which a command of an administrator makes a proposal instead of the change. */
 
-import { type Command, InvalidArgumentError, Option } from "commander";
+import { Command, InvalidArgumentError, Option } from "commander";
 import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { integerIn } from "../input/numbers.ts";
-import { parseValidityMs } from "../terminal/duration.ts";
+import { parseDurationMs, parseValidityMs } from "../terminal/duration.ts";
 import { usageError } from "../terminal/exit.ts";
+import { ADMIN_KEY_OPTION, SIGN_ONLY_OPTION } from "../view/administrators.ts";
 
 export interface ProposeOptions {
   readonly adminKey?: readonly string[];
+  readonly name?: string | readonly string[];
   readonly propose?: true;
   readonly note?: string;
   readonly validFor?: number;
@@ -43,6 +45,18 @@ export function withPropose(command: Command): Command {
   });
 }
 
+/** A command that changes a client's rights or a setting. */
+export function settingCommand(name: string): Command {
+  return withPropose(new Command(name))
+    .option(...ADMIN_KEY_OPTION)
+    .option(...SIGN_ONLY_OPTION)
+    .hook("preAction", (command) => {
+      const { validFor, propose, signOnly } = command.opts<ProposeOptions>();
+      if (validFor === undefined || propose || signOnly !== undefined) return;
+      throw usageError("--valid-for can be used only with --propose or --sign-only");
+    });
+}
+
 /** @throws InvalidArgumentError */
 export function parseName(text: string): string {
   if (isName(text)) return text;
@@ -73,4 +87,12 @@ export function withoutOption(): Option {
     "--without <id...>",
     "to raise the level: replicas that are stopped and will start again with the new release; at most f",
   ).argParser((id, earlier: readonly ReplicaId[] | undefined) => [...(earlier ?? []), parse(id)]);
+}
+
+export function withWait(command: Command): Command {
+  return command.option(
+    "--wait <duration>",
+    "how long to wait until the replica is ready (default: 10m)",
+    parseDurationMs,
+  );
 }

@@ -1,47 +1,32 @@
 /** `kv sign` for a statement of `--sign-only`. The signer sees what an approver of a proposal sees. */
 
-import { askerOf } from "../../client/admin/admin-port.ts";
-import type { Network } from "../../client/admin/network.ts";
-import type { ViewAdministration } from "../../client/admin/view-administration.ts";
 import { descriptionLines } from "../../client/governance/describe.ts";
 import { type Review, requireApprovable, validityText } from "../../client/governance/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { reachedView } from "../../protocol/membership/address-list.ts";
 import { awaitsReady, decodeInvitation, decodeReconfiguration } from "../../protocol/membership/reconfiguration.ts";
-import { encodeSignedStatement, type SignedStatement } from "../../protocol/ordering/administration.ts";
-import { networkOf } from "../cluster/session.ts";
+import type { SignedStatement } from "../../protocol/ordering/administration.ts";
 import { ask } from "../terminal/ask.ts";
 import { writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
-import { administratorsOf } from "../view/administrators.ts";
-import { administrationOf, handedOnText, type Intent, readyFor } from "../view/change.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
-import { outdated, writeOrderFile } from "../view/order-file.ts";
+import { handedOnText, outdated, writeOrderFile } from "../view/order-file.ts";
 import { type Invocation, reading } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
+import { awaitReady, type Signing, withSigning } from "./signing.ts";
 import { presentAccess, summaryOf } from "./summary.ts";
 import { linesText, printReview } from "./text.ts";
 import { contextIfTold, reviewOfSteps } from "./voiding.ts";
-
-interface Signing {
-  readonly invocation: Invocation;
-  readonly administration: ViewAdministration;
-  readonly network: Network;
-  readonly options: ProposeOptions;
-}
 
 export async function signStatementFile(
   invocation: Invocation,
   { path, statement }: { readonly path: string; readonly statement: SignedStatement },
   options: ProposeOptions,
 ): Promise<void> {
-  const { io, globals, cluster, format } = invocation;
-  const administrators = await administratorsOf(cluster, options.adminKey);
-  const network = await networkOf(io, askerOf(cluster.file.clusterId, administrators[0]));
-  const administration = await administrationOf({ globals, cluster, network, options, administrators, partial: true });
-  try {
+  const { io, globals, format } = invocation;
+  await withSigning(invocation, { ...options, signOnly: path }, async (signing) => {
+    const { administration, network } = signing;
     const { view, known } = administration;
-    const signing = { invocation, administration, network, options };
     const review = await reviewed(signing, statement, path);
     const { number, notAfterMs, steps, warnings, raisesLevelTo: level } = review;
     const text = linesText([
@@ -65,11 +50,10 @@ export async function signStatementFile(
     if (signed.signatures.length < view.administratorThreshold) {
       return await writeVerbatim(io, handedOnText(path, view, { ...signed, io, globals }));
     }
-    const said = signed.type === "invite" ? await invite(signing, signed) : await administration.order(signed);
-    await writeOut(io, `${format === "json" ? JSON.stringify({ done: true }) : (said ?? "done")}\n`);
-  } finally {
-    await administration.close();
-  }
+    if (signed.type !== "invite") await administration.order(signed);
+    const said = signed.type === "invite" ? await invite(signing, signed) : "done";
+    await writeOut(io, `${format === "json" ? JSON.stringify({ done: true }) : said}\n`);
+  });
 }
 
 /**
@@ -109,13 +93,8 @@ async function reviewed(
 }
 
 /** Members forget an invitation when they restart, so it is repeated until the replica has the state. */
-async function invite(
-  { invocation, administration, network, options }: Signing,
-  signed: SignedStatement,
-): Promise<string> {
+async function invite(signing: Signing, signed: SignedStatement): Promise<string> {
   const { member } = decodeInvitation(signed.body);
-  const intent: Intent = { change: (_, ready) => ({ type: "add", member, ready }), joins: () => member, invited: true };
-  const waiting = { administration, network, intent, waitMs: options.wait, replan: async () => {} };
-  await readyFor(invocation.io, { ...waiting, invitation: encodeSignedStatement(signed) });
+  await awaitReady(signing, { type: "add", member, ready: null }, { invitation: signed });
   return `replica ${member.id} has the state; now run kv view add or kv view replace with --sign-only again, and pass that file round`;
 }

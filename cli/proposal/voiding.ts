@@ -3,11 +3,15 @@
 import { knownView } from "../../client/files/known-cluster.ts";
 import type { Review, ReviewContext } from "../../client/governance/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import { writeErr } from "../terminal/io.ts";
 import { type Invocation, reading } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
+
+/** For steps that are built without asking the cluster. Those of the founding level are valid at every level. */
+export const NO_CONTEXT = { level: FOUNDING_LEVEL, names: new Map(), clients: { open: false, clients: [] } };
 
 /** Null if the cluster does not tell, as released replicas do not. The change itself will report a real problem. */
 export async function contextIfTold(invocation: Invocation, options: ProposeOptions): Promise<ReviewContext | null> {
@@ -36,8 +40,9 @@ export async function reviewOfSteps(
 export async function warnOfVoiding(
   invocation: Invocation,
   options: ProposeOptions,
-  stepsIn: (view: View) => readonly Step[] | Promise<readonly Step[]>,
+  stepsIn: (view: View) => Promise<readonly Step[]>,
 ): Promise<void> {
+  if (options.signOnly !== undefined) return;
   const { administratorThreshold } = await knownView(invocation.cluster);
   if (administratorThreshold === 1 || (options.adminKey?.length ?? 1) < administratorThreshold) return;
   const context = await contextIfTold(invocation, options);

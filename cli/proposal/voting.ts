@@ -38,10 +38,10 @@ export interface Voting {
 class OnlyShown extends Error {}
 
 /** Typing the change is consent, so without a terminal there is no question, unless the change is made at once. */
-export async function proposed(
+export async function propose(
   invocation: Invocation,
   options: ProposeOptions,
-  changeIn: (view: View) => ProposedChange,
+  changeIn: (view: View) => ProposedChange | Promise<ProposedChange>,
 ): Promise<void> {
   const { io } = invocation;
   const [identity, ...others] = await administratorsOf(invocation.cluster, options.adminKey);
@@ -63,7 +63,7 @@ export async function proposed(
       }
     };
     const { note, validFor: validMs, dropOldClients, force } = options;
-    const change = changeIn(governance.view);
+    const change = await changeIn(governance.view);
     try {
       const info = await governance.propose(change, { note, validMs, dropOldClients, force, confirm, finish: false });
       await concluded(voting, await approvedBy(others, voting, info));

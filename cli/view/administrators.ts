@@ -5,11 +5,14 @@
 
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
+import type { AdminSessionOptions } from "../../client/admin/admin-session.ts";
 import type { Administration } from "../../client/admin/administration.ts";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
 import { type ClusterChoice, viewStoreOf } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
 import { networkOf } from "../cluster/session.ts";
 import { DEFAULT_TIMEOUT_MS, type Globals } from "../input/globals.ts";
 import type { Io } from "../terminal/io.ts";
@@ -47,32 +50,43 @@ export async function administratorsOf(
   return (await Promise.all(files.map(readIdentityFile))) as [Identity, ...Identity[]];
 }
 
-export async function administered<T>(
-  {
-    globals,
-    io,
-    cluster,
-    adminKey,
-  }: {
-    readonly globals: Globals;
-    readonly io: Io;
-    readonly cluster: ClusterChoice;
-    readonly adminKey: readonly string[] | undefined;
-  },
-  use: (administration: Administration) => Promise<T>,
-): Promise<T> {
-  const administrators = await administratorsOf(cluster, adminKey);
-  const { connectAdministration } = await import("../../client/index.ts");
-  const administration = await connectAdministration({
+interface Caller {
+  readonly globals: Globals;
+  readonly io: Io;
+  readonly cluster: ClusterChoice;
+}
+
+export async function sessionOptionsOf({ globals, io, cluster }: Caller): Promise<AdminSessionOptions> {
+  return {
     cluster: cluster.file,
-    administrators,
-    timeoutMs: globals.timeout ?? DEFAULT_TIMEOUT_MS,
+    crypto: nodeCrypto,
     transport: (await networkOf(io)).transport,
+    timeoutMs: globals.timeout ?? DEFAULT_TIMEOUT_MS,
     views: viewStoreOf(cluster),
-  });
+  };
+}
+
+export async function administered<T>(
+  caller: Caller,
+  adminKey: readonly string[] | undefined,
+  use: (administration: Administration) => T | Promise<T>,
+): Promise<T> {
+  const administrators = await administratorsOf(caller.cluster, adminKey);
+  const { Administration } = await import("../../client/admin/administration.ts");
+  const administration = await Administration.open({ ...(await sessionOptionsOf(caller)), administrators });
   try {
     return await use(administration);
   } finally {
     await administration.close();
   }
+}
+
+export function orderSteps(
+  caller: Caller,
+  adminKey: readonly string[] | undefined,
+  steps: readonly Step[],
+): Promise<void> {
+  return administered(caller, adminKey, async (administration) => {
+    for (const step of steps) await administration.order(step);
+  });
 }

@@ -9,6 +9,7 @@ import { systemCause } from "../../files/system-cause.ts";
 import { type Digest, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { jsonFileText } from "../../protocol/config/file-text.ts";
+import { shellPath } from "../../protocol/config/shell-words.ts";
 import {
   decodeAddressList,
   encodeAddressList,
@@ -20,7 +21,11 @@ import {
   encodeSignedStatement,
   type SignedStatement,
 } from "../../protocol/ordering/administration.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import type { Globals } from "../input/globals.ts";
+import { programWord, sameCluster } from "../input/pasted.ts";
 import { usageError } from "../terminal/exit.ts";
+import { type Io, writeVerbatim } from "../terminal/io.ts";
 
 /** Default validity of such a statement: long enough to pass the file round. */
 export const HANDED_ROUND_MS = 24 * 60 * 60_000;
@@ -81,4 +86,31 @@ export function orderIn(bytes: Uint8Array, path: string, cluster: Digest): Order
   });
   if (isRejection(order)) throw invalid;
   return order;
+}
+
+export function handedOnText(
+  file: string,
+  { administratorThreshold: needed }: View,
+  options: { readonly signatures: readonly unknown[]; readonly io: Io; readonly globals: Globals },
+): string {
+  const { signatures, io, globals } = options;
+  const have = signatures.length;
+  if (globals.output === "json") return `${JSON.stringify({ file, signatures: have, needed })}\n`;
+  const sign = `${programWord("kv", io)} sign ${shellPath(file)}`;
+  const todo =
+    have < needed
+      ? `give it to another administrator, who runs: ${sign}`
+      : `these are enough; to make the change, run: ${sign}${sameCluster(globals)}`;
+  return `${file} has ${have} of the ${needed} signatures that it needs; ${todo}\n`;
+}
+
+/** Writes the file, and says who signs next. */
+export function writeStatementFile(
+  { io, globals }: { readonly io: Io; readonly globals: Globals },
+  path: string,
+  view: View,
+  signed: SignedStatement,
+): Promise<void> {
+  writeOrderFile(path, view.cluster, { type: "statement", signed });
+  return writeVerbatim(io, handedOnText(path, view, { ...signed, io, globals }));
 }

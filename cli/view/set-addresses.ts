@@ -32,8 +32,7 @@ import { programWord, sameCluster } from "../input/pasted.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
-import { handedOnText } from "./change.ts";
-import { writeOrderFile } from "./order-file.ts";
+import { handedOnText, writeOrderFile } from "./order-file.ts";
 
 interface Options {
   readonly adminKey?: readonly string[];

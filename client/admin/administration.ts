@@ -5,47 +5,29 @@
 
 import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, QuorateError } from "../../protocol/base/errors.ts";
-import { SINCE } from "../../protocol/base/levels.ts";
+import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import { CLIENTS_MAX, HISTORY_LIMITS, UPGRADE_VALID_MS } from "../../protocol/base/limits.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { type Identity, PUBLIC_KEYS_BYTES } from "../../protocol/crypto/identity.ts";
-import { encodeNaming, isName, NAME_RULE } from "../../protocol/governance/names.ts";
-import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
-import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
-import { encodeUpgrade, type StatementType, signStatement } from "../../protocol/ordering/administration.ts";
-import {
-  decodeListingPage,
-  encodeGrant,
-  encodeListing,
-  encodeRevocation,
-  type ListedClient,
-  type Listing,
-} from "../../protocol/ordering/grants.ts";
-import { encodeMove, moveFault } from "../../protocol/ordering/move.ts";
-import { encodeClientEncryption, encodeClientLimit, encodeRetention } from "../../protocol/ordering/settings.ts";
+import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import { encodeStep, STATEMENTS } from "../../protocol/governance/statements.ts";
+import type { Statement } from "../../protocol/ordering/administration.ts";
+import { signStatement } from "../../protocol/ordering/administration.ts";
+import { decodeListingPage, type ListedClient, type Listing } from "../../protocol/ordering/grants.ts";
+import { moveFault } from "../../protocol/ordering/move.ts";
 import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
 import { boundOf } from "../base/arguments.ts";
 import { pause } from "../base/cancelling.ts";
-import { systemClock } from "../base/clock.ts";
 import type { CallOptions, HistoryLimits, Key } from "../base/kv-types.ts";
-import type { Clock, Transport } from "../base/ports.ts";
+import type { Clock } from "../base/ports.ts";
 import { levelTooLow, unexpected } from "../base/results.ts";
-import { storedViews, type ViewStore } from "../connections/view-follower.ts";
-import { SessionNumbers } from "../requests/session-opening.ts";
-import { followToNewest } from "../session/newest-view.ts";
-import { Session } from "../session/session.ts";
-import {
-  areAdministrators,
-  notAdministrators,
-  requireAdministrators,
-  signersOf,
-  submitStatement,
-} from "./statements.ts";
+import type { Session } from "../session/session.ts";
+import { type AdminSession, type AdminSessionOptions, openAdminSession } from "./admin-session.ts";
+import { areAdministrators, requireAdministrators, signersOf, submitStatement } from "./statements.ts";
 
 /** A statement is valid for the time-out of the call plus this, in the cluster's time. */
 const VALID_MS = 60_000;
-const TIMEOUT_MS = 5_000;
 const ATTEMPTS_MAX = 8;
 /** How often `moveLeader` looks at what the replicas have told. This sends nothing. */
 const LOOK_MS = 5;
@@ -97,19 +79,10 @@ export interface LeaderMove {
   readonly leader: number;
 }
 
-export interface AdministrationOptions {
-  readonly cluster: ClusterFile;
+export interface AdministrationOptions extends AdminSessionOptions {
   /** At least `administratorThreshold` keys. The client connects with the first. */
   readonly administrators: readonly Identity[];
-  readonly crypto: Crypto;
-  readonly transport: Transport;
-  readonly clock?: Clock | undefined;
-  readonly timeoutMs?: number | undefined;
-  readonly sessionNumbers?: SessionNumbers | undefined;
-  readonly views?: ViewStore | undefined;
 }
-
-const processNumbers = new SessionNumbers();
 
 /**
  * A connection with the keys of administrators, which grants rights and changes settings. `connectAdministration` opens
@@ -117,34 +90,15 @@ const processNumbers = new SessionNumbers();
  */
 export class Administration implements AsyncDisposable {
   readonly #options: AdministrationOptions;
-  readonly #cluster: ReturnType<typeof clusterOf>;
   readonly #session: Session;
   readonly #timeoutMs: number;
   readonly #clock: Clock;
 
-  private constructor(
-    options: AdministrationOptions,
-    cluster: ReturnType<typeof clusterOf>,
-    { first, known }: { readonly first: Identity; readonly known: KnownAddresses },
-  ) {
-    const { crypto, transport, clock = systemClock(), timeoutMs = TIMEOUT_MS } = options;
+  private constructor(options: AdministrationOptions, { session, clock, timeoutMs }: AdminSession) {
     this.#options = options;
-    this.#cluster = cluster;
+    this.#session = session;
     this.#timeoutMs = timeoutMs;
     this.#clock = clock;
-    const numbers = options.sessionNumbers ?? processNumbers;
-    this.#session = new Session({
-      cluster,
-      identity: first,
-      crypto,
-      transport,
-      clock,
-      numbers,
-      signed: cluster.signedRequests,
-      ...known,
-      store: options.views ?? null,
-      administers: true,
-    });
   }
 
   /**
@@ -153,40 +107,12 @@ export class Administration implements AsyncDisposable {
    *   `connect`
    */
   static async open(options: AdministrationOptions): Promise<Administration> {
-    const parsed = clusterFileSchema.safeParse(options.cluster);
-    if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the cluster file: ${firstIssue(parsed.error)}`);
-    const cluster = clusterOf(options.crypto, parsed.data);
-    const [first] = options.administrators;
-    if (!first) throw notAdministrators(cluster.view, []);
-    const known = await storedViews(options.crypto, cluster.view, options.views ?? null);
-    const administration = new Administration(options, cluster, { first, known });
-    try {
-      await administration.#connect();
-    } catch (error) {
-      await administration.close();
-      throw error;
-    }
-    return administration;
-  }
-
-  /**
-   * Keys that the newest known view does not name may belong to a later view, so the client follows the chain before it
-   * refuses them.
-   */
-  async #connect(): Promise<void> {
-    const timeoutMs = this.#timeoutMs;
-    const { administrators } = this.#options;
-    const check = (cause?: unknown): void =>
-      requireAdministrators(this.#session.chain.newest, administrators, { least: 1, cause });
-    try {
-      await this.#session.ready({ timeoutMs });
-      if (!areAdministrators(this.#session.chain.newest, administrators))
-        await followToNewest(this.#session, timeoutMs);
-    } catch (error) {
-      if (error instanceof QuorateError && error.code === "REFUSED") check(error);
-      throw error;
-    }
-    check();
+    const { administrators } = options;
+    const opened = await openAdminSession(options, administrators[0], {
+      suffices: (view) => areAdministrators(view, administrators),
+      requireKeys: (view, cause) => requireAdministrators(view, administrators, { least: 1, cause }),
+    });
+    return new Administration(options, opened);
   }
 
   /**
@@ -195,7 +121,7 @@ export class Administration implements AsyncDisposable {
    * (another statement came first), DEADLINE, UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE
    */
   async grant(options: GrantOptions): Promise<void> {
-    await this.#order("grant", grantBody(options), options);
+    await this.order(grantStep(options), options);
   }
 
   /**
@@ -203,7 +129,7 @@ export class Administration implements AsyncDisposable {
    * @throws the errors of `grant`
    */
   async revoke(id: string, options: CallOptions = {}): Promise<void> {
-    await this.#order("revoke", revocationBody(id), options);
+    await this.order(revocationStep(id), options);
   }
 
   /**
@@ -212,7 +138,7 @@ export class Administration implements AsyncDisposable {
    * @throws QuorateError REFUSED (`level` is not the current level plus 1), and the errors of `grant`
    */
   async upgrade(level: number, options: CallOptions = {}): Promise<void> {
-    await this.#order("upgrade", encodeUpgrade(level), options);
+    await this.order(encodeStep("upgrade", level), options);
   }
 
   /**
@@ -221,9 +147,7 @@ export class Administration implements AsyncDisposable {
    * @throws the errors of `grant`; REFUSED also if the cluster is at level 0
    */
   async limitClients(maxClients: number, options: CallOptions = {}): Promise<void> {
-    const message = "this change needs level 1; raise the cluster's level first: kv view upgrade";
-    const tooLow = new QuorateError("REFUSED", message);
-    await this.#orderNewer("limit", { body: limitBody(maxClients), tooLow }, options);
+    await this.order(limitStep(maxClients), options);
   }
 
   /**
@@ -236,7 +160,7 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async limitHistory(limits: HistoryLimits, options: CallOptions = {}): Promise<void> {
-    await this.#orderNewer("history", { body: historyBody(limits), tooLow: levelTooLow(SINCE.store) }, options);
+    await this.order(historyStep(limits), options);
   }
 
   /**
@@ -249,7 +173,7 @@ export class Administration implements AsyncDisposable {
       const { number } = await this.#page(LAST_ID, {});
       const limits = await next();
       try {
-        await this.#submit("history", { number: number + 1, body: historyBody(limits) }, {});
+        await this.#submit({ ...historyStep(limits), number: number + 1 }, {});
         return limits;
       } catch (error) {
         if (!(error instanceof QuorateError && error.code === "BUSY") || attempt === ATTEMPTS_MAX) throw error;
@@ -267,8 +191,7 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async requireEncryption(required: boolean, options: CallOptions = {}): Promise<void> {
-    const body = encodeClientEncryption(required);
-    await this.#orderNewer("encryption", { body, tooLow: levelTooLow(SINCE.encryption) }, options);
+    await this.order(encodeStep("encryption", required), options);
   }
 
   /**
@@ -281,7 +204,7 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async name(key: string, name: string, options: CallOptions = {}): Promise<void> {
-    await this.#orderNewer("name", { body: namingBody(key, name), tooLow: levelTooLow(SINCE.names) }, options);
+    await this.order(nameStep({ key, name }), options);
   }
 
   /**
@@ -295,13 +218,13 @@ export class Administration implements AsyncDisposable {
    * ```
    */
   async moveLeader(replica: number, options: CallOptions = {}): Promise<LeaderMove> {
-    const body = moveBody(replica);
+    const step = moveStep(replica);
     const { timeoutMs = this.#timeoutMs, signal } = options;
     await this.#page(LAST_ID, options);
     const fault = moveFault(this.#session.chain.newest, replica);
     if (fault !== null) throw new QuorateError("REFUSED", fault);
     const previous = this.#session.leader;
-    await this.#order("move", body, options).catch(insteadOfNotAdministrator(levelTooLow(SINCE.leaderMove)));
+    await this.order(step, options);
     const untilMs = this.#clock.monotonicMs() + timeoutMs;
     while (this.#session.leader !== replica && this.#clock.monotonicMs() < untilMs && !signal?.aborted) {
       await pause(this.#clock, LOOK_MS, signal);
@@ -345,45 +268,31 @@ export class Administration implements AsyncDisposable {
   }
 
   async #page(after: string | null, options: CallOptions): Promise<Listing> {
-    const result = await this.#submit("list", { number: 0, body: encodeListing(after) }, options);
+    const result = await this.#submit({ ...encodeStep("list", after), number: 0 }, options);
     if (result.type !== "listed") throw unexpected(`"${result.type}" to a list`);
     const page = decoded(() => decodeListingPage(result.page));
     if (isRejection(page)) throw unexpected(`an unreadable list (${page.code})`);
     return page;
   }
 
-  /** Orders a statement that needs a level. Throws `tooLow` below it. */
-  async #orderNewer(
-    type: StatementType,
-    { body, tooLow }: { readonly body: Uint8Array; readonly tooLow: QuorateError },
-    options: CallOptions,
-  ): Promise<void> {
-    await this.#page(LAST_ID, options);
-    await this.#order(type, body, options).catch(insteadOfNotAdministrator(tooLow));
-  }
-
-  async #order(type: StatementType, body: Uint8Array, options: CallOptions): Promise<void> {
+  /** @internal Signs the step with the next number, and orders it. */
+  async order(step: Step, options: CallOptions = {}): Promise<void> {
     const newest = await this.#page(LAST_ID, options);
     const number = Math.max(Math.floor(this.#session.clusterMs * 1000), newest.number + 1);
-    const result = await this.#submit(type, { number, body }, options);
-    if (result.type !== "executed") throw unexpected(`"${result.type}" to a ${type}`);
+    const result = await this.#submit({ ...step, number }, options).catch((error: unknown) => {
+      throw explainRefusal(step, error);
+    });
+    if (result.type !== "executed") throw unexpected(`"${result.type}" to a ${step.type}`);
   }
 
   /** @throws QuorateError when the statement was not executed */
-  #submit(
-    type: StatementType,
-    statement: { readonly number: number; readonly body: Uint8Array },
-    options: CallOptions,
-  ) {
+  #submit(statement: Omit<Statement, "notAfterMs">, options: CallOptions) {
     const { crypto, administrators } = this.#options;
     const { timeoutMs = this.#timeoutMs, signal } = options;
-    const validMs = type === "upgrade" ? UPGRADE_VALID_MS : timeoutMs + VALID_MS;
+    const validMs = statement.type === "upgrade" ? UPGRADE_VALID_MS : timeoutMs + VALID_MS;
     const notAfterMs = Math.ceil(this.#session.clusterMs + validMs);
-    const signed = signStatement(
-      this.#cluster.id,
-      { type, notAfterMs, ...statement },
-      signersOf(crypto, administrators),
-    );
+    const { cluster } = this.#session.chain.genesis;
+    const signed = signStatement(cluster, { ...statement, notAfterMs }, signersOf(crypto, administrators));
     return submitStatement(this.#session, signed, { timeoutMs, signal });
   }
 }
@@ -392,20 +301,24 @@ export class Administration implements AsyncDisposable {
  * If the cluster has answered a list, enough administrators have signed. So a NOT_ADMINISTRATOR after it means that the
  * level is too low.
  */
-function insteadOfNotAdministrator(tooLow: QuorateError): (error: unknown) => never {
-  return (error) => {
-    throw error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR" ? tooLow : error;
-  };
+function explainRefusal({ type }: Step, error: unknown): unknown {
+  const { level } = STATEMENTS[type];
+  if (level === FOUNDING_LEVEL || !(error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR")) return error;
+  if (type !== "limit") return levelTooLow(level);
+  return new QuorateError(
+    "REFUSED",
+    `this change needs level ${level}; raise the cluster's level first: kv view upgrade`,
+  );
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-export function moveBody(replica: number): Uint8Array {
-  if (Number.isInteger(replica) && replica >= 0 && replica < 2 ** 32) return encodeMove(replica);
+export function moveStep(replica: number): Step {
+  if (Number.isInteger(replica) && replica >= 0 && replica < 2 ** 32) return encodeStep("move", replica);
   throw new QuorateError("INVALID_ARGUMENT", `${replica} is not the id of a replica; kv status lists them`);
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-export function grantBody({ keys, read = [], write = [], expiresMs = 0 }: GrantOptions): Uint8Array {
+export function grantStep({ keys, read = [], write = [], expiresMs = 0 }: GrantOptions): Step {
   if (keys.length !== PUBLIC_KEYS_BYTES) {
     throw new QuorateError("INVALID_ARGUMENT", `a client has ${PUBLIC_KEYS_BYTES} bytes of public keys; see kv id`);
   }
@@ -420,19 +333,19 @@ export function grantBody({ keys, read = [], write = [], expiresMs = 0 }: GrantO
   if (body.read.length + body.write.length === 0) {
     throw new QuorateError("INVALID_ARGUMENT", "a grant names at least one prefix to read or to write");
   }
-  return encodeGrant(body);
+  return encodeStep("grant", body);
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-export function revocationBody(id: string): Uint8Array {
+export function revocationStep(id: string): Step {
   if (!/^[0-9a-f]{64}$/.test(id)) {
     throw new QuorateError("INVALID_ARGUMENT", "a client id has 64 hexadecimal digits; see kv client list");
   }
-  return encodeRevocation(latin1(fromHex(id)));
+  return encodeStep("revoke", latin1(fromHex(id)));
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-export function namingBody(key: string, name: string): Uint8Array {
+export function nameStep({ key, name }: { readonly key: string; readonly name: string }): Step {
   if (!/^[0-9a-f]{64}$/.test(key)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
@@ -440,26 +353,26 @@ export function namingBody(key: string, name: string): Uint8Array {
     );
   }
   if (name !== "" && !isName(name)) throw new QuorateError("INVALID_ARGUMENT", NAME_RULE);
-  return encodeNaming({ key: fromHex(key), name });
+  return encodeStep("name", { key: fromHex(key), name });
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-export function limitBody(maxClients: number): Uint8Array {
+export function limitStep(maxClients: number): Step {
   if (!Number.isInteger(maxClients) || maxClients < 1 || maxClients > CLIENTS_MAX) {
     throw new QuorateError("INVALID_ARGUMENT", `there may be from 1 to ${CLIENTS_MAX} clients`);
   }
-  return encodeClientLimit(maxClients);
+  return encodeStep("limit", maxClients);
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
-export function historyBody({ seconds, changes, bytes }: HistoryLimits): Uint8Array {
+export function historyStep({ seconds, changes, bytes }: HistoryLimits): Step {
   const limits = { seconds, changes, bytes };
   for (const [name, { min, max }] of Object.entries(HISTORY_LIMITS)) {
     const limit = limits[name as keyof HistoryLimits];
     if (Number.isInteger(limit) && limit >= min && limit <= max) continue;
     throw new QuorateError("INVALID_ARGUMENT", `${name} must be an integer from ${min} to ${max}, not ${limit}`);
   }
-  return encodeRetention(limits);
+  return encodeStep("history", limits);
 }
 
 export function clientRightsOf(client: ListedClient, nowMs: number): ClientRights {

@@ -10,49 +10,31 @@
 
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { requireValidHost } from "../../protocol/config/host-name.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import { encodeStep } from "../../protocol/governance/statements.ts";
 import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
-import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
-import {
-  type Change,
-  completeReconfiguration,
-  encodeInvitation,
-  encodeReconfiguration,
-  readyOf,
-} from "../../protocol/membership/reconfiguration.ts";
+import { type Change, completeReconfiguration, readyOf } from "../../protocol/membership/reconfiguration.ts";
 import {
   countersigned,
-  encodeSignedStatement,
   type SignedStatement,
   type SigningAdministrator,
-  type StatementType,
   signStatement,
   statementBytes,
 } from "../../protocol/ordering/administration.ts";
-import type { Member, View } from "../../protocol/ordering/view.ts";
-import type { Clock, Transport } from "../base/ports.ts";
+import type { View } from "../../protocol/ordering/view.ts";
 import { unexpected } from "../base/results.ts";
-import { storedViews, type ViewStore } from "../connections/view-follower.ts";
-import type { SessionNumbers } from "../requests/session-opening.ts";
 import { followToNewest } from "../session/newest-view.ts";
-import { Session } from "../session/session.ts";
+import type { Session } from "../session/session.ts";
+import { type AdminSession, type AdminSessionOptions, openAdminSession } from "./admin-session.ts";
 import { requireAdministrators, signersOf, submitStatement } from "./statements.ts";
 
 const FOLLOW_PAUSE_MS = 100;
 
-export interface ViewAdministrationOptions {
-  readonly cluster: Cluster;
+export interface ViewAdministrationOptions extends AdminSessionOptions {
   /** At least `administratorThreshold` keys, unless `partial`. The client connects with the first. */
   readonly administrators: readonly [Identity, ...Identity[]];
-  readonly crypto: Crypto;
-  readonly transport: Transport;
-  readonly clock: Clock;
-  readonly numbers: SessionNumbers;
-  readonly store: ViewStore | null;
-  /** For each step. */
-  readonly timeoutMs: number;
   /** How long a signed change is valid, in the cluster's time. */
   readonly validMs: number;
   /** Other administrators sign the same change elsewhere (`countersigned`). */
@@ -60,36 +42,22 @@ export interface ViewAdministrationOptions {
 }
 
 export class ViewAdministration {
-  readonly #options: ViewAdministrationOptions;
+  readonly #options: ViewAdministrationOptions & AdminSession;
   readonly #session: Session;
 
-  private constructor(options: ViewAdministrationOptions, session: Session) {
+  private constructor(options: ViewAdministrationOptions & AdminSession) {
     this.#options = options;
-    this.#session = session;
+    this.#session = options.session;
   }
 
-  /**
-   * Connects, and follows the chain to the current view. @throws QuorateError NOT_ADMINISTRATOR, and the errors of
-   * `connect`
-   */
+  /** @throws QuorateError NOT_ADMINISTRATOR, and the errors of `connect` */
   static async open(options: ViewAdministrationOptions): Promise<ViewAdministration> {
-    const { cluster, crypto, administrators, store, timeoutMs } = options;
-    const known = await storedViews(crypto, cluster.view, store);
-    const [identity] = administrators;
-    const session = new Session({ ...options, identity, ...known, signed: cluster.signedRequests, administers: true });
-    const administration = new ViewAdministration(options, session);
-    try {
-      await session.ready({ timeoutMs });
-      await followToNewest(session, timeoutMs);
-      administration.#checkAdministrators();
-      return administration;
-    } catch (error) {
-      await session.close();
-      // Replicas refuse a former administrator's connection before it can ask for the current view. Name the real
-      // reason, if it is known.
-      if (error instanceof QuorateError && error.code === "REFUSED") administration.#checkAdministrators(error);
-      throw error;
-    }
+    const { administrators, partial } = options;
+    const opened = await openAdminSession(options, administrators[0], {
+      requireKeys: (view, cause) =>
+        requireAdministrators(view, administrators, { ...(partial ? { least: 1 } : {}), cause }),
+    });
+    return new ViewAdministration({ ...options, ...opened });
   }
 
   /** The view that the cluster had when a quorum last answered this client. */
@@ -112,61 +80,54 @@ export class ViewAdministration {
   }
 
   /** @throws QuorateError REFUSED if the change is not possible */
-  preview(change: Change, instance: number): View {
+  #nextView(change: Change): View {
     requireValidHost(change);
-    const made = changedView(this.#options.crypto, this.view, { change, instance });
+    const made = this.#changedView(change);
     if ("view" in made) return made.view;
     const { refused } = made;
     throw new QuorateError("REFUSED", `the change is refused: ${REFUSALS[refused]} (${refused})`, { reason: refused });
   }
 
-  accepts(change: Change, instance: number): boolean {
-    return "view" in changedView(this.#options.crypto, this.view, { change, instance });
+  #changedView(change: Change): ReturnType<typeof changedView> {
+    return changedView(this.#options.crypto, this.view, { change, instance: readyOf(change)?.instance ?? 0 });
   }
 
-  /** Members that get this invitation let `member` fetch the state. */
-  invitation(member: Member): Uint8Array {
-    return encodeSignedStatement(this.#sign("invite", encodeInvitation(member)));
+  accepts(change: Change): boolean {
+    return "view" in this.#changedView(change);
   }
 
-  /**
-   * `instance` is that of the READY in the change, or 0 without one. Resolves when a quorum of the new view answers.
-   * @throws QuorateError REFUSED (`detail.reason` is a `RefusalCode`), NOT_ADMINISTRATOR, BUSY (another change came
-   * first), UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE
-   */
-  reconfigure(change: Change, instance: number): Promise<View> {
-    return this.#make(this.signed(change, instance), this.preview(change, instance));
+  /** @throws QuorateError REFUSED */
+  signChange(change: Change): SignedStatement {
+    const resulting = this.#nextView(change).digest;
+    return this.sign(encodeStep("reconfigure", { expected: this.view.digest, resulting, change }));
   }
 
-  /** Signs the change without sending it. @throws QuorateError REFUSED */
-  signed(change: Change, instance: number): SignedStatement {
-    const next = this.preview(change, instance);
-    const body = encodeReconfiguration({ expected: this.view.digest, resulting: next.digest, change });
-    return this.#sign("reconfigure", body);
-  }
-
-  signedStep({ type, body }: Pick<SignedStatement, "type" | "body">): SignedStatement {
-    return this.#sign(type, body);
+  sign(step: Step): SignedStatement {
+    const nowMs = this.#session.clusterMs;
+    const times = { number: Math.floor(nowMs * 1_000), notAfterMs: Math.ceil(nowMs + this.#options.validMs) };
+    return signStatement(this.view.cluster, { ...step, ...times }, this.#signers);
   }
 
   countersigned(signed: SignedStatement): SignedStatement {
-    const { cluster, crypto } = this.#options;
+    const { crypto } = this.#options;
     const { signatures } = signed;
     const by = { signatures, known: this.view.administrators, administrators: this.#signers };
-    return { ...signed, signatures: countersigned(crypto, statementBytes(cluster.id, signed), by) };
+    return { ...signed, signatures: countersigned(crypto, statementBytes(this.view.cluster, signed), by) };
   }
 
   /**
-   * Orders a statement that enough administrators have signed.
-   * @throws QuorateError: the errors of `reconfigure`, or the reason why the cluster refuses a grant or a revocation
+   * Orders a statement that enough administrators have signed. Returns the resulting view, once a quorum of it answers.
+   * @throws QuorateError REFUSED (`detail.reason` is a `RefusalCode`), NOT_ADMINISTRATOR, BUSY (another change came
+   * first), UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE, or the reason why the cluster refuses a grant or a revocation
    */
-  async order(signed: SignedStatement): Promise<void> {
-    if (signed.type !== "reconfigure") return await this.#order(signed);
-    const { change } = completeReconfiguration(signed);
-    await this.#make(signed, this.preview(change, readyOf(change)?.instance ?? 0));
+  async order(signed: SignedStatement): Promise<View> {
+    if (signed.type === "reconfigure") return await this.#reconfigure(signed);
+    await this.#order(signed);
+    return this.view;
   }
 
-  async #make(signed: SignedStatement, next: View): Promise<View> {
+  async #reconfigure(signed: SignedStatement): Promise<View> {
+    const next = this.#nextView(completeReconfiguration(signed).change);
     try {
       await this.#order(signed);
     } catch (error) {
@@ -187,13 +148,6 @@ export class ViewAdministration {
     return signersOf(this.#options.crypto, this.#options.administrators);
   }
 
-  #sign(type: StatementType, body: Uint8Array): SignedStatement {
-    const { cluster, validMs } = this.#options;
-    const now = this.#session.clusterMs;
-    const statement = { type, number: Math.floor(now * 1_000), notAfterMs: Math.ceil(now + validMs), body };
-    return signStatement(cluster.id, statement, this.#signers);
-  }
-
   async #order(signed: SignedStatement): Promise<void> {
     const result = await submitStatement(this.#session, signed, { timeoutMs: this.#options.timeoutMs });
     if (result.type !== "executed") throw unexpected("a list of clients");
@@ -211,11 +165,5 @@ export class ViewAdministration {
       if (!patient || left <= 0) return false;
       await new Promise<void>((resolve) => void clock.after(FOLLOW_PAUSE_MS, resolve));
     }
-  }
-
-  /** @throws QuorateError NOT_ADMINISTRATOR */
-  #checkAdministrators(cause?: unknown): void {
-    const { administrators, partial } = this.#options;
-    requireAdministrators(this.view, administrators, { ...(partial ? { least: 1 } : {}), cause });
   }
 }

@@ -12,26 +12,14 @@ import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { clientIdOf, type PublicKeys, publicKeysFrom } from "../../protocol/crypto/identity.ts";
-import { decodeNaming, shownName } from "../../protocol/governance/names.ts";
+import { shownName } from "../../protocol/governance/names.ts";
 import { type PartyRevocation, partyRevocationIn, splitGrant } from "../../protocol/governance/party-access.ts";
-import {
-  type Address,
-  type Change,
-  decodeInvitation,
-  decodeReconfiguration,
-  type Ready,
-  type Reconfiguration,
-} from "../../protocol/membership/reconfiguration.ts";
+import { STATEMENTS } from "../../protocol/governance/statements.ts";
+import type { Address, Change, Ready, Reconfiguration } from "../../protocol/membership/reconfiguration.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
-import { decodeUpgrade, type Statement, type StatementType } from "../../protocol/ordering/administration.ts";
-import { decodeGrant, decodeRevocation } from "../../protocol/ordering/grants.ts";
-import { decodeMove, moveFault } from "../../protocol/ordering/move.ts";
-import {
-  decodeClientEncryption,
-  decodeClientLimit,
-  decodeRetention,
-  type Retention,
-} from "../../protocol/ordering/settings.ts";
+import type { Statement, StatementType } from "../../protocol/ordering/administration.ts";
+import { moveFault } from "../../protocol/ordering/move.ts";
+import type { Retention } from "../../protocol/ordering/settings.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import type { ClientRights } from "../admin/administration.ts";
 import { encryptionText, historyText, quotedBytes, timeText } from "../base/text.ts";
@@ -118,9 +106,9 @@ const field = (label: string, value: string | number): Field => ({ label, value:
 function wordsFor(context: DescriptionContext, type: StatementType, body: Uint8Array): Words {
   switch (type) {
     case "reconfigure":
-      return reconfigurationWords(context, decodeReconfiguration(body));
+      return reconfigurationWords(context, STATEMENTS.reconfigure.decode(body));
     case "invite": {
-      const { member, view } = decodeInvitation(body);
+      const { member, view } = STATEMENTS.invite.decode(body);
       const during = view === null ? [] : [field("only in view", hex(view))];
       return { title: `let replica ${member.id} fetch all data`, fields: [...memberFields(member), ...during] };
     }
@@ -129,7 +117,7 @@ function wordsFor(context: DescriptionContext, type: StatementType, body: Uint8A
     case "revoke": {
       const revocation = partyRevocationIn({ type, body });
       if (revocation) return partyRevocationWords(context, revocation);
-      const id = decodeRevocation(body);
+      const id = STATEMENTS.revoke.decode(body);
       return {
         title: `revoke client ${whoIs(context.names, id)}`,
         fields: [field("client", hex(id))],
@@ -139,15 +127,15 @@ function wordsFor(context: DescriptionContext, type: StatementType, body: Uint8A
     case "name":
       return nameWords(context, body);
     case "limit":
-      return { title: `allow at most ${decodeClientLimit(body)} clients` };
+      return { title: `allow at most ${STATEMENTS.limit.decode(body)} clients` };
     case "history":
-      return historyWords(decodeRetention(body));
+      return historyWords(STATEMENTS.history.decode(body));
     case "encryption":
-      return { title: encryptionText(decodeClientEncryption(body)) };
+      return { title: encryptionText(STATEMENTS.encryption.decode(body)) };
     case "move":
-      return moveWords(context, decodeMove(body));
+      return moveWords(context, STATEMENTS.move.decode(body));
     case "upgrade":
-      return upgradeWords(decodeUpgrade(body));
+      return upgradeWords(STATEMENTS.upgrade.decode(body));
     case "list":
       return { title: "list the clients", fields: [field("after", hex(body))], fault: "it is no change" };
     default:
@@ -196,7 +184,7 @@ function partyRevocationWords({ names }: DescriptionContext, { party, except }: 
 /** @throws Malformed */
 function grantWords({ crypto, names }: DescriptionContext, body: Uint8Array): Words {
   const { grant, name } = splitGrant(body);
-  const { keys, expiresMs, read, write } = decodeGrant(grant);
+  const { keys, expiresMs, read, write } = STATEMENTS.grant.decode(grant);
   const id = clientIdOf(crypto, publicKeysFrom(keys));
   const rights = rightsWords({ read: read.map(bytesOf), write: write.map(bytesOf), expiresMs });
   return {
@@ -216,7 +204,7 @@ function grantWords({ crypto, names }: DescriptionContext, body: Uint8Array): Wo
 
 /** @throws Malformed */
 function nameWords({ names, chain, later = [] }: DescriptionContext, body: Uint8Array): Words {
-  const { key, name } = decodeNaming(body);
+  const { key, name } = STATEMENTS.name.decode(body);
   const digits = hex(key);
   const views = [chain.newest, ...later];
   const member = views.flatMap(({ members }) => members).find(({ signKey }) => hex(signKey) === digits);

@@ -2,7 +2,6 @@
 import { hex, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { type Ballot, type Caster, castApproval, castRejection } from "../../protocol/governance/ballot.ts";
 import { isChartered } from "../../protocol/governance/charter.ts";
@@ -14,20 +13,15 @@ import {
   type Proposal,
 } from "../../protocol/governance/proposal.ts";
 import { type KnownAddresses, reachedView } from "../../protocol/membership/address-list.ts";
-import { type ClusterFile, clusterFileSchema, clusterOf, firstIssue } from "../../protocol/membership/cluster.ts";
 import type { View } from "../../protocol/ordering/view.ts";
+import { type AdminSession, type AdminSessionOptions, openAdminSession } from "../admin/admin-session.ts";
 import type { ClientList } from "../admin/administration.ts";
 import { type MemberProblem, MemberRequests } from "../admin/member-requests.ts";
 import { submitStatement } from "../admin/statements.ts";
 import { onAbort } from "../base/cancelling.ts";
-import { systemClock } from "../base/clock.ts";
 import type { CallOptions } from "../base/kv-types.ts";
-import type { Clock, Transport } from "../base/ports.ts";
 import { timeText } from "../base/text.ts";
-import { storedViews, type ViewStore } from "../connections/view-follower.ts";
-import { SessionNumbers } from "../requests/session-opening.ts";
-import { followToNewest } from "../session/newest-view.ts";
-import { Session, type WaitOptions } from "../session/session.ts";
+import type { Session, WaitOptions } from "../session/session.ts";
 import { BallotBox } from "./ballot-box.ts";
 import { closed, Finisher, type FinishParts } from "./finish.ts";
 import { type ChangeLog, loggedChange } from "./logged-change.ts";
@@ -47,23 +41,14 @@ import { type ProposedChange, stepsOf } from "./steps.ts";
 import { Survey } from "./survey.ts";
 import { idPrefix, Tallies, type Tally } from "./tally.ts";
 
-const TIMEOUT_MS = 5_000;
 const NOT_ASKED: MemberProblem = { problem: "was not asked", cause: "timeout" };
 const TOO_MANY_CLIENTS =
   "; below level 7 each client of the party takes a step, so run kv view upgrade --propose first, or revoke some clients";
 const NO_CLIENTS: ClientList = { open: false, clients: [] };
 
-export interface GovernanceOptions {
-  readonly cluster: ClusterFile;
+export interface GovernanceOptions extends AdminSessionOptions {
   readonly identity: Identity;
-  readonly crypto: Crypto;
-  readonly transport: Transport;
-  readonly clock?: Clock | undefined;
-  readonly timeoutMs?: number | undefined;
-  readonly views?: ViewStore | undefined;
 }
-
-const processNumbers = new SessionNumbers();
 
 /**
  * A connection with one key, for changes that several administrators approve on their own machines. `connectGovernance` opens it.
@@ -82,10 +67,10 @@ export class Governance implements AsyncDisposable {
   readonly #parts: FinishParts;
   readonly #closing = new AbortController();
 
-  private constructor(options: GovernanceOptions & { readonly clock: Clock }, session: Session) {
-    const { crypto, identity, clock, timeoutMs = TIMEOUT_MS } = options;
+  private constructor(options: GovernanceOptions, { session, clock, timeoutMs }: AdminSession) {
+    const { crypto, identity } = options;
     const { cluster } = session.chain.genesis;
-    const requests = new MemberRequests({ ...options, cluster });
+    const requests = new MemberRequests({ ...options, cluster, clock });
     // A call that is ending after `close` must not open a connection again.
     const members: FinishParts["members"] = {
       ask: async (member, request) => (this.#closing.signal.aborted ? NOT_ASKED : await requests.ask(member, request)),
@@ -113,21 +98,7 @@ export class Governance implements AsyncDisposable {
 
   /** @internal @throws QuorateError CONFIG_INVALID, and the errors of `connect` */
   static async open(options: GovernanceOptions): Promise<Governance> {
-    const { crypto, views: store = null, clock = systemClock(), timeoutMs = TIMEOUT_MS } = options;
-    const parsed = clusterFileSchema.safeParse(options.cluster);
-    if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the cluster file: ${firstIssue(parsed.error)}`);
-    const cluster = clusterOf(crypto, parsed.data);
-    const known = await storedViews(crypto, cluster.view, store);
-    const own = { cluster, clock, store, numbers: processNumbers, signed: cluster.signedRequests, administers: true };
-    const governance = new Governance({ ...options, clock }, new Session({ ...options, ...known, ...own }));
-    try {
-      await governance.#session.ready({ timeoutMs });
-      await followToNewest(governance.#session, timeoutMs);
-    } catch (error) {
-      await governance.close();
-      throw error;
-    }
-    return governance;
+    return new Governance(options, await openAdminSession(options, options.identity));
   }
 
   /** The newest view that this client has verified, with the members, the administrators and the threshold. */

@@ -14,6 +14,7 @@ import {
   proposalId,
   type Step,
 } from "../../protocol/governance/proposal.ts";
+import { STATEMENTS } from "../../protocol/governance/statements.ts";
 import {
   awaitsReady,
   decodeReconfiguration,
@@ -80,14 +81,6 @@ export interface ReviewContext extends Omit<DescriptionContext, "later"> {
   /** The proposals that can still be executed. The reviewed one may be among them. */
   readonly pending: readonly PendingProposal[];
 }
-
-const LEVELS: Partial<Record<StatementType, number>> = {
-  limit: SINCE.clientEviction,
-  history: SINCE.store,
-  encryption: SINCE.encryption,
-  name: SINCE.names,
-  move: SINCE.leaderMove,
-};
 
 export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const { crypto, chain } = context;
@@ -216,7 +209,7 @@ class Course implements NamedView {
     const description = describeStatement({ ...this.#context, later: this.later }, step);
     this.steps.push(description);
     if (description.fault !== null) return void this.#refuse("STEP_INVALID", description.fault);
-    this.#requireLevel(LEVELS[step.type] ?? 0);
+    this.#requireLevel(STATEMENTS[step.type].level);
     if (step.type === "reconfigure") this.#reconfigure(decodeReconfiguration(step.body));
     if (step.type === "upgrade") this.#upgrade(decodeUpgrade(step.body));
     const change = accessChangeOf(this.#context.crypto, step);

@@ -21,6 +21,7 @@ import {
   verifiedParty,
 } from "../../protocol/governance/party-file.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
+import { encodeStep } from "../../protocol/governance/statements.ts";
 import { firstIssue } from "../../protocol/membership/cluster.ts";
 import {
   type Address,
@@ -28,19 +29,17 @@ import {
   encodeInvitation,
   encodeReconfiguration,
 } from "../../protocol/membership/reconfiguration.ts";
-import { encodeUpgrade } from "../../protocol/ordering/administration.ts";
 import { encodeGrant } from "../../protocol/ordering/grants.ts";
-import { encodeClientEncryption } from "../../protocol/ordering/settings.ts";
 import { faultsTolerated, type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import {
   type ClientList,
   type GrantOptions,
-  grantBody,
-  historyBody,
-  limitBody,
-  moveBody,
-  namingBody,
-  revocationBody,
+  grantStep,
+  historyStep,
+  limitStep,
+  moveStep,
+  nameStep,
+  revocationStep,
 } from "../admin/administration.ts";
 import type { HistoryLimits } from "../base/kv-types.ts";
 import { partyOfKey } from "./parties.ts";
@@ -99,6 +98,8 @@ export type ProposedChange =
     }
   | { readonly type: "removeParty"; readonly name: string; readonly threshold?: number | undefined };
 
+export type MembershipChange = Extract<ProposedChange, { readonly type: Change["type"] }>;
+
 export interface StepContext {
   readonly view: View;
   readonly level: number;
@@ -111,42 +112,40 @@ export interface StepContext {
 /** @throws QuorateError INVALID_ARGUMENT; REFUSED if the cluster would refuse a change of the view */
 export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepContext): Step[] {
   const { view, names } = context;
-  const alone = (single: Change): Step[] => new ViewSteps(crypto, view).of(single);
+  const alone = (single: MembershipChange): Step[] => new ViewSteps(crypto, view).of(changeOf(single, view));
   switch (change.type) {
     case "grant":
       return [
-        grantStep(context, grantBody(change), change.name),
+        namedGrant(context, grantStep(change).body, change.name),
         ...named(clientIdOf(crypto, publicKeysFrom(change.keys)), change.name),
       ];
     case "revoke":
-      return [{ type: "revoke", body: revocationBody(change.id) }];
+      return [revocationStep(change.id)];
     case "limitClients":
-      return [{ type: "limit", body: limitBody(change.maxClients) }];
+      return [limitStep(change.maxClients)];
     case "limitHistory":
-      return [{ type: "history", body: historyBody(change.limits) }];
+      return [historyStep(change.limits)];
     case "requireEncryption":
-      return [{ type: "encryption", body: encodeClientEncryption(change.required) }];
+      return [encodeStep("encryption", change.required)];
     case "moveLeader":
-      return [{ type: "move", body: moveBody(change.replica) }];
+      return [moveStep(change.replica)];
     case "upgrade":
       return upgradeSteps(context.level, change.to ?? LEVEL_NEWEST);
     case "name":
       return change.names.map(nameStep);
     case "add":
     case "replace":
-      return [...alone({ ...change, ready: null }), ...named(change.member.signKey, change.name)];
+      return [...alone(change), ...named(change.member.signKey, change.name)];
     case "rotateKey": {
       const before = memberOf(view, change.id);
-      return [...alone({ ...change, ready: null }), ...named(change.signKey, before && names.get(hex(before.signKey)))];
+      return [...alone(change), ...named(change.signKey, before && names.get(hex(before.signKey)))];
     }
     case "remove":
     case "setF":
     case "setAddress":
       return alone(change);
-    case "administrators": {
-      const { keys, threshold = view.administratorThreshold, names: given = [] } = change;
-      return [...given.map(nameStep), ...alone(administratorsChange(keys, threshold))];
-    }
+    case "administrators":
+      return [...(change.names ?? []).map(nameStep), ...alone(change)];
     case "addParty":
       return partySteps(crypto, context, { leaves: null, joins: change.party, threshold: change.threshold });
     case "replaceParty":
@@ -158,25 +157,28 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
   }
 }
 
-const invalid = (message: string): QuorateError => new QuorateError("INVALID_ARGUMENT", message);
-
-function nameStep({ key, name }: KeyName): Step {
-  return { type: "name", body: namingBody(key, name) };
+/** The change as it is signed, still without its READY. */
+export function changeOf(change: MembershipChange, view: View): Change {
+  if (change.type === "administrators")
+    return administratorsChange(change.keys, change.threshold ?? view.administratorThreshold);
+  return "member" in change || change.type === "rotateKey" ? { ...change, ready: null } : change;
 }
+
+const invalid = (message: string): QuorateError => new QuorateError("INVALID_ARGUMENT", message);
 
 function named(key: Uint8Array | string, name: string | undefined): Step[] {
   return name === undefined ? [] : [nameStep({ key: hex(key), name })];
 }
 
 /** A NAME step still follows, because only that voids earlier NAMEs of the client. */
-function grantStep({ level }: StepContext, grant: Uint8Array, name: string | undefined): Step {
+function namedGrant({ level }: StepContext, grant: Uint8Array, name: string | undefined): Step {
   return { type: "grant", body: name && level >= SINCE.partyAccess ? encodeNamedGrant(grant, name) : grant };
 }
 
 function upgradeSteps(from: number, to: number): Step[] {
   if (!Number.isInteger(to) || to > LEVEL_NEWEST) throw invalid(`this release knows levels up to ${LEVEL_NEWEST}`);
   if (to <= from) throw invalid(`level ${from} is in force, and a level can only rise`);
-  return Array.from({ length: to - from }, (_, index) => ({ type: "upgrade", body: encodeUpgrade(from + 1 + index) }));
+  return Array.from({ length: to - from }, (_, index) => encodeStep("upgrade", from + 1 + index));
 }
 
 function administratorsChange(keys: readonly Uint8Array[], threshold: number): Change {
@@ -243,7 +245,7 @@ function revocationSteps({ level, names, clients }: StepContext, party: string, 
   if (level >= SINCE.partyAccess) return [{ type: "revoke", body: encodePartyRevocation({ party, except }) }];
   return clients.clients
     .filter(({ id, state }) => partyOfKey(names, id) === party && state !== "revoked")
-    .map(({ id }) => ({ type: "revoke", body: revocationBody(id) }));
+    .map(({ id }) => revocationStep(id));
 }
 
 /** @throws QuorateError INVALID_ARGUMENT */
@@ -290,6 +292,6 @@ function welcomeSteps(
   rights: JoiningParty["clients"] = "own",
 ): Step[] {
   const grant: Step[] =
-    rights === "none" ? [] : [grantStep(context, encodeGrant(partyGrant(party, rights)), party.name)];
+    rights === "none" ? [] : [namedGrant(context, encodeGrant(partyGrant(party, rights)), party.name)];
   return [...grant, ...partyNamedKeys(crypto, party).flatMap((key) => named(key, party.name))];
 }

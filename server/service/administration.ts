@@ -26,6 +26,7 @@ import { STATEMENT_AHEAD_MS_MAX, STATEMENT_BODY_BYTES_MAX } from "../../protocol
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Verdict } from "../../protocol/governance/reads.ts";
 import { subjectOf } from "../../protocol/governance/record.ts";
+import { STATEMENTS } from "../../protocol/governance/statements.ts";
 import type {
   AdministrationResult,
   Administrators,
@@ -43,7 +44,6 @@ import {
 import type { Request } from "../../protocol/ordering/request.ts";
 import type { BatchPlace } from "./client-records.ts";
 import type { Judged, StatementRecord } from "./record.ts";
-import { levelOfStatement } from "./settings.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";
 
 export const ADMINISTRATION_KEY = `${META_SPACE}administration`;
@@ -95,7 +95,7 @@ export class Administration {
   statementIn(request: Request): SignedStatement | null {
     const signed = statementOf(request);
     if (signed === null) return null;
-    return this.#options.level() < (signed.attached ? SINCE.joinByProposal : levelOfStatement(signed.type))
+    return this.#options.level() < (signed.attached ? SINCE.joinByProposal : STATEMENTS[signed.type].level)
       ? null
       : signed;
   }

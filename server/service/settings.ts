@@ -3,31 +3,16 @@
  * next request on. A setting has an entry only after its first change, and the entry holds the body of the statement.
  */
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
-import { FOUNDING_LEVEL, SINCE } from "../../protocol/base/levels.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { HISTORY_LIMITS } from "../../protocol/base/limits.ts";
-import {
-  type AdministrationResult,
-  administrationRefused,
-  type StatementType,
-} from "../../protocol/ordering/administration.ts";
-import {
-  decodeClientEncryption,
-  decodeClientLimit,
-  decodeRetention,
-  encodeClientEncryption,
-  encodeClientLimit,
-  encodeRetention,
-  type Retention,
-} from "../../protocol/ordering/settings.ts";
+import { STATEMENTS, type StatementDefinition } from "../../protocol/governance/statements.ts";
+import { type AdministrationResult, administrationRefused } from "../../protocol/ordering/administration.ts";
+import type { Retention } from "../../protocol/ordering/settings.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";
 
-export interface Definition<T> {
+export interface Definition<T> extends StatementDefinition<T> {
+  /** It exists only from the level of the statement on. */
   readonly entry: string;
-  /** Below this level, neither the statement nor the entry exists. */
-  readonly level: number;
-  readonly encode: (value: T) => Uint8Array;
-  /** @throws Malformed */
-  readonly decode: (bytes: Uint8Array) => T;
   /** The refusal of a body that cannot be decoded. Like every text of a result, it is fixed by its level. */
   readonly malformed: string;
   /** Why a statement may not set this value, or null. A stored value is not checked, because an earlier level may have allowed it. */
@@ -37,27 +22,21 @@ export interface Definition<T> {
 export const SETTINGS = {
   /** The greatest number of clients (protocol section 3). */
   limit: {
+    ...STATEMENTS.limit,
     entry: `${META_SPACE}maxClients`,
-    level: SINCE.clientEviction,
-    encode: encodeClientLimit,
-    decode: decodeClientLimit,
     malformed: "the bytes are no limit",
   },
   /** How much history the service keeps (docs/internals/store.md, "History"). */
   history: {
+    ...STATEMENTS.history,
     entry: `${META_SPACE}history`,
-    level: SINCE.store,
-    encode: encodeRetention,
-    decode: decodeRetention,
     malformed: "the bytes say of no history how much to keep",
     fault: retentionFault,
   },
   /** Whether clients must encrypt. Each replica's gateway enforces it (protocol section 2, "Encryption"). */
   encryption: {
+    ...STATEMENTS.encryption,
     entry: `${META_SPACE}encryption`,
-    level: SINCE.encryption,
-    encode: encodeClientEncryption,
-    decode: decodeClientEncryption,
     malformed: "the bytes do not say whether clients must encrypt",
   },
 } as const;
@@ -68,14 +47,6 @@ function retentionFault(retention: Retention, level: number): string | null {
   const isTooLow = retention.seconds < seconds.min || retention.changes < changes.min || retention.bytes < bytes.min;
   if (level < SINCE.historyMinimum || !isTooLow) return null;
   return `the history must keep at least ${seconds.min} seconds, ${changes.min} changes and ${bytes.min} bytes`;
-}
-
-/** The level that introduced a type of statement. */
-export function levelOfStatement(type: StatementType): number {
-  if (type === "name") return SINCE.names;
-  if (type === "move") return SINCE.leaderMove;
-  const definitions: Partial<Record<StatementType, { readonly level: number }>> = SETTINGS;
-  return definitions[type]?.level ?? FOUNDING_LEVEL;
 }
 
 export class Setting<T> {

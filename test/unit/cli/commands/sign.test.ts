@@ -11,6 +11,7 @@ import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { STORE_LEVEL } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { kv as run, temporaryFolder } from "../streams.ts";
+import { inVirtualTime } from "../virtual-time.ts";
 
 let folder: ReturnType<typeof temporaryFolder>;
 let cluster: FakeCluster;
@@ -52,7 +53,7 @@ test("a change takes effect when the second administrator signs it, and not befo
   expect([cluster.view.id, cluster.view.f]).toEqual([1, 0]);
   const late = await as("carol", "sign", order, "--yes");
   expect(late).toMatchObject({ code: 4, err: expect.stringContaining("signed for another view") });
-}, 30_000);
+});
 
 test("grants and revocations can be passed round, and are shown before signing", async () => {
   const keys = hex(publicKeysBytes(newIdentity(crypto)));
@@ -69,7 +70,31 @@ test("grants and revocations can be passed round, and are shown before signing",
   );
   const stranger = await as("mallory", "client", "revoke", id, "--sign-only", order);
   expect(stranger).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_ADMINISTRATOR]") });
-}, 30_000);
+});
+
+test("--expires counts from the cluster's time, and from the own clock only offline", async () => {
+  cluster.tellsTime = true;
+  cluster.aheadMs = 5 * 3_600_000;
+  const grant = [
+    "client",
+    "grant",
+    "--keys",
+    hex(publicKeysBytes(newIdentity(crypto))),
+    "--read",
+    "a/",
+    "--expires",
+    "1h",
+  ];
+  const hoursLeft = ({ out }: { out: string }) =>
+    Math.round((Date.parse(/expires\W+([^Z]+Z)/.exec(out)?.[1] ?? "") - Date.now()) / 3_600_000);
+  expect(hoursLeft(await as("alice", ...grant, "-o", "json", "--admin-key", folder.in("bob.key")))).toBe(6);
+  for (const down of [false, true]) {
+    for (const replica of cluster.replicas) replica.down = down;
+    await inVirtualTime(() => as("alice", ...grant, "--sign-only", order, "--timeout", "2s"));
+    for (const replica of cluster.replicas) replica.down = false;
+    expect(hoursLeft(await as("bob", "sign", order, "--dry-run"))).toBe(down ? 1 : 6);
+  }
+});
 
 test("limits of the history can be passed round", async () => {
   found(STORE_LEVEL);
@@ -84,7 +109,7 @@ test("limits of the history can be passed round", async () => {
   expect(json.out).toBe('{"seconds":86400,"changes":5000000,"bytes":4294967296}\n');
   const missing = await as("bob", "retention", "set");
   expect(missing).toMatchObject({ code: 2, err: expect.stringContaining("--seconds") });
-}, 30_000);
+});
 
 test("a list of addresses is written once enough have signed it, without a quorum", async () => {
   for (const replica of cluster.replicas) replica.down = true;
@@ -95,7 +120,7 @@ test("a list of addresses is written once enough have signed it, without a quoru
   const written = await as("bob", "sign", order, "--yes");
   expect(written).toMatchObject({ code: 0, out: expect.stringContaining(`wrote ${path}.addresses\n`) });
   expect((await knownMembers({ path, file: cluster.file }))[0]?.host).toBe("10.1.0.1");
-}, 30_000);
+});
 
 test("invalid, missing and foreign files are refused", async () => {
   writeFileSync(order, "{}");
@@ -105,4 +130,4 @@ test("invalid, missing and foreign files are refused", async () => {
   await as("alice", "view", "set-f", "0", "--yes", "--sign-only", order);
   writeFileSync(path, clusterFileText(other.file));
   expect(await as("bob", "sign", order)).toMatchObject({ code: 2, err: expect.stringContaining("another cluster") });
-}, 30_000);
+});

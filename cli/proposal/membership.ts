@@ -1,0 +1,90 @@
+/** A change of the view without a proposal: shows the plan, asks, waits until the replica is ready, and signs. */
+
+import { type Plan, planOf } from "../../client/governance/plan.ts";
+import { changeOf, type MembershipChange, stepsOf } from "../../client/governance/steps.ts";
+import { QuorateError } from "../../protocol/base/errors.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import { encodeStep } from "../../protocol/governance/statements.ts";
+import { reachedMembers } from "../../protocol/membership/address-list.ts";
+import type { Change } from "../../protocol/membership/reconfiguration.ts";
+import type { View } from "../../protocol/ordering/view.ts";
+import { ask } from "../terminal/ask.ts";
+import { type Format, writeErr, writeOut } from "../terminal/io.ts";
+import { orderSteps } from "../view/administrators.ts";
+import { writeStatementFile } from "../view/order-file.ts";
+import { planText, viewText } from "../view/text.ts";
+import { awaitReady, type Signing } from "./signing.ts";
+import { contextIfTold, NO_CONTEXT } from "./voiding.ts";
+
+const TWO_ROUNDS =
+  "note: the replica needs the state first, so the file has only its invitation. When that is signed, run this command again.\n" +
+  "note: from level 6 on, --propose needs only one round\n";
+
+export async function changeMembership(signing: Signing, wanted: (view: View) => MembershipChange): Promise<void> {
+  const { invocation, options, administration } = signing;
+  const { io, format } = invocation;
+  const { signOnly, adminKey } = options;
+  const current = (): Change => changeOf(wanted(administration.view), administration.view);
+  const planned = (): Plan => planOf(nodeCrypto, administration.view, current(), reachedMembers(administration.known));
+  let plan = planned();
+  if (options.dryRun) return await writeOut(io, format === "json" ? planJson(plan, false) : planText(plan));
+  const confirm = async (): Promise<void> => {
+    plan = planned();
+    writeErr(io, planText(plan));
+    if (!options.yes) await ask(io, [plan.text]);
+  };
+  const replan = async (): Promise<void> => {
+    // A new view needs new consent. This is a loop because the view may change again while the user reads.
+    while (administration.view.id !== plan.view) await confirm();
+  };
+  const names = signOnly === undefined ? await nameSteps(signing, wanted(administration.view)) : [];
+  await confirm();
+  const change = current();
+  const canInvite = (adminKey?.length ?? 1) >= administration.view.administratorThreshold;
+  if (signOnly !== undefined && "member" in change && !canInvite && !(await isReady(signing, change, replan))) {
+    writeErr(io, TWO_ROUNDS);
+    const invitation = administration.sign(encodeStep("invite", change.member));
+    return await writeStatementFile(invocation, signOnly, administration.view, invitation);
+  }
+  if (names.length > 0) await orderSteps(invocation, adminKey, names);
+  const ready = await awaitReady(signing, change, { replan });
+  await replan();
+  // A change without a READY may take defaults from the view, which may be a newer one by now.
+  const signed = administration.signChange("ready" in ready ? ready : current());
+  if (signOnly !== undefined) return await writeStatementFile(invocation, signOnly, administration.view, signed);
+  const next = await administration.order(signed);
+  await writeOut(io, format === "json" ? planJson(plan, true) : appliedText(next, format));
+}
+
+/** They are ordered first, so that nothing changes if the level has no names. A new key gets the name of the old one. */
+async function nameSteps({ invocation, options, administration }: Signing, change: MembershipChange): Promise<Step[]> {
+  const context = change.type === "rotateKey" ? await contextIfTold(invocation, options) : null;
+  const steps = stepsOf(nodeCrypto, change, {
+    ...NO_CONTEXT,
+    view: administration.view,
+    names: context?.names ?? new Map(),
+  });
+  return steps.filter(({ type }) => type === "name");
+}
+
+/** Asks once. */
+async function isReady(signing: Signing, change: Change, replan: () => Promise<void>): Promise<boolean> {
+  try {
+    await awaitReady(signing, change, { replan, invitation: null, waitMs: 0 });
+    return true;
+  } catch (error) {
+    if (error instanceof QuorateError && error.code === "TIMEOUT") return false;
+    throw error;
+  }
+}
+
+function appliedText(view: View, format: Format): string {
+  if (format === "table") return viewText(view, null);
+  return `view ${view.id}: n=${view.n} f=${view.f} quorum=${view.quorum}\n`;
+}
+
+function planJson({ text, view, before, after }: Plan, done: boolean): string {
+  const sizes = { before: { view, ...before }, after: { view: view + 1, ...after } };
+  return `${JSON.stringify({ change: text, applied: done, ...sizes })}\n`;
+}

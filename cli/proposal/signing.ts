@@ -1,0 +1,122 @@
+/** A connection that signs statements with the keys at hand, and waits for a joining replica's READY. */
+
+import { askerOf } from "../../client/admin/admin-port.ts";
+import { askingOver } from "../../client/admin/member-ports.ts";
+import type { Network } from "../../client/admin/network.ts";
+import { readiness } from "../../client/admin/readiness.ts";
+import { areAdministrators, signersOf } from "../../client/admin/statements.ts";
+import { ViewAdministration } from "../../client/admin/view-administration.ts";
+import { systemClock } from "../../client/base/clock.ts";
+import { knownView } from "../../client/files/known-cluster.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import type { Step } from "../../protocol/governance/proposal.ts";
+import { encodeStep } from "../../protocol/governance/statements.ts";
+import { reachedView } from "../../protocol/membership/address-list.ts";
+import type { Change } from "../../protocol/membership/reconfiguration.ts";
+import { encodeSignedStatement, type SignedStatement, signStatement } from "../../protocol/ordering/administration.ts";
+import { type Member, memberOf } from "../../protocol/ordering/view.ts";
+import { networkOf } from "../cluster/session.ts";
+import { recoveryText } from "../cluster/status-text.ts";
+import { waitingLines } from "../terminal/progress.ts";
+import { administratorsOf, sessionOptionsOf } from "../view/administrators.ts";
+import { askStatus, requireLevel } from "../view/levels.ts";
+import { HANDED_ROUND_MS, writeStatementFile } from "../view/order-file.ts";
+import type { Invocation } from "./connection.ts";
+import { knownMember } from "./keys.ts";
+import type { ProposeOptions } from "./options.ts";
+
+const VALID_MS = 10 * 60_000;
+/** Time limit for asking the members for the current view, while `kv` waits for a replica. */
+const FOLLOW_MS = 2_000;
+
+export interface Signing {
+  readonly invocation: Invocation;
+  readonly options: ProposeOptions;
+  readonly administration: ViewAdministration;
+  readonly network: Network;
+}
+
+/** With `signOnly`, one key is enough, because other administrators will add their signatures. */
+export async function withSigning<T>(
+  invocation: Invocation,
+  options: ProposeOptions,
+  use: (signing: Signing) => T | Promise<T>,
+): Promise<T> {
+  const { io, cluster } = invocation;
+  const partial = options.signOnly !== undefined;
+  const validMs = options.validFor ?? (partial ? HANDED_ROUND_MS : VALID_MS);
+  const administrators = await administratorsOf(cluster, options.adminKey);
+  const network = await networkOf(io, askerOf(cluster.file.clusterId, administrators[0]));
+  const session = await sessionOptionsOf(invocation);
+  const administration = await ViewAdministration.open({ ...session, administrators, validMs, partial });
+  try {
+    return await use({ invocation, options, administration, network });
+  } finally {
+    await administration.close();
+  }
+}
+
+/** Connects only if the keys are not those of the newest known view's administrators. @throws QuorateError NOT_ADMINISTRATOR */
+export async function signToFile(
+  invocation: Invocation,
+  options: ProposeOptions,
+  file: string,
+  step: Step,
+): Promise<void> {
+  const identities = await administratorsOf(invocation.cluster, options.adminKey);
+  const known = await knownView(invocation.cluster);
+  const view = areAdministrators(known, identities)
+    ? known
+    : await withSigning(invocation, options, ({ administration }) => administration.view);
+  const nowMs = Date.now();
+  const times = { number: nowMs * 1_000, notAfterMs: nowMs + (options.validFor ?? HANDED_ROUND_MS) };
+  const signed = signStatement(view.cluster, { ...step, ...times }, signersOf(nodeCrypto, identities));
+  await writeStatementFile(invocation, file, view, signed);
+}
+
+interface Waiting {
+  /** Checks the plan against the current view. @throws QuorateError REFUSED if the change has become impossible */
+  readonly replan?: () => Promise<void>;
+  /** Null to send none. With one that others have signed too, any READY will do, because the change is signed later. */
+  readonly invitation?: SignedStatement | null;
+  readonly waitMs?: number;
+}
+
+/** Returns the change with its READY, if it needs one. @throws QuorateError TIMEOUT */
+export async function awaitReady(
+  { invocation, options, administration, network }: Signing,
+  change: Change,
+  { replan, invitation, waitMs }: Waiting,
+): Promise<Change> {
+  if (!("ready" in change)) return change;
+  const invite = (member: Member): Uint8Array | null =>
+    change.type === "rotateKey" || invitation === null
+      ? null
+      : encodeSignedStatement(invitation ?? administration.sign(encodeStep("invite", member)));
+  const line = waitingLines(invocation.io);
+  const waiting = readiness({
+    clock: systemClock(),
+    ask: askingOver(network),
+    async howFar(at) {
+      const recovery = (await askStatus(network, at))?.recovery;
+      return recovery ? recoveryText(recovery) : null;
+    },
+    async look() {
+      const view = await administration.follow(FOLLOW_MS);
+      line.erase();
+      await replan?.();
+      const member =
+        "member" in change
+          ? change.member
+          : { ...knownMember(view, change.id), signKey: change.signKey, boxKey: change.boxKey };
+      const reached = reachedView(administration.known);
+      const at = memberOf(reached, member.id) ?? member;
+      await requireLevel(network, reached, at);
+      return { view: reached, member, at, invitation: invite(member) };
+    },
+    accepts: (ready) => Boolean(invitation) || administration.accepts({ ...change, ready }),
+    waitMs: waitMs ?? options.wait,
+    onProgress: line.say,
+  });
+  return { ...change, ready: await waiting.finally(line.erase) };
+}
