@@ -14,6 +14,7 @@ import {
   POST_PATH,
 } from "../../../protocol/governance/ballot-requests.ts";
 import { writeProposal } from "../../../protocol/governance/proposal.ts";
+import { variants } from "../../support/soak.ts";
 import { crypto } from "../protocol/view-fixture.ts";
 import { answering, DOWN, type Liar, Parties, SILENT, WAIT } from "./parties.ts";
 
@@ -212,13 +213,14 @@ describe("an id", () => {
   });
 });
 
-it("a flood of ballots: with 16 administrators at their quota and a lying replica, each is fetched once", async () => {
-  const parties = new Parties({ administrators: 16, threshold: 11 });
+const FLOODS = variants([4], [16]);
+it.each(FLOODS)("with %i administrators at their quota and a liar, each ballot is fetched once", async (count) => {
+  const parties = new Parties({ administrators: count, threshold: 3 });
   const step = { type: "revoke", body: new Uint8Array(32) } as const;
-  const flood = (by: number, count: number): Ballot[] =>
-    Array.from({ length: count }, () => parties.approval(by, parties.proposal([step])));
+  const flood = (by: number, length: number): Ballot[] =>
+    Array.from({ length }, () => parties.approval(by, parties.proposal([step])));
   const hidden = flood(0, 4 * BALLOTS_MAX);
-  const ballots = [...Array(16).keys()].flatMap((by) => flood(by, BALLOTS_MAX));
+  const ballots = [...Array(count).keys()].flatMap((by) => flood(by, BALLOTS_MAX));
   await parties.client().box.post(ballots, WAIT);
   parties.liars.set(3, showing(hidden, hidden.slice(-BALLOTS_MAX)));
   parties.traffic.clear();

@@ -1,6 +1,6 @@
 import { appendFileSync, copyFileSync, readdirSync, readFileSync, rmSync, truncateSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it } from "vitest";
 import { headBytes, readLogFile, recordBytes } from "../../../../apps/audit/log-file.ts";
 import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
@@ -13,8 +13,6 @@ import { put, remove, txn } from "../../service/store/fixture.ts";
 import { History, START_MS } from "../snapshot/histories.ts";
 import { kv } from "../streams.ts";
 import { Audited, atLevel6, ordered, puts, segment } from "./audited.ts";
-
-vi.setConfig({ testTimeout: 120_000 });
 
 /** Three files with three instances each. */
 async function threeFiles(): Promise<{ audited: Audited; file: (number: number) => string }> {

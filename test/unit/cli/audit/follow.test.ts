@@ -8,7 +8,6 @@ import { provenBatches } from "../../../../server/snapshot/history-proof.ts";
 import { kv } from "../streams.ts";
 import { Audited, type Behaviour, puts, segment } from "./audited.ts";
 
-vi.setConfig({ testTimeout: 120_000 });
 const PATIENT = { timeout: 100_000, interval: 10 };
 const OTHER_HISTORY = { exitCode: 4, message: expect.stringContaining("[OTHER_HISTORY]") };
 

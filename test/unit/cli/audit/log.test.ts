@@ -1,4 +1,4 @@
-import { describe, expect, it, vi } from "vitest";
+import { describe, expect, it } from "vitest";
 import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
@@ -11,8 +11,6 @@ import { lease, put, remove, set, txn } from "../../service/store/fixture.ts";
 import { type History, START_MS } from "../snapshot/histories.ts";
 import { kv } from "../streams.ts";
 import { Audited, atLevel6, ordered } from "./audited.ts";
-
-vi.setConfig({ testTimeout: 120_000 });
 
 const bob = newIdentity(crypto);
 const BOB = clientIdOf(crypto, bob);

@@ -14,8 +14,10 @@ import { decodeGatewayFrame } from "../../../../protocol/gateway/client-frames.t
 import { encodeEnvelope, encodeRequest } from "../../../../protocol/ordering/request.ts";
 import { decodeResults, encodeCommand } from "../../../../protocol/store/commands.ts";
 import { decodeCommand } from "../../service/fixtures.ts";
+import { inVirtualTime } from "../virtual-time.ts";
 
-const turn = (): Promise<void> => new Promise((resolve) => setImmediate(resolve));
+const turn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 1));
+const run: typeof runPhase = (phase) => inVirtualTime(() => runPhase(phase));
 
 describe("a closed loop", () => {
   test("keeps one operation per client under way, and ends with none", async () => {
@@ -28,7 +30,7 @@ describe("a closed loop", () => {
       underWay[client] = (underWay[client] ?? 0) - 1;
     });
     const histogram = latencyHistogram();
-    const result = await runPhase({ operations, warmupMs: 5, measureMs: 40, histogram });
+    const result = await run({ operations, warmupMs: 5, measureMs: 40, histogram });
     expect(most).toBe(1);
     expect(underWay).toEqual([0, 0, 0]);
     expect(result.operations).toBeGreaterThan(0);
@@ -39,7 +41,7 @@ describe("a closed loop", () => {
   test("with a rate, clients wait for arrivals, and the phase ends although the next ones are far away", async () => {
     let begun = 0;
     const operations = Array.from({ length: 1_000 }, () => async () => void begun++);
-    await runPhase({ operations, rate: 0.001, warmupMs: 0, measureMs: 20, histogram: latencyHistogram() });
+    await run({ operations, rate: 0.001, warmupMs: 0, measureMs: 20, histogram: latencyHistogram() });
     expect(begun).toBeLessThan(5);
   });
 
@@ -69,7 +71,7 @@ describe("a closed loop", () => {
         measuring = false;
       },
     };
-    const { operations } = await runPhase({
+    const { operations } = await run({
       operations: [operation],
       warmupMs: 30,
       measureMs: 30,
@@ -85,13 +87,12 @@ describe("a closed loop", () => {
       await turn();
       if (++calls % 2 === 0) throw new Error("lost");
     };
-    // A pause follows every error: there is time for several, also on a machine that stands still for a while.
     const phase = { warmupMs: 0, measureMs: 1_500, histogram: latencyHistogram() };
-    const { operations, errors } = await runPhase({ ...phase, operations: [flaky] });
+    const { operations, errors } = await run({ ...phase, operations: [flaky] });
     expect(operations).toBeGreaterThan(0);
     expect(errors).toBeGreaterThan(0);
     const broken = () => Promise.reject(new Error("no cluster"));
-    await expect(runPhase({ ...phase, measureMs: 20, operations: [broken] })).rejects.toThrow("no cluster");
+    await expect(run({ ...phase, measureMs: 20, operations: [broken] })).rejects.toThrow("no cluster");
   });
 });
 

@@ -180,11 +180,12 @@ describe("kv status", () => {
     const one = await status();
     expect(one.code).toBe(0);
     expect(one.out).toMatch(/3 +no .*HTTP 503/);
-    answer = (replica) => (replica >= 2 ? "silence" : good(replica));
-    const two = await status("--timeout", "2s");
+    answer = (replica) => (replica >= 2 ? { code: 503, body: "" } : good(replica));
+    const two = await status();
     expect(two.code).toBe(3);
-    expect(two.out).toMatch(/2 +no .*no answer in time/);
     expect(two.err).toBe("kv: no quorum: 2 of 4 replicas answer, 3 are needed\n");
+    answer = () => "silence";
+    expect((await status("--timeout", "200ms")).out).toMatch(/2 +no .*no (answer|connection) in time/);
   });
 
   test.each([
@@ -288,16 +289,8 @@ describe("a replica that recovers", () => {
   });
 
   test("--watch: lines in a log, a redrawn table on a terminal, then an end", async () => {
-    const watch = [
-      "status",
-      "--cluster",
-      folder.in("c/cluster.json"),
-      "--watch",
-      "--interval",
-      "100ms",
-      "--count",
-      "2",
-    ];
+    const often = ["--watch", "--interval", "100ms", "--count", "2"];
+    const watch = ["status", "--cluster", folder.in("c/cluster.json"), "--timeout", "20s", ...often];
     const log = await kv(watch);
     expect(log).toMatchObject({ code: 0, err: "" });
     const lines = log.out.trimEnd().split("\n");

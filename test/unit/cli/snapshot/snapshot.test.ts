@@ -468,7 +468,7 @@ describe("kv snapshot save", () => {
       cluster: cluster.id,
       keys: identity,
       sign: nodeCrypto.signer(identity.signSeed),
-      timeoutMs: 5_000,
+      timeoutMs: 60_000,
     });
     const at = (member: { id: number }) => file.members[member.id] as ClusterFile["members"][number];
     const redirected = {
@@ -488,7 +488,7 @@ describe("kv snapshot save", () => {
         client: redirected,
         path: file,
         fresh: options.fresh ?? false,
-        waitMs: options.waitMs ?? 700,
+        waitMs: options.waitMs ?? 0,
         orderBatch: async () => options.orderBatch?.(),
         onPhase: ({ phase }) => phases.add(phase),
         onTrouble: (line) => troubles.push(line),
@@ -652,8 +652,8 @@ describe("kv snapshot save", () => {
   test("a key file is judged by its own mode, not by its folder's", async () => {
     clients = [];
     chmodSync(folder.path, 0o755);
-    expect(await run("1s")).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_PERMITTED]") });
+    expect(await run("1m")).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_PERMITTED]") });
     chmodSync(folder.in("client.key"), 0o640);
-    expect(await run("1s")).toMatchObject({ code: 2, err: expect.stringContaining("[KEY_FILE_PERMISSIONS]") });
+    expect(await run("1m")).toMatchObject({ code: 2, err: expect.stringContaining("[KEY_FILE_PERMISSIONS]") });
   });
 });

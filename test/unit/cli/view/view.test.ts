@@ -1,7 +1,7 @@
 /** `kv view` and what `kv init` prepares for it, on fake replicas that order, and fake admin ports. */
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { membersIn } from "../../../../cli/commands/dev.ts";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
@@ -12,10 +12,11 @@ import { keyFileText, newIdentity, parseKeyFile } from "../../../../protocol/cry
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { decodeInvitation } from "../../../../protocol/membership/reconfiguration.ts";
 import { decodeSignedStatement } from "../../../../protocol/ordering/administration.ts";
-import { type Member, memberOf, type View } from "../../../../protocol/ordering/view.ts";
+import { type Member, memberOf } from "../../../../protocol/ordering/view.ts";
 import { parseNodeFile } from "../../../../server/config.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { kv as run, temporaryFolder } from "../streams.ts";
+import { inVirtualTime } from "../virtual-time.ts";
 
 let folder: ReturnType<typeof temporaryFolder>;
 let cluster: FakeCluster;
@@ -62,6 +63,7 @@ const network: Network = {
 };
 
 const kv = (...argv: string[]) => run(["--cluster", path, "--timeout", "20s", ...argv], { network });
+const waiting = (...argv: string[]) => inVirtualTime(() => kv(...argv));
 
 /** A replica that `kv init --join` prepared, started, and is ready. */
 async function prepared(id: number, ready: { status?: number } = {}): Promise<string> {
@@ -83,6 +85,16 @@ function becomeReady(member: Member): void {
     const { view } = cluster;
     const ready = cluster.world.ready(view, member, { instance: 0 });
     return new Response(readyText({ view: view.digest, replica: member.id, ready }));
+  });
+}
+
+/** Runs `happen` when replica 4 is first asked for its READY, which it does not have yet. */
+function duringWait(happen: () => void): void {
+  const notReady = () => new Response("", { status: 404 });
+  readies.set(7042, () => {
+    readies.set(7042, notReady);
+    happen();
+    return notReady();
   });
 }
 
@@ -178,13 +190,12 @@ describe("kv view add, replace, remove, set-f", () => {
   });
 
   test("a replica that is not ready in time: its last answer is shown, and nothing is changed", async () => {
-    const fetching = await kv("view", "add", await prepared(4, { status: 404 }), "--yes", "--wait", "100ms");
+    const fetching = await waiting("view", "add", await prepared(4, { status: 404 }), "--yes", "--wait", "100ms");
     expect(fetching).toMatchObject({ code: 3, out: "" });
     expect(fetching.err).toMatch(/\nkv: replica 4 is not ready: it fetches the state; [^\n]+\n$/);
     const file = await prepared(5);
     readies.delete(7052);
-    // Long enough that it is not over before the first look.
-    const silent = await kv("view", "add", file, "--yes", "--wait", "2s");
+    const silent = await waiting("view", "add", file, "--yes", "--wait", "2s");
     expect(silent.err).toMatch(
       /kv: waiting for replica 5: it gives no answer at 127.0.0.1 \(client port 7050: .+; admin port 7052: .+\); its client/,
     );
@@ -198,21 +209,18 @@ describe("kv view add, replace, remove, set-f", () => {
     const file = await prepared(4, { status: 404 });
     statuses.set(7042, { replica: 4, cluster: cluster.file.clusterId, ...place, recovery: { ...recovery, ...pace } });
     const argv = ["--cluster", path, "--timeout", "20s", "view", "add", file, "--yes", "--wait", "1s"];
-    const { code, err } = await run(argv, { network, terminal: true });
+    const { code, err } = await inVirtualTime(() => run(argv, { network, terminal: true }));
     expect(code).toBe(3);
     expect(err).toContain("kv: waiting for replica 4: it fetches the state\n\r\x1b[Kcheckpoint · 43% ·");
     expect(err).toContain("\r\x1b[Kkv: replica 4 is not ready: it fetches the state; ");
     // Elsewhere it would fill a log.
-    expect((await run(argv, { network })).err).not.toContain("43%");
+    expect((await inVirtualTime(() => run(argv, { network }))).err).not.toContain("43%");
   });
 
   test("the wait ends with ID_USED if another change takes the replica's id", async () => {
     const file = await prepared(4, { status: 404 });
-    const twin = (view: View) => cluster.world.replacing(view, 2, 4);
-    const waiting = kv("view", "replace", "1", file, "--yes", "--wait", "1m");
-    await vi.waitFor(() => expect(invitations.size).toBe(4), { timeout: 20_000 });
-    cluster.reconfigure(twin);
-    const { code, out, err } = await waiting;
+    duringWait(() => cluster.reconfigure((view) => cluster.world.replacing(view, 2, 4)));
+    const { code, out, err } = await waiting("view", "replace", "1", file, "--yes", "--wait", "1m");
     expect({ code, out }).toEqual({ code: 4, out: "" });
     expect(err).toMatch(/\nkv: the change is refused: the id was used before[^\n]*\(ID_USED\) \[REFUSED\]\n$/);
     expect((await kv("view", "replace", "1", file, "--yes")).err).toBe(err.split("\n").slice(-2).join("\n"));
@@ -220,11 +228,11 @@ describe("kv view add, replace, remove, set-f", () => {
 
   test("after a compatible change during the wait, the plan is shown again and applied", async () => {
     const file = await prepared(4, { status: 404 });
-    const adding = kv("view", "add", file, "--yes", "-o", "json");
-    await vi.waitFor(() => expect(invitations.size).toBe(4), { timeout: 20_000 });
-    cluster.reconfigure(() => ({ type: "setF", f: 0 }));
-    becomeReady(parseJoinFile(readFileSync(file, "utf8"), "").member);
-    const { out, err } = await adding;
+    duringWait(() => {
+      cluster.reconfigure(() => ({ type: "setF", f: 0 }));
+      becomeReady(parseJoinFile(readFileSync(file, "utf8"), "").member);
+    });
+    const { out, err } = await waiting("view", "add", file, "--yes", "-o", "json");
     expect(err).toMatch(/view 0 -> 1\n[\s\S]*view 1 -> 2\n/);
     expect(JSON.parse(out)).toMatchObject({ applied: true, before: { view: 1, f: 0 }, after: { view: 2, n: 5 } });
   });
@@ -237,12 +245,12 @@ describe("kv view add, replace, remove, set-f", () => {
     const forged = world.ready(view, member, { instance: 0, identity: newIdentity(crypto) });
     for (const lie of [{ replica: 3 }, { view: crypto.sha256(new Uint8Array(1)) }, { ready: forged }]) {
       readies.set(7042, () => new Response(readyText({ ...good, ...lie })));
-      const { code, err } = await kv("view", "add", file, "--yes", "--wait", "50ms");
+      const { code, err } = await waiting("view", "add", file, "--yes", "--wait", "50ms");
       expect(code).toBe(3);
       expect(err).toMatch(/its answer is for another view, or is not signed with its keys/);
     }
     readies.set(7042, () => new Response("hello"));
-    expect((await kv("view", "add", file, "--yes", "--wait", "50ms")).err).toContain("it answers something else");
+    expect((await waiting("view", "add", file, "--yes", "--wait", "50ms")).err).toContain("it answers something else");
     expect(cluster.view.id).toBe(0);
   });
 });
@@ -462,9 +470,7 @@ describe("before anything is changed", () => {
 
   test("a cluster that does not answer: exit 3, nothing signed", async () => {
     for (const id of [0, 1]) cluster.replica(id).down = true;
-    const { code, err } = await run(["--cluster", path, "--timeout", "3s", "view", "set-f", "0", "--yes"], {
-      network,
-    });
+    const { code, err } = await waiting("--timeout", "3s", "view", "set-f", "0", "--yes");
     expect(code).toBe(3);
     expect(err).toMatch(/^kv: 2 of the 3 replicas needed are connected[^\n]*\n$/);
   });
@@ -478,7 +484,7 @@ describe("before anything is changed", () => {
         return null;
       };
     }
-    const { code, out } = await run(["--cluster", path, "--timeout", "2s", "view", "set-f", "0", "--yes"], { network });
+    const { code, out } = await waiting("--timeout", "2s", "view", "set-f", "0", "--yes");
     expect({ code, out }).toEqual({ code: 0, out: "view 1: n=4 f=0 quorum=3\n" });
     expect(lost).toBeGreaterThan(0);
   });
