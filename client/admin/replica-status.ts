@@ -1,3 +1,4 @@
+/** Reads what replicas report about themselves. Only the form of a report is checked: its content is one replica's word. */
 import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";

@@ -80,7 +80,7 @@ describe("the command", () => {
   test.each([false, true])("is ended when the lock may be lost (terminal: %s)", async (terminal) => {
     const it = client();
     const { ended } = run(
-      `trap 'echo ended >>"$OUT"; exit 0' TERM; echo begun >"$OUT"; while :; do sleep 0.01; done`,
+      `trap 'echo ended >>"$OUT"; exit 0' TERM; echo begun >"$OUT"; while :; do sleep 0.01; done 2>/dev/null`,
       it,
       {},
       terminal,
@@ -98,7 +98,7 @@ describe("the command", () => {
   test("is ended by force if it goes on, together with what it started", async () => {
     const it = client();
     const { ended } = run(
-      `trap 'echo asked >>"$OUT"' TERM; sh -c 'trap "" TERM; echo $$ >"$OUT"; exec sleep 600' & while :; do sleep 0.01; done`,
+      `trap 'echo asked >>"$OUT"' TERM; sh -c 'trap "" TERM; echo $$ >"$OUT"; exec sleep 600' & while :; do sleep 0.01; done 2>/dev/null`,
       it,
     );
     const refused = expect(ended).rejects.toMatchObject({ exitCode: 4 });
@@ -152,7 +152,7 @@ describe("the command", () => {
   test("gets the signals of kv, which waits for it", async () => {
     const it = client();
     const before = process.listenerCount("SIGTERM");
-    const { ended } = run(`trap 'exit 9' TERM; echo begun >"$OUT"; while :; do sleep 0.01; done`, it);
+    const { ended } = run(`trap 'exit 9' TERM; echo begun >"$OUT"; while :; do sleep 0.01; done 2>/dev/null`, it);
     await until("begun");
     process.emit("SIGTERM");
     expect(await ended).toBe(9);

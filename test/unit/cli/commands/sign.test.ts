@@ -1,13 +1,15 @@
 /** Administrators who sign together, each on a machine of its own: `--sign-only` and `kv sign`, on fake replicas that order. */
-import { existsSync, writeFileSync } from "node:fs";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { knownMembers } from "../../../../client/files/known-cluster.ts";
-import { hex } from "../../../../protocol/base/bytes.ts";
+import { fromHex, hex } from "../../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL } from "../../../../protocol/base/levels.ts";
 import { type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import { decodeSignedStatement } from "../../../../protocol/ordering/administration.ts";
+import { decodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { STORE_LEVEL } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { kv as run, temporaryFolder } from "../streams.ts";
@@ -72,28 +74,17 @@ test("grants and revocations can be passed round, and are shown before signing",
   expect(stranger).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_ADMINISTRATOR]") });
 });
 
-test("--expires counts from the cluster's time, and from the own clock only offline", async () => {
+test.each([
+  ["the cluster's time", false, 6],
+  ["the local clock only if the cluster is unreachable", true, 1],
+])("--expires counts from %s", async (_, down, hours) => {
   cluster.tellsTime = true;
   cluster.aheadMs = 5 * 3_600_000;
-  const grant = [
-    "client",
-    "grant",
-    "--keys",
-    hex(publicKeysBytes(newIdentity(crypto))),
-    "--read",
-    "a/",
-    "--expires",
-    "1h",
-  ];
-  const hoursLeft = ({ out }: { out: string }) =>
-    Math.round((Date.parse(/expires\W+([^Z]+Z)/.exec(out)?.[1] ?? "") - Date.now()) / 3_600_000);
-  expect(hoursLeft(await as("alice", ...grant, "-o", "json", "--admin-key", folder.in("bob.key")))).toBe(6);
-  for (const down of [false, true]) {
-    for (const replica of cluster.replicas) replica.down = down;
-    await inVirtualTime(() => as("alice", ...grant, "--sign-only", order, "--timeout", "2s"));
-    for (const replica of cluster.replicas) replica.down = false;
-    expect(hoursLeft(await as("bob", "sign", order, "--dry-run"))).toBe(down ? 1 : 6);
-  }
+  for (const replica of cluster.replicas) replica.down = down;
+  const grant = ["client", "grant", "--keys", hex(publicKeysBytes(newIdentity(crypto))), "--read", "a/"];
+  await inVirtualTime(() => as("alice", ...grant, "--expires", "1h", "--sign-only", order, "--timeout", "2s"));
+  const { body } = decodeSignedStatement(fromHex(JSON.parse(readFileSync(order, "utf8")).signed));
+  expect((decodeGrant(body).expiresMs - Date.now()) / 3_600_000).toBeCloseTo(hours, 0);
 });
 
 test("limits of the history can be passed round", async () => {
