@@ -383,7 +383,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "11: below level 6 a NAME is no statement",
     foundBy: "test/unit/service/record.test.ts",
-    file: "server/service/settings.ts",
+    file: "protocol/governance/statements.ts",
     find: "SINCE.names",
     replace: "0",
   },

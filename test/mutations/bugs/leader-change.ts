@@ -441,7 +441,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "5: a MOVE needs level 6",
     foundBy: "test/unit/service/move.test.ts",
-    file: "server/service/settings.ts",
+    file: "protocol/governance/statements.ts",
     find: "SINCE.leaderMove",
     replace: "0",
   },

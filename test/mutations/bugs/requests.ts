@@ -62,7 +62,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "safety",
     rule: "9: what came with a later level is no statement before it is in force",
     foundBy: "test/unit/service/grants.test.ts",
-    file: "server/service/settings.ts",
+    file: "protocol/governance/statements.ts",
     find: "SINCE.clientEviction",
     replace: "0",
   },
