@@ -10,10 +10,6 @@ import { LocalCluster, type StartOptions, writeLocalCluster } from "./local-clus
 import { listenOn } from "./ports.ts";
 import { TcpProxy } from "./tcp-proxy.ts";
 
-export { setTimeout as sleep } from "node:timers/promises";
-export { eventually as until } from "./eventually.ts";
-export { freeBasePort } from "./ports.ts";
-
 /** By default, a correct leader keeps its place even if the machine stalls for seconds. */
 const PATIENT_MS = 5_000;
 /** For tests that wait for a leader change. They must tolerate further changes. */

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { text } from "node:stream/consumers";
 import { expect, onTestFinished } from "vitest";
 import { temporaryFolder } from "./cluster.ts";
+import { eventually } from "./eventually.ts";
 import { freeBasePort } from "./ports.ts";
 import { Program } from "./programs.ts";
 
@@ -102,17 +103,18 @@ export class ControlPlane {
       "--watch-cache=false",
       "--disable-admission-plugins=ServiceAccount,StorageObjectInUseProtection",
     ]);
-    const statusOf = (path: string) => () =>
+    const statusOf = (path: string) =>
       plane.ask("GET", path).then(
         ({ status }) => status,
         () => server.stderr.slice(-2_000),
       );
-    await expect.poll(statusOf("/api/v1/namespaces/default"), { interval: 250 }).toBe(200);
-    await expect.poll(statusOf("/readyz"), { interval: 250 }).toBe(200);
+    const serves = (path: string) => eventually(async () => expect(await statusOf(path)).toBe(200), { everyMs: 250 });
+    await serves("/api/v1/namespaces/default");
+    await serves("/readyz");
     await plane.ask("PATCH", "/api/v1/namespaces/default", { metadata: { labels: RESTRICTED } });
     const defined = await plane.ask("POST", "/apis/apiextensions.k8s.io/v1/customresourcedefinitions", SERVICE_MONITOR);
     expect(defined).toMatchObject({ status: 201 });
-    await expect.poll(statusOf("/apis/monitoring.coreos.com/v1/servicemonitors")).toBe(200);
+    await serves("/apis/monitoring.coreos.com/v1/servicemonitors");
     return plane;
   }
 

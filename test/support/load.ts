@@ -7,6 +7,7 @@
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect } from "vitest";
 import { type Kv, QuorateError, UnknownOutcomeError } from "../../client/index.ts";
+import { eventually } from "./eventually.ts";
 
 export interface LoadOptions {
   /** Each connection carries its own share of the writers. */
@@ -23,6 +24,8 @@ export interface LoadOptions {
   readonly valueChars?: number;
   /** Pause of a writer between two puts, in milliseconds. */
   readonly pauseMs?: number;
+  /** Full speed also while no test waits for progress. */
+  readonly busy?: boolean;
 }
 
 interface Written {
@@ -38,6 +41,10 @@ interface Written {
 
 const RETRY: ReadonlySet<string> = new Set(["QUORUM_UNAVAILABLE", "TIMEOUT", "UNKNOWN_OUTCOME"]);
 
+const IDLE_TICK_MS = 200;
+/** A fault that follows `progress` still meets requests in flight. */
+const BUSY_MS = 150;
+
 export class Load {
   acknowledged = 0;
   unknown = 0;
@@ -48,6 +55,7 @@ export class Load {
   readonly #keys: Written[];
   readonly #loops: Promise<void>[];
   #stopping = false;
+  #busyUntilMs = 0;
 
   constructor(options: LoadOptions) {
     this.#options = options;
@@ -75,15 +83,18 @@ export class Load {
   /** Waits until `count` more writes are acknowledged. @throws Error after `timeoutMs` */
   async progress(count: number, timeoutMs = 60_000): Promise<void> {
     const target = this.acknowledged + count;
-    const deadline = performance.now() + timeoutMs;
-    while (this.acknowledged < target) {
-      if (this.errors.length > 0) throw this.errors[0];
-      if (performance.now() > deadline) {
-        const missing = target - this.acknowledged;
-        throw new Error(`${missing} of ${count} writes were not acknowledged within ${timeoutMs} ms`);
-      }
-      await sleep(20);
-    }
+    const isReached = (): boolean => {
+      this.#busyUntilMs = performance.now() + BUSY_MS;
+      return this.acknowledged >= target || this.errors.length > 0;
+    };
+    await eventually(isReached, { timeoutMs, everyMs: 20, what: () => `${target - this.acknowledged} more writes` });
+    if (this.errors.length > 0) throw this.errors[0];
+  }
+
+  /** Full speed only while a test waits for progress. Otherwise all loops wait for a common tick, and share one batch. */
+  async pace(): Promise<void> {
+    const nowMs = performance.now();
+    if (!this.#options.busy && nowMs > this.#busyUntilMs) await sleep(IDLE_TICK_MS - (nowMs % IDLE_TICK_MS));
   }
 
   /** Every key against the store, read through `kv`. Call after `stop`. */
@@ -115,6 +126,7 @@ export class Load {
         if (error instanceof UnknownOutcomeError && !(await this.#resolve(kv, error, written, value))) return;
       }
       if (pauseMs > 0) await sleep(pauseMs);
+      await this.pace();
     }
   }
 
@@ -154,6 +166,7 @@ export class Load {
   async #read(kv: Kv<string>, first: number): Promise<void> {
     for (let index = first; !this.#stopping; index = (index + 1) % this.#keys.length) {
       const written = this.#keys[index] as Written;
+      await this.pace();
       const before = written.acknowledged;
       try {
         const entry = await kv.get(written.key);

@@ -78,7 +78,10 @@ export class LocalCluster {
   launch(replica: number, options: StartOptions = {}): Program {
     const config = ["--config", join(options.home ?? this.home(replica), "node.yaml")];
     const program = options.program ?? compiled("server/main");
-    const heap = this.heapMib === null ? {} : { NODE_OPTIONS: `--max-old-space-size=${this.heapMib}` };
+    const heap =
+      this.heapMib === null
+        ? {}
+        : { NODE_OPTIONS: `${process.env.NODE_OPTIONS ?? ""} --max-old-space-size=${this.heapMib}` };
     const env = { QUORATE_STOP_ON_STDIN_END: "1", ...heap, ...options.env };
     const server = new Program(program, [...config, ...(options.args ?? [])], { env, stderr: options.stderr });
     this.#servers.set(replica, server);

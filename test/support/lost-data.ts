@@ -3,13 +3,11 @@ import { readdirSync, readFileSync, renameSync, rmSync, statSync, writeFileSync 
 import { join } from "node:path";
 import { expect } from "vitest";
 import type { StatusDocument } from "../../protocol/status.ts";
-import { type NewCluster, TestCluster } from "./cluster.ts";
-import { eventually } from "./eventually.ts";
+import { FAILOVER, type NewCluster, TestCluster } from "./cluster.ts";
 
 /** The shortest there is: logs are truncated soon. */
 export const SHORT_PERIOD = 128;
 const VALUE = "x".repeat(1_000);
-const RECOVERY_MS_MAX = 60_000;
 
 export interface Filled {
   readonly cluster: TestCluster;
@@ -27,8 +25,8 @@ export async function filledCluster(
     start?: (cluster: TestCluster) => Promise<unknown>;
   } = {},
 ): Promise<Filled> {
-  const { records = 2_400, together = 8, settings, start = (created) => created.startAll(), ...wanted } = options;
-  const short = { checkpointPeriod: SHORT_PERIOD, requestTimeoutMs: 1_000, ...settings };
+  const { records = 600, together = 2, settings, start = (created) => created.startAll(), ...wanted } = options;
+  const short = { checkpointPeriod: SHORT_PERIOD, ...FAILOVER.settings, ...settings };
   const cluster = await TestCluster.create({ ...wanted, settings: short });
   await start(cluster);
   const filled = { cluster, together, records: 0 };
@@ -86,41 +84,17 @@ export function damage(data: string, store: "journal" | "state"): void {
   writeFileSync(table, content);
 }
 
-/** Kills a replica and deletes its data directory. */
-export async function rob(filled: Filled, replica: number): Promise<void> {
-  await filled.cluster.kill(replica, "SIGKILL");
-  rmSync(dataOf(filled, replica), { recursive: true });
-}
-
-/** Until a replica votes. */
-export function votes({ cluster }: Filled, replica: number): Promise<StatusDocument> {
-  let last: StatusDocument | null = null;
-  return eventually(
-    async () => {
-      last = await cluster.status(replica);
-      return last.state === "voting" ? last : null;
-    },
-    { timeoutMs: RECOVERY_MS_MAX, what: () => `replica ${replica} to vote: ${JSON.stringify(last)}` },
-  );
-}
-
 /** Until a replica fetches a checkpoint, and has some of it when `begun`; or votes, when that was over between two looks. */
 export function transfers({ cluster }: Filled, replica: number, begun = false): Promise<StatusDocument> {
-  let last: StatusDocument | null = null;
-  return eventually(
-    async () => {
-      last = await cluster.status(replica);
-      if (last.state === "voting") return last;
-      return isTransferring(last) && (!begun || (last.recovery?.bytes ?? 0) > 0) ? last : null;
-    },
-    { everyMs: 10, what: () => `replica ${replica} to fetch a checkpoint: ${JSON.stringify(last)}` },
-  );
+  const isSeen = (status: StatusDocument): boolean =>
+    status.state === "voting" || (isTransferring(status) && (!begun || (status.recovery?.bytes ?? 0) > 0));
+  return cluster.reports(replica, isSeen, { everyMs: 10 });
 }
 
 /** Robs a replica and starts it, until it is seen in the middle of fetching a checkpoint. */
 export async function robUntilTransfers(filled: Filled, replica: number): Promise<StatusDocument> {
   for (;;) {
-    await rob(filled, replica);
+    await filled.cluster.wipe(replica);
     await filled.cluster.startOne(replica);
     const status = await transfers(filled, replica, true);
     if (isTransferring(status)) return status;
@@ -154,7 +128,7 @@ export async function expectRecords(
 }
 
 /** Did the process that runs this replica fetch a checkpoint to its end? */
-export function fetched({ cluster }: Filled, replica: number): boolean {
+export function fetched(cluster: TestCluster, replica: number): boolean {
   return cluster.log(replica).some(({ msg }) => msg === "the fetched state is complete");
 }
 

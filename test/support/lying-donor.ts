@@ -32,6 +32,7 @@ import {
 import type { ServerConfig } from "../../server/config.ts";
 import type { Links } from "../../server/network/base/contract.ts";
 import { openTcpLinks, type TcpLinksOptions } from "../../server/network/links/tcp-links.ts";
+import { randomBytes } from "./random.ts";
 import { WrappedLinks } from "./wrapped-links.ts";
 
 export const DONOR_WAYS = ["state", "chunk", "manifest", "history", "root", "offer"] as const;
@@ -173,7 +174,7 @@ class LyingDonorLinks extends WrappedLinks {
     const trueRoot = this.#rootOf(header);
     const known = [...this.#doctored.values()].find((one) => one.trueRoot === trueRoot);
     if (known) return known.header;
-    const moved = { ...header, digest: latin1(nodeCrypto.random(32)) as Digest };
+    const moved = { ...header, digest: latin1(randomBytes(32)) as Digest };
     const root = this.#rootOf(moved);
     this.#doctored.set(root, { true: header, trueRoot, header: moved, root, manifest: null, chunks: new Map() });
     return moved;

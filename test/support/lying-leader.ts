@@ -31,6 +31,7 @@ import { openTcpLinks } from "../../server/network/links/tcp-links.ts";
 import { openLogger } from "../../server/process/open-logger.ts";
 import { type RunningServer, type ServerParts, startServer } from "../../server/process/server.ts";
 import { kvService } from "../../server/service/kv-service.ts";
+import { random, randomBytes } from "./random.ts";
 import { WrappedLinks } from "./wrapped-links.ts";
 
 const WAYS = ["silent", "equivocating", "voting-twice", "censoring", "slow", "garbage", "marking"] as const;
@@ -118,9 +119,9 @@ class Equivocation implements Misconduct {
 
 /** A batch that nobody can read, or no message at all. */
 function garbage(message: Message): readonly Uint8Array[] {
-  const noise = nodeCrypto.random(1 + Math.floor(Math.random() * 2_000));
-  if (!isProposal(message)) return Math.random() < 0.05 ? [noise, encodeMessage(message)] : [encodeMessage(message)];
-  return Math.random() < 0.2 ? [noise] : [encodeMessage({ ...message, batch: noise })];
+  const noise = randomBytes(1 + Math.floor(random() * 2_000));
+  if (!isProposal(message)) return random() < 0.05 ? [noise, encodeMessage(message)] : [encodeMessage(message)];
+  return random() < 0.2 ? [noise] : [encodeMessage({ ...message, batch: noise })];
 }
 
 function marked(message: Message): Message {

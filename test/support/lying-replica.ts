@@ -35,6 +35,7 @@ import type {
 } from "../../server/service/contract.ts";
 import { KvService, kvService } from "../../server/service/kv-service.ts";
 import { DONOR_WAYS, type DonorWay, openLyingDonorLinks } from "./lying-donor.ts";
+import { random, randomBytes } from "./random.ts";
 import { WrappedLinks } from "./wrapped-links.ts";
 
 const SUBJECTS = ["results", "replies", "votes", "status", "history", "garbage", "donor"] as const;
@@ -46,11 +47,11 @@ type Lies = ReadonlySet<string>;
 const ABSURD = 2 ** 50;
 
 function chance(percent: number): boolean {
-  return Math.random() * 100 < percent;
+  return random() * 100 < percent;
 }
 
 function below(bound: number): number {
-  return Math.floor(Math.random() * bound);
+  return Math.floor(random() * bound);
 }
 
 function pick<T>(choices: readonly T[]): T {
@@ -66,7 +67,7 @@ function flipped(bytes: Uint8Array): Uint8Array {
 }
 
 function noise(bytesMax: number): Uint8Array {
-  return nodeCrypto.random(1 + below(bytesMax));
+  return randomBytes(1 + below(bytesMax));
 }
 
 /** Keeps the right state and answers wrongly: results of the right shape, with valid MACs. */
@@ -164,7 +165,7 @@ class LyingLinks extends WrappedLinks {
         return this.#lies.has("votes") ? this.#wrongWrites(message) : [message];
       case "ACCEPT": {
         if (!this.#lies.has("votes")) return [message];
-        const other = { ...message, digest: latin1(nodeCrypto.random(32)) };
+        const other = { ...message, digest: latin1(randomBytes(32)) };
         return pick([[message], [other], [other, message], []]);
       }
       case "STATUS":
@@ -187,7 +188,7 @@ class LyingLinks extends WrappedLinks {
       const statement = { view: write.view, regency: write.regency, instance: write.instance, digest: write.digest };
       return { ...write, signature: this.#signer(writeStatement(this.#config.cluster.id, statement)) };
     };
-    const other = signed({ digest: latin1(nodeCrypto.random(32)) });
+    const other = signed({ digest: latin1(randomBytes(32)) });
     const forged = { ...message, signature: flipped(message.signature) };
     const ahead = signed({ instance: message.instance + pick([1, 2, 3, 100_000, ABSURD]) });
     const later = signed({ regency: 1 + below(1_000_000) });
@@ -198,8 +199,8 @@ class LyingLinks extends WrappedLinks {
     const { type, signature, ...statement } = message;
     const claims = pick([
       { ...statement, decided: ABSURD },
-      { ...statement, decided: statement.decided + 1 + below(50), digest: latin1(nodeCrypto.random(32)) },
-      { ...statement, digest: latin1(nodeCrypto.random(32)) },
+      { ...statement, decided: statement.decided + 1 + below(50), digest: latin1(randomBytes(32)) },
+      { ...statement, digest: latin1(randomBytes(32)) },
       { ...statement, abstainingUntil: ABSURD },
       { ...statement, regency: 1 + below(1_000_000) },
       statement,

@@ -6,6 +6,7 @@
 import { type Kv, QuorateError, UnknownOutcomeError } from "../../client/index.ts";
 import { HistoryRecorder, type KvAnswer, type KvOperation } from "../simulation/checkers/history.ts";
 import { checkHistory } from "../simulation/checkers/kv-model.ts";
+import { random } from "./random.ts";
 
 export interface RecordedOptions {
   /** Each carries its own share of the clients. */
@@ -16,6 +17,8 @@ export interface RecordedOptions {
   readonly timeoutMs?: number;
   /** Pause of a client between two operations, in milliseconds: bounds the length of the history. */
   readonly pauseMs?: number;
+  /** Awaited after that pause. */
+  readonly pace?: () => Promise<void>;
 }
 
 const PREFIX = "recorded/";
@@ -72,11 +75,12 @@ export class RecordedLoad {
     const seen = new Map<string, number>();
     const { keys, pauseMs = 10 } = this.#options;
     for (let number = 1; !this.#stopping; number++) {
-      const key = keyOf(Math.floor(Math.random() * keys));
+      const key = keyOf(Math.floor(random() * keys));
       const op = operationOf(`${client}.${number}`, seen.get(key) ?? 0);
       const answer = await this.#perform(kv, `client ${client}`, key, op);
       if (answer !== null) seen.set(key, revisionIn(answer));
       await new Promise((resolve) => setTimeout(resolve, answer === null ? ERROR_PAUSE_MS : pauseMs));
+      await this.#options.pace?.();
     }
   }
 
@@ -102,7 +106,7 @@ function keyOf(index: number): string {
 }
 
 function operationOf(value: string, expect: number): KvOperation {
-  const dice = Math.random();
+  const dice = random();
   if (dice < 0.35) return { type: "put", value, ifRevision: null };
   if (dice < 0.65) return GET;
   return dice < 0.9 ? { type: "cas", value, expect } : { type: "delete", ifRevision: null };

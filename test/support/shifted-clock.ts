@@ -18,11 +18,15 @@ globalThis.Date = class extends Real {
 };
 `;
 
-/** For all programs that this test starts from now on. */
-export function setDateOfPrograms(date: string): void {
+/** Returns a function that sets how far ahead the clock is in all programs that this test starts from now on. */
+export function shiftableClock(): (aheadSeconds: number) => void {
   const folder = temporaryFolder();
   writeFileSync(join(folder, "clock.cjs"), CLOCK);
-  writeFileSync(join(folder, "ahead"), String(Math.round((Date.parse(date) - Date.now()) / 1_000)));
   vi.stubEnv("NODE_OPTIONS", `--require ${join(folder, "clock.cjs")}`).stubEnv("CLOCK_FILE", join(folder, "ahead"));
   onTestFinished(() => void vi.unstubAllEnvs());
+  return (aheadSeconds) => writeFileSync(join(folder, "ahead"), String(aheadSeconds));
+}
+
+export function setDateOfPrograms(date: string): void {
+  shiftableClock()(Math.round((Date.parse(date) - Date.now()) / 1_000));
 }

@@ -7,6 +7,7 @@
  * (server/network/links/handshake.ts); the lower id dials, so of each pair one connection carries both directions.
  */
 import { type AddressInfo, createServer, connect as dialTcp, type Server, type Socket } from "node:net";
+import { random } from "./random.ts";
 
 export interface Address {
   readonly host: string;
@@ -77,7 +78,7 @@ class Stream {
       this.#swallowed(chunk.length);
       return;
     }
-    const delayMs = fate.type === "delay" ? fate.msMin + Math.random() * (fate.msMax - fate.msMin) : 0;
+    const delayMs = fate.type === "delay" ? fate.msMin + random() * (fate.msMax - fate.msMin) : 0;
     this.#lastDueMs = Math.max(this.#lastDueMs, performance.now() + delayMs);
     this.#waiting.push({ chunk, dueMs: this.#lastDueMs });
     this.#flow();

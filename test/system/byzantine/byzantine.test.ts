@@ -5,6 +5,7 @@ import { bundled } from "../../support/bundled.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { Load } from "../../support/load.ts";
+import { SOAK, searched, variants } from "../../support/soak.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-replica.ts", import.meta.url));
 
@@ -20,17 +21,15 @@ async function count(kv: Kv<string>, key: string, going: () => boolean): Promise
   return raised;
 }
 
-for (const liar of [3, 1]) {
+for (const liar of variants([3], [1])) {
   test(`replica ${liar} lies about everything: every answer is right, and a correct server takes its place`, async () => {
-    const cluster = await TestCluster.create();
+    const cluster = await TestCluster.start({ liar: { replica: liar, program: LIAR } });
     const correct = cluster.ids.filter((id) => id !== liar);
-    await Promise.all(correct.map((replica) => cluster.startOne(replica)));
-    await cluster.startOne(liar, { program: LIAR });
     const connections = [await cluster.connect(), await cluster.connect()];
     const load = new Load({ connections, writers: 10, readers: 4, strict: true, putTimeoutMs: 30_000 });
     let going = true;
     const counts = connections.map((kv) => count(kv, "counter", () => going));
-    await load.progress(500, 60_000);
+    await load.progress(searched(500, 250));
     going = false;
     const raised = (await Promise.all(counts)).reduce((sum, own) => sum + own, 0);
     const reader = await cluster.connect();
@@ -45,9 +44,7 @@ for (const liar of [3, 1]) {
     await load.stop();
     await cluster.agreement();
     // What it may have said as a liar it does not say again: only then is it the third of a quorum.
-    await eventually(async () => ((await cluster.status(liar)).state === "voting" ? true : null), {
-      what: `replica ${liar} to vote`,
-    });
+    await cluster.votes(liar);
     await cluster.kill(correct.at(-1) as number, "SIGKILL");
     await load.verify(reader);
     const seen: string[] = [];
@@ -56,26 +53,25 @@ for (const liar of [3, 1]) {
   });
 }
 
-test("a replica that lags learns the right history although another lies about heights, batches and proofs", async () => {
-  const cluster = await TestCluster.create();
-  const [liar, late] = [1, 3];
-  await Promise.all([0, 2, late].map((replica) => cluster.startOne(replica)));
-  await cluster.startOne(liar, { program: LIAR, args: ["--lies", "status,history"] });
-  const load = new Load({ connections: [await cluster.connect()], writers: 10, strict: true, putTimeoutMs: 30_000 });
-  for (let round = 0; round < 3; round++) {
-    await load.progress(100, 60_000);
-    await cluster.kill(late, "SIGKILL");
-    await load.progress(200, 60_000);
-    const target = (await cluster.status(0)).executed;
-    await cluster.startOne(late);
-    await eventually(async () => ((await cluster.status(late)).executed >= target ? true : null), {
-      what: `replica ${late} to learn instance ${target}`,
+if (SOAK)
+  test("a replica that lags learns the right history although another lies about heights, batches and proofs", async () => {
+    const late = 3;
+    const cluster = await TestCluster.start({
+      liar: { replica: 1, program: LIAR, args: ["--lies", "status,history"] },
     });
-  }
-  await load.stop();
-  await cluster.agreement([0, 2, late]);
-  await load.verify(await cluster.connect());
-});
+    const load = new Load({ connections: [await cluster.connect()], writers: 10, strict: true, putTimeoutMs: 30_000 });
+    for (let round = 0; round < 3; round++) {
+      await load.progress(100, 60_000);
+      await cluster.kill(late, "SIGKILL");
+      await load.progress(200, 60_000);
+      const target = (await cluster.status(0)).executed;
+      await cluster.startOne(late);
+      await eventually(async () => (await cluster.status(late)).executed >= target);
+    }
+    await load.stop();
+    await cluster.agreement([0, 2, late]);
+    await load.verify(await cluster.connect());
+  });
 
 /** The lies are counted where they arrive, and make no correct replica unready. */
 async function expectItWasNoticed(
@@ -83,21 +79,10 @@ async function expectItWasNoticed(
   { liar, correct }: { liar: number; correct: readonly number[] },
 ): Promise<void> {
   for (const replica of correct) {
-    await eventually(
-      async () => ((await cluster.metric(replica, "quorate_rejected_total", `from="${liar}"`)) > 0 ? true : null),
-      { what: `replica ${replica} to count a fault of replica ${liar}` },
-    );
+    await eventually(async () => (await cluster.metric(replica, "quorate_rejected_total", `from="${liar}"`)) > 0);
     for (const fault of await cluster.faults(replica)) {
       if (fault.from !== String(liar)) expect(fault, `a correct replica is blamed by ${replica}`).toBeNull();
     }
-    let said = "";
-    await eventually(
-      async () => {
-        const { code, text } = await cluster.http(replica, "/readyz?verbose");
-        said = text;
-        return code === 200 ? true : null;
-      },
-      { what: () => `replica ${replica} to be ready: ${said}` },
-    );
+    await eventually(async () => expect(await cluster.http(replica, "/readyz?verbose")).toMatchObject({ code: 200 }));
   }
 }

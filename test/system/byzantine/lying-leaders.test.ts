@@ -1,6 +1,6 @@
 /**
- * Byzantine leaders (protocol section 5), with real processes and keys: each way of leading badly gets the leader replaced
- * within the bound its test names, service goes on, and no client's answer is wrong. T is `requestTimeoutMs`.
+ * Byzantine leaders (protocol section 5), with real processes and keys: each way of leading badly gets the leader replaced,
+ * service goes on, and no client's answer is wrong.
  */
 
 import { expect, test } from "vitest";
@@ -10,6 +10,7 @@ import { clientIdOf } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { bundled } from "../../support/bundled.ts";
 import { Load } from "../../support/load.ts";
+import { variants } from "../../support/soak.ts";
 import { type UnderLoad, underLoad } from "../../support/under-load.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.url));
@@ -20,13 +21,10 @@ const CORRECT = [1, 2, 3];
 const T_MS = 2_000;
 
 /** A cluster under load whose first leader is still behaving. */
-function led(way: string, ...args: readonly string[]): Promise<UnderLoad> {
+function led(...way: readonly string[]): Promise<UnderLoad> {
   return underLoad({
     settings: { requestTimeoutMs: T_MS },
-    start: async (cluster) => {
-      await Promise.all(CORRECT.map((replica) => cluster.startOne(replica)));
-      await cluster.startOne(LEADER, { program: LIAR, args: ["--way", way, ...args] });
-    },
+    liar: { replica: LEADER, program: LIAR, args: ["--way", ...way] },
   });
 }
 
@@ -44,33 +42,26 @@ async function isReplaced({ cluster, load }: UnderLoad, reasons: readonly string
   await load.progress(200, 60_000);
 }
 
-for (const [way, bound, reasons] of [
-  ["silent", "within 3 T", ["REQUEST_OVERDUE"]],
-  ["equivocating", "within 3 T", ["BALLOT_DIVIDED", "PROPOSAL_OVERDUE", "REQUEST_OVERDUE"]],
-  ["voting-twice", "within 3 T", ["BALLOT_DIVIDED", "PROPOSAL_OVERDUE", "REQUEST_OVERDUE"]],
-  ["garbage", "within 3 T", ["BATCH_MAGIC"]],
-] as const) {
-  test(`a leader that is ${way} is replaced ${bound}`, async () => {
-    const running = await led(way);
-    running.cluster.server(LEADER).signal("SIGUSR2");
-    await isReplaced(running, reasons);
-    await running.conclude(CORRECT);
-  });
-}
+const DIVIDED = ["BALLOT_DIVIDED", "PROPOSAL_OVERDUE", "REQUEST_OVERDUE"];
+const WAYS = variants(
+  [["equivocating", DIVIDED]],
+  [
+    ["voting-twice", DIVIDED],
+    ["silent", ["REQUEST_OVERDUE"]],
+    ["garbage", ["BATCH_MAGIC"]],
+    ["slow --share 0.9", ["SLOW_LEADER"]],
+    ["slow --share 0.3", ["SLOW_LEADER"]],
+  ],
+);
 
-for (const [share, bound] of [
-  [0.9, "within 9 T: eight proposals show it"],
-  [0.3, "within 5 T: eight proposals show it"],
-] as const) {
-  test(`a leader whose proposals come ${share} T late is replaced ${bound}`, async () => {
-    const running = await led("slow", "--share", String(share));
-    running.cluster.server(LEADER).signal("SIGUSR2");
-    await isReplaced(running, ["SLOW_LEADER"]);
-    await running.conclude(CORRECT);
-  });
-}
+test.for(WAYS)("a leader that is %s is replaced", async ([way, reasons]) => {
+  const running = await led(...way.split(" "));
+  running.cluster.signal(LEADER, "SIGUSR2");
+  await isReplaced(running, reasons);
+  await running.conclude(CORRECT);
+});
 
-test("a leader that censors one client is replaced within 4 T of its request, which is executed; others are served meanwhile", async () => {
+test("a leader that censors one client is replaced, and the request is executed; others are served meanwhile", async () => {
   const identity = newIdentity();
   const victim = hex(clientIdOf(nodeCrypto, identity));
   const running = await led("censoring", "--victim", victim);

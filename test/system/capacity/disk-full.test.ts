@@ -6,7 +6,8 @@ import { expect, onTestFinished, test } from "vitest";
 import type { StatusDocument } from "../../../protocol/status.ts";
 import { temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { damage, expectRecords, type Filled, filledCluster, votes, write } from "../../support/lost-data.ts";
+import { damage, expectRecords, type Filled, filledCluster, write } from "../../support/lost-data.ts";
+import { SOAK } from "../../support/soak.ts";
 
 const DISK = "160m";
 const LEFT_BYTES = 6 * 1024 * 1024;
@@ -50,6 +51,7 @@ async function onSmallDisks<const R extends readonly number[]>(
   }
   const filled = await filledCluster({
     records: 200,
+    together: 50,
     settings: { diskReserveBytes: 0 },
     start: async (cluster) => {
       for (const replica of replicas) {
@@ -77,20 +79,17 @@ function full(
   replica: number,
   between: () => Promise<void> = async () => undefined,
 ): Promise<StatusDocument> {
-  return eventually(
-    async () => {
-      await between();
-      const status = await cluster.status(replica);
-      return status.state === "disk full" ? status : null;
-    },
-    { timeoutMs: 60_000, what: `replica ${replica} to find its disk full` },
-  );
+  return eventually(async () => {
+    await between();
+    const status = await cluster.status(replica);
+    return status.state === "disk full" ? status : null;
+  });
 }
 
 /** There is room again: the replica goes on by itself. */
 async function expectGoesOn(filled: Filled): Promise<void> {
   const { cluster } = filled;
-  const { alarms } = await votes(filled, 3);
+  const { alarms } = await cluster.votes(3);
   expect(alarms.map(({ code }) => code)).not.toContain("DISK_FULL");
   await write(filled, 100);
   await cluster.agreement();
@@ -107,77 +106,80 @@ test("a replica on a full disk acknowledges nothing and says so, and goes on whe
   expect(alarms.map(({ code }) => code)).toContain("DISK_FULL");
   expect(disk.low).toBe(true);
   expect(disk.journalBytes).toBeGreaterThan(0);
-  await expect
-    .poll(() => cluster.log(3).map(({ msg }) => String(msg)))
-    .toContainEqual(expect.stringContaining("the disk is full"));
+  await eventually(() =>
+    expect(cluster.log(3).map(({ msg }) => String(msg))).toContainEqual(expect.stringContaining("the disk is full")),
+  );
   // The others go on without it.
   await write(filled, 100);
   small.empty();
   await expectGoesOn(filled);
 });
 
-test("a replica that is started on a full disk waits for room, and says so", async ({ skip }) => {
-  skip(SKIPPED !== null, SKIPPED ?? "");
-  const { filled, disks } = await onSmallDisks([3]);
-  const [small] = disks;
-  const { cluster } = filled;
-  await cluster.kill(3, "SIGKILL");
-  small.fill(0);
-  await cluster.startOne(3);
-  const { alarms } = await full(filled, 3);
-  expect(alarms.map(({ code }) => code)).toContain("DISK_FULL");
-  expect((await cluster.http(3, "/livez")).code).toBe(200);
-  expect((await cluster.http(3, "/readyz")).code).toBe(503);
-  await write(filled, 100);
-  small.empty();
-  await expectGoesOn(filled);
-});
+if (SOAK)
+  test("a replica that is started on a full disk waits for room, and says so", async ({ skip }) => {
+    skip(SKIPPED !== null, SKIPPED ?? "");
+    const { filled, disks } = await onSmallDisks([3]);
+    const [small] = disks;
+    const { cluster } = filled;
+    await cluster.kill(3, "SIGKILL");
+    small.fill(0);
+    await cluster.startOne(3);
+    const { alarms } = await full(filled, 3);
+    expect(alarms.map(({ code }) => code)).toContain("DISK_FULL");
+    expect((await cluster.http(3, "/livez")).code).toBe(200);
+    expect((await cluster.http(3, "/readyz")).code).toBe(503);
+    await write(filled, 100);
+    small.empty();
+    await expectGoesOn(filled);
+  });
 
-test("a replica whose disk is full before its damaged state is made anew goes on when there is room", async ({
-  skip,
-}) => {
-  skip(SKIPPED !== null, SKIPPED ?? "");
-  const { filled, disks } = await onSmallDisks([3]);
-  const [small] = disks;
-  const { cluster } = filled;
-  await write(filled, 2_000);
-  await cluster.kill(3, "SIGTERM");
-  damage(small.data, "state");
-  small.fill(1024 * 1024);
-  await cluster.startOne(3);
-  await full(filled, 3);
-  await write(filled, 100);
-  small.empty();
-  await expectGoesOn(filled);
-  const { alarms } = await cluster.status(3);
-  expect(alarms.find(({ code }) => code === "REPAIRED")?.detail).toContain("does not match its checksum");
-});
+if (SOAK)
+  test("a replica whose disk is full before its damaged state is made anew goes on when there is room", async ({
+    skip,
+  }) => {
+    skip(SKIPPED !== null, SKIPPED ?? "");
+    const { filled, disks } = await onSmallDisks([3]);
+    const [small] = disks;
+    const { cluster } = filled;
+    await write(filled, 2_000);
+    await cluster.kill(3, "SIGTERM");
+    damage(small.data, "state");
+    small.fill(1024 * 1024);
+    await cluster.startOne(3);
+    await full(filled, 3);
+    await write(filled, 100);
+    small.empty();
+    await expectGoesOn(filled);
+    const { alarms } = await cluster.status(3);
+    expect(alarms.find(({ code }) => code === "REPAIRED")?.detail).toContain("does not match its checksum");
+  });
 
-test("with more than f disks full reads go on, and writes when there is room", async ({ skip }) => {
-  skip(SKIPPED !== null, SKIPPED ?? "");
-  const { filled, disks } = await onSmallDisks([2, 3]);
-  const { cluster } = filled;
-  for (const small of disks) small.fill(LEFT_BYTES);
-  const kv = await cluster.connect({ timeoutMs: 2_000 });
-  let last = 0;
-  const writing = async (): Promise<void> => {
-    // The last ones end without an answer: nobody is left to order them with.
-    const [mark] = await Promise.allSettled([
-      kv.put("last", "one"),
-      ...Array.from({ length: 50 }, () => kv.put("filling", "x".repeat(20_000))),
-    ]);
-    if (mark.status === "fulfilled") last = Number(mark.value.revision);
-  };
-  await full(filled, 2, writing);
-  await full(filled, 3, writing);
-  const reading = await cluster.connect({ timeoutMs: 20_000 });
-  for (const index of ["000000", "000199"]) expect((await reading.get(`record/${index}`))?.value).toMatch(/^\d+:x/);
-  expect(Number((await reading.get("last"))?.modRevision)).toBeGreaterThanOrEqual(last);
-  await expect(kv.delete("last")).rejects.toThrow();
-  for (const small of disks) small.empty();
-  await votes(filled, 2);
-  await votes(filled, 3);
-  await write(filled, 100);
-  await cluster.agreement();
-  await expectRecords(filled, { recovered: 3, down: [0] });
-});
+if (SOAK)
+  test("with more than f disks full reads go on, and writes when there is room", async ({ skip }) => {
+    skip(SKIPPED !== null, SKIPPED ?? "");
+    const { filled, disks } = await onSmallDisks([2, 3]);
+    const { cluster } = filled;
+    for (const small of disks) small.fill(LEFT_BYTES);
+    const kv = await cluster.connect({ timeoutMs: 2_000 });
+    let last = 0;
+    const writing = async (): Promise<void> => {
+      // The last ones end without an answer: nobody is left to order them with.
+      const [mark] = await Promise.allSettled([
+        kv.put("last", "one"),
+        ...Array.from({ length: 50 }, () => kv.put("filling", "x".repeat(20_000))),
+      ]);
+      if (mark.status === "fulfilled") last = Number(mark.value.revision);
+    };
+    await full(filled, 2, writing);
+    await full(filled, 3, writing);
+    const reading = await cluster.connect({ timeoutMs: 20_000 });
+    for (const index of ["000000", "000199"]) expect((await reading.get(`record/${index}`))?.value).toMatch(/^\d+:x/);
+    expect(Number((await reading.get("last"))?.modRevision)).toBeGreaterThanOrEqual(last);
+    await expect(kv.delete("last")).rejects.toThrow();
+    for (const small of disks) small.empty();
+    await cluster.votes(2);
+    await cluster.votes(3);
+    await write(filled, 100);
+    await cluster.agreement();
+    await expectRecords(filled, { recovered: 3, down: [0] });
+  });

@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { QuorateError } from "../../../client/index.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { rob, votes } from "../../support/lost-data.ts";
+import { shiftableClock } from "../../support/shifted-clock.ts";
 
 const HEAP_MIB = 96;
 /** Keys of nearly 4 KiB: some 3,000 of them fill the heap. */
@@ -30,6 +30,7 @@ async function alarmed(cluster: TestCluster): Promise<number> {
 }
 
 test("new keys are refused before the heap is full; reads, updates, deletes and a start go on", async () => {
+  const setAhead = shiftableClock();
   const cluster = await TestCluster.start({ heapMib: HEAP_MIB });
   const kv = await cluster.connect();
   const { written, refusal } = await fill(kv);
@@ -37,7 +38,7 @@ test("new keys are refused before the heap is full; reads, updates, deletes and 
   expect(refusal).toMatchObject({ code: "REFUSED", detail: { reason: "MEMORY_FULL" } });
   expect(written).toBeGreaterThan(1_000);
   // The reports of f+1 replicas stop the growth, so the other two may never become low.
-  expect(await alarmed(cluster)).toBeGreaterThanOrEqual(2);
+  await eventually(async () => (await alarmed(cluster)) >= 2);
   await kv.put(keyOf(0), "changed");
   expect((await kv.get(keyOf(written - 1)))?.value).toBe(`${written - 1}`);
 
@@ -49,28 +50,19 @@ test("new keys are refused before the heap is full; reads, updates, deletes and 
   for (let index = 1; index < written; index += 97) expect((await again.get(keyOf(index)))?.value).toBe(`${index}`);
 
   // One that lost its disk has to load as much; and large values arrive.
-  const filled = { cluster, together: 1, records: 0 };
-  await rob(filled, 3);
+  await cluster.wipe(3);
   await cluster.startOne(3);
-  await votes(filled, 3);
+  await cluster.votes(3);
   await Promise.all(Array.from({ length: 20 }, (_, index) => again.put(keyOf(index), "x".repeat(1_000_000))));
 
   // Deletes make room once the history does not contain the keys any more, whether V8 has collected them or not.
   for (let from = 0; from < written / 2; from += KEYS_AT_ONCE) {
     await Promise.all(Array.from({ length: KEYS_AT_ONCE }, (_, index) => again.delete(keyOf(from + index))));
   }
+  // Compaction keeps the changes of the last 30 s.
+  setAhead(40);
   const { revision } = await again.put(keyOf(written - 1), "the newest change");
   await again.compact(revision);
-  await eventually(async () => ((await alarmed(cluster)) > 0 ? null : true), {
-    timeoutMs: 120_000,
-    what: "all replicas to have room again",
-  });
-  await eventually(
-    () =>
-      again.put("new", "key").then(
-        () => true,
-        () => null,
-      ),
-    { timeoutMs: 60_000, what: "a new key to be taken" },
-  );
+  await eventually(async () => (await alarmed(cluster)) === 0, { timeoutMs: 120_000 });
+  await eventually(() => again.put("new", "key").catch(() => null));
 }, 300_000);

@@ -5,13 +5,15 @@
 import { expect, onTestFinished, test } from "vitest";
 import { newIdentity } from "../../../client/index.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
-import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { encodeRequestFrame } from "../../../protocol/gateway/client-frames.ts";
 import { EVERYBODY, encodeEnvelope, macAt } from "../../../protocol/ordering/request.ts";
 import type { Command } from "../../../protocol/store/commands.ts";
 import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { change } from "../../support/joining.ts";
 import { Load } from "../../support/load.ts";
+import { randomBytes } from "../../support/random.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 import { WireClient } from "../../support/wire.ts";
 
 const put = (size: number): Command => ({
@@ -24,17 +26,13 @@ const put = (size: number): Command => ({
 /** What an authenticated client sends, by how its connection must be closed. */
 const attacks: readonly (readonly [code: string, frameOf: (client: WireClient) => Uint8Array])[] = [
   ["REQUEST_SIGNATURE", (client) => forged(client)],
-  ["REQUEST_MAC", (client) => client.frameOf({ ...client.request(1, put(1)), digest: latin1(nodeCrypto.random(32)) })],
+  ["REQUEST_MAC", (client) => client.frameOf({ ...client.request(1, put(1)), digest: latin1(randomBytes(32)) })],
   [
     "REQUEST_MAC",
-    (client) =>
-      client.frameOf({ ...client.request(1, put(50_000)), digest: latin1(nodeCrypto.random(32)) }, "signature"),
+    (client) => client.frameOf({ ...client.request(1, put(50_000)), digest: latin1(randomBytes(32)) }, "signature"),
   ],
-  [
-    "REQUEST_OWNER",
-    (client) => client.frameOf(client.request(1, put(50_000), { client: latin1(nodeCrypto.random(32)) })),
-  ],
-  ["REQUEST_MAGIC", (client) => client.frameOf({ ...client.request(1, put(1)), bytes: nodeCrypto.random(40_000) })],
+  ["REQUEST_OWNER", (client) => client.frameOf(client.request(1, put(50_000), { client: latin1(randomBytes(32)) }))],
+  ["REQUEST_MAGIC", (client) => client.frameOf({ ...client.request(1, put(1)), bytes: randomBytes(40_000) })],
 ];
 
 /** The right MAC for this replica, beside a signature that is none. */
@@ -43,14 +41,14 @@ function forged(client: WireClient): Uint8Array {
   const { macs } = client.credentials.prove(request.digest, false);
   const authenticator = {
     type: "signature",
-    signature: nodeCrypto.random(64),
+    signature: randomBytes(64),
     mac: macAt(macs, client.replica),
   } as const;
   const { publicKeys: keys } = client.credentials;
   return encodeRequestFrame(encodeEnvelope({ view: 0, replier: EVERYBODY, keys, authenticator }), request.bytes);
 }
 
-test.each([{ signedRequests: true }, { signedRequests: false }])(
+test.each(variants([{ signedRequests: true }], [{ signedRequests: false }]))(
   "a cluster with worker threads serves load, refuses what is hostile, and stops: %j",
   async ({ signedRequests }) => {
     const cluster = await TestCluster.start({ signedRequests, settings: { workers: 1 } });
@@ -77,8 +75,8 @@ test.each([{ signedRequests: true }, { signedRequests: false }])(
     for (const load of [small, large]) await load.stop();
     for (const load of [small, large]) await load.verify(await cluster.connect());
     await cluster.agreement();
-    const counted = new Set((await cluster.faults(1)).map(({ code }) => code));
-    for (const [code] of attacks) expect([...counted]).toContain(code);
+    for (const [code] of attacks)
+      await eventually(async () => (await cluster.faults(1)).some((fault) => fault.code === code));
     for (const replica of cluster.ids) {
       expect(await cluster.kill(replica, "SIGTERM"), `replica ${replica}`).toEqual({ code: 0, signal: null });
     }
@@ -86,7 +84,7 @@ test.each([{ signedRequests: true }, { signedRequests: false }])(
 );
 
 test("a process whose gateway thread has clients ends with its own exit code when it must end at once", async () => {
-  const cluster = await TestCluster.start({ settings: { workers: 1 } });
+  const cluster = await TestCluster.start({ replicas: 2, settings: { workers: 1 } });
   const client = await WireClient.open(cluster.file, { replica: 1, identity: newIdentity(), session: 1 });
   onTestFinished(() => client.socket.terminate());
   // Both signals wait until the process continues. The second one ends it while its sockets are open.
@@ -97,13 +95,14 @@ test("a process whose gateway thread has clients ends with its own exit code whe
   expect(await exit).toEqual({ code: 1, signal: null });
 });
 
-test("the gateway's thread is started again in a new view", async () => {
-  const cluster = await TestCluster.start({ replicas: 5, settings: { workers: 1 } });
-  const load = new Load({ connections: [await cluster.connect()], strict: true, putTimeoutMs: 30_000, writers: 4 });
-  await load.progress(20);
-  await change(cluster, ["remove", "4"]);
-  await load.progress(20);
-  await load.stop();
-  await load.verify(await cluster.connect());
-  expect(await cluster.server(4).exited).toEqual({ code: 0, signal: null });
-});
+if (SOAK)
+  test("the gateway's thread is started again in a new view", async () => {
+    const cluster = await TestCluster.start({ replicas: 5, settings: { workers: 1 } });
+    const load = new Load({ connections: [await cluster.connect()], strict: true, putTimeoutMs: 30_000, writers: 4 });
+    await load.progress(20);
+    await change(cluster, ["remove", "4"]);
+    await load.progress(20);
+    await load.stop();
+    await load.verify(await cluster.connect());
+    expect(await cluster.server(4).exited).toEqual({ code: 0, signal: null });
+  });

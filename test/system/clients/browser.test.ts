@@ -139,8 +139,7 @@ test("a page over https connects to the replicas themselves, also after their ce
   const page = { https: true, host: HOST };
   expect(await shown(cluster, secure, { ...page, replicas: first })).toBe("hello over https");
   use(second);
-  for (const { clientPort } of cluster.file.members)
-    await eventually(() => presents(clientPort, second), { what: "renewal" });
+  for (const { clientPort } of cluster.file.members) await eventually(() => presents(clientPort, second));
   expect(await shown(cluster, secure, { ...page, replicas: second })).toBe("hello over https");
   // Clients without TLS use the same port.
   expect((await (await cluster.connect()).get("greeting"))?.value).toBe("hello over https");

@@ -5,11 +5,11 @@ import { textOf, utf8 } from "../../../protocol/base/bytes.ts";
 import { bundled } from "../../support/bundled.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { fetched, rob, SHORT_PERIOD, votes } from "../../support/lost-data.ts";
+import { fetched, SHORT_PERIOD } from "../../support/lost-data.ts";
 import { run } from "../../support/programs.ts";
 
 const program = await bundled(new URL("../../../examples/counter/server.ts", import.meta.url));
-const client = new URL("../../../examples/counter/client.ts", import.meta.url);
+const client = await bundled(new URL("../../../examples/counter/client.ts", import.meta.url));
 const CLIENTS = 4;
 
 async function connected(cluster: TestCluster): Promise<ServiceProxy> {
@@ -34,7 +34,7 @@ const sorted = (answers: readonly number[]): number[] => [...answers].sort((a, b
 test("counts every addition once, with a replica killed, started again, and robbed of its data", async () => {
   const settings = { checkpointPeriod: SHORT_PERIOD, requestTimeoutMs: 2_000 };
   const cluster = await TestCluster.create({ settings });
-  await Promise.all(cluster.ids.map((id) => cluster.startOne(id, { program })));
+  await cluster.startAll(() => ({ program }));
   const proxies = await Promise.all(Array.from({ length: CLIENTS }, () => connected(cluster)));
 
   const killed = count(proxies, 20);
@@ -43,21 +43,18 @@ test("counts every addition once, with a replica killed, started again, and robb
   expect(sorted(await killed)).toEqual(inOrder(0, total));
 
   await cluster.startOne(3, { program });
-  await votes({ cluster, together: 1, records: 0 }, 3);
+  await cluster.votes(3);
   await cluster.agreement();
 
-  const filled = { cluster, together: 1, records: 0 };
-  await rob(filled, 3);
+  await cluster.wipe(3);
   // Enough that the others truncate their logs: only a checkpoint brings the total back.
   const times = 3 * SHORT_PERIOD;
   expect(sorted(await count(proxies, times))).toEqual(inOrder(total, total + times * CLIENTS));
   total += times * CLIENTS;
-  const truncated = async (): Promise<true | null> =>
-    (await Promise.all([0, 1, 2].map((id) => cluster.status(id)))).every(({ log }) => (log?.first ?? 0) > 1) || null;
-  await eventually(truncated, { what: "the others to truncate their logs" });
+  for (const id of [0, 1, 2]) await cluster.reports(id, ({ log }) => (log?.first ?? 0) > 1);
   await cluster.startOne(3, { program });
-  await votes(filled, 3);
-  expect(fetched(filled, 3)).toBe(true);
+  await cluster.votes(3);
+  await eventually(() => fetched(cluster, 3));
   await cluster.agreement();
 
   // The replica that was robbed is needed for every answer from now on.

@@ -1,23 +1,19 @@
 /** More clients than a cluster remembers, on real processes (protocol section 3, "Eviction of clients"). */
-import { join } from "node:path";
+
 import { expect, test } from "vitest";
-import type { Kv } from "../../../client/index.ts";
-import { TestCluster } from "../../support/cluster.ts";
-import { compiled, run } from "../../support/programs.ts";
+import { newIdentity } from "../../../client/index.ts";
+import { FAILOVER, TestCluster } from "../../support/cluster.ts";
 
 const CLIENTS = 6;
 
 test("an open cluster serves them all; evicted clients go on where they were, also after a restart", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await TestCluster.start(FAILOVER);
   // A new cluster is at the newest level already; then this changes nothing.
   expect((await cluster.kv(["view", "upgrade", "--yes"])).code).toBe(0);
   expect(await cluster.kv(["client", "limit", "3"])).toMatchObject({ code: 0, stdout: "at most 3 clients\n" });
-  const clients: Kv<string>[] = [];
-  for (let index = 0; index < CLIENTS; index++) {
-    const identity = join(cluster.folder, `client-${index}.key`);
-    expect((await run(compiled("cli/main"), ["client-key", identity])).code).toBe(0);
-    clients.push(await cluster.connect({ identity }));
-  }
+  const clients = await Promise.all(
+    Array.from({ length: CLIENTS }, () => cluster.connect({ identity: newIdentity() })),
+  );
   const everybodyWrites = async (text: string): Promise<void> => {
     for (const [index, kv] of clients.entries()) await kv.put(`key/${index}`, text);
   };

@@ -12,6 +12,7 @@ import { bundled } from "../../support/bundled.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { MISSING, RELEASES, type Release, releasedSdk, SKIPPED } from "../../support/released-package.ts";
+import { SOAK } from "../../support/soak.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.url));
 const LEADER = 0;
@@ -48,19 +49,16 @@ async function expireSessions(cluster: TestCluster): Promise<void> {
 async function withLyingLeader(release: Release | null): Promise<void> {
   const sdk: typeof today = release ? releasedSdk(release) : today;
   const cluster = await TestCluster.create({ settings: { requestTimeoutMs: 10_000 } });
-  await Promise.all([1, 2, 3].map((replica) => cluster.startOne(replica)));
-  await cluster.startOne(LEADER, { program: LIAR, args: ["--way", "marking"] });
+  await cluster.startAll((id) => (id === LEADER ? { program: LIAR, args: ["--way", "marking"] } : {}));
   expect((await cluster.kv(["client", "limit", `${CLIENTS_MAX}`])).code).toBe(0);
   cluster.server(LEADER).signal("SIGUSR2");
   const other = await cluster.connect({ identity: today.newIdentity() });
   const { transport, cut, mend } = unluckyNetwork(release === "3b6550c" ? webSockets("ws") : wsTransport);
   const victim = await sdk.connect({ cluster: join(cluster.directory, "cluster.json"), transport, timeoutMs: 60_000 });
-  await eventually(async () => victim.replicas().every(({ connected }) => connected) || null, {
-    what: "all connections",
-  });
+  await eventually(() => victim.replicas().every(({ connected }) => connected));
   cut();
   const put = victim.put("owner", "first").catch((error: unknown) => error);
-  await eventually(() => other.get("owner"), { what: "the first put" });
+  await eventually(() => other.get("owner"));
   await other.put("owner", "second");
   await expireSessions(cluster);
   mend();
@@ -71,7 +69,7 @@ async function withLyingLeader(release: Release | null): Promise<void> {
 
 test("today's SDK does not send the put again", () => withLyingLeader(null));
 
-test.skipIf(MISSING).each(RELEASES)(`nor does the SDK of %s${SKIPPED}`, withLyingLeader);
+test.skipIf(MISSING).each(SOAK ? RELEASES : RELEASES.slice(-1))(`nor does the SDK of %s${SKIPPED}`, withLyingLeader);
 
 test("a put in a session that expired while it was idle is sent again, because the replicas report that it was not executed", async () => {
   const cluster = await TestCluster.start();

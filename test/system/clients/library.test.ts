@@ -1,7 +1,6 @@
 /** `quorate/server` in one process: four replicas of the example's counter, request verifiers and repliers (docs/guides/own-service.md). */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { writeCluster } from "../../../cli/local/write-cluster.ts";
 import { connectService, newIdentity, type ReplicaReply, type ServiceProxy } from "../../../client/index.ts";
 import { Counter } from "../../../examples/counter/counter.ts";
 import { textOf, utf8 } from "../../../protocol/base/bytes.ts";
@@ -12,13 +11,11 @@ import {
   type ReplyToSend,
   type ServerConfig,
 } from "../../../server/index.ts";
-import { temporaryFolder } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
-import { freeBasePort } from "../../support/ports.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 
 const SILENT = { info: () => undefined, warn: () => undefined, error: () => undefined };
-/** Patient enough for a machine with other things to do; a request that waits for FORWARDs still gets them soon. */
-const REQUEST_TIMEOUT_MS = 2_000;
 
 type Hooks = Pick<ReplicaOptions, "verifier" | "replier" | "logger">;
 
@@ -28,16 +25,12 @@ interface Running {
 }
 
 function configOf(directory: string, id: number): ServerConfig {
-  const config = loadServerConfig(join(directory, `replica-${id}`, "node.yaml"), { env: {} });
-  return { ...config, requestTimeoutMs: REQUEST_TIMEOUT_MS };
+  return loadServerConfig(join(directory, `replica-${id}`, "node.yaml"), { env: {} });
 }
 
 /** Replicas of the counter, each with hooks of its own. */
 async function started(hooksOf: (id: number) => Hooks, ids: readonly number[] = [0, 1, 2, 3]): Promise<Running> {
-  const directory = join(temporaryFolder(), "cluster");
-  const basePort = await freeBasePort(4);
-  const open = { clients: "open", signedRequests: false } as const;
-  await writeCluster({ directory, replicas: 4, hosts: ["127.0.0.1"], basePort, ...open });
+  const { directory } = await TestCluster.create();
   const replicas = await Promise.all(
     ids.map((id) =>
       Replica.start({
@@ -54,7 +47,8 @@ async function started(hooksOf: (id: number) => Hooks, ids: readonly number[] = 
   return { directory, replicas };
 }
 
-async function connected({ directory }: Running): Promise<ServiceProxy> {
+async function connected({ directory, replicas }: Running): Promise<ServiceProxy> {
+  await Promise.all(replicas.map((replica) => replica.ready()));
   const options = { cluster: join(directory, "cluster.json"), identity: newIdentity(), timeoutMs: 30_000 };
   const proxy = await connectService(options);
   onTestFinished(() => proxy.close());
@@ -66,14 +60,11 @@ const add = async (proxy: ServiceProxy, what: string): Promise<string> =>
 
 /** Until these replicas executed the same, at least `executed` instances of it. */
 async function agreed(replicas: readonly Replica[], executed: number): Promise<void> {
-  await eventually(
-    async () => {
-      const all = await Promise.all(replicas.map((replica) => replica.status()));
-      const same = new Set(all.map((status) => `${status.executed} ${status.historyDigest}`)).size === 1;
-      return same && (all[0]?.executed ?? 0) >= executed ? true : null;
-    },
-    { what: "agreement" },
-  );
+  await eventually(async () => {
+    const all = await Promise.all(replicas.map((replica) => replica.status()));
+    const same = new Set(all.map((status) => `${status.executed} ${status.historyDigest}`)).size === 1;
+    return same && (all[0]?.executed ?? 0) >= executed;
+  });
 }
 
 /** Refuses every bundle with an unlucky addition in it. */
@@ -107,35 +98,36 @@ test("what every verifier refuses is never executed: the client hears the reason
   for (const replica of running.replicas) expect((await replica.status()).regency).toBe(0);
 });
 
-test.each([
-  ["a follower's", 3],
-  ["the leader's", 0],
-])("%s verifier alone keeps nothing from being ordered: the others vouch, and all execute the same", async (_, odd) => {
-  const refusals: number[] = [];
-  const verifier: ReplicaOptions["verifier"] = (request) => {
-    const refusal = superstitious.verifier?.(request) ?? null;
-    if (refusal) refusals.push(request.sequence);
-    return refusal;
-  };
-  const running = await started((id) => (id === odd ? { verifier } : {}));
-  const proxy = await connected(running);
-  expect(await add(proxy, "+1")).toBe("1");
-  expect(await add(proxy, "+13")).toBe("14");
-  expect(await add(proxy, "+1")).toBe("15");
-  await agreed(running.replicas, 3);
-  expect(refusals.length).toBeGreaterThan(0);
-});
+test.each(variants([["a follower's", 3]], [["the leader's", 0]]))(
+  "%s verifier alone keeps nothing from being ordered: the others vouch, and all execute the same",
+  async (_, odd) => {
+    const refusals: number[] = [];
+    const verifier: ReplicaOptions["verifier"] = (request) => {
+      const refusal = superstitious.verifier?.(request) ?? null;
+      if (refusal) refusals.push(request.sequence);
+      return refusal;
+    };
+    const running = await started((id) => (id === odd ? { verifier } : {}));
+    const proxy = await connected(running);
+    expect(await add(proxy, "+1")).toBe("1");
+    expect(await add(proxy, "+13")).toBe("14");
+    expect(await add(proxy, "+1")).toBe("15");
+    await agreed(running.replicas, 3);
+    expect(refusals.length).toBeGreaterThan(0);
+  },
+);
 
-test("a leader that alone proposes what the others refuse is replaced, and nothing of it is executed", async () => {
-  const running = await started((id) => (id === 0 ? {} : superstitious));
-  const proxy = await connected(running);
-  expect(await add(proxy, "+1")).toBe("1");
-  await expect(proxy.invokeOrdered(utf8("+13"))).rejects.toMatchObject({ code: "REFUSED" });
-  const [first] = running.replicas as [Replica];
-  await eventually(async () => ((await first.status()).regency > 0 ? true : null), { what: "another leader" });
-  expect(await add(proxy, "+1")).toBe("2");
-  await agreed(running.replicas, 2);
-});
+if (SOAK)
+  test("a leader that alone proposes what the others refuse is replaced, and nothing of it is executed", async () => {
+    const running = await started((id) => (id === 0 ? {} : superstitious));
+    const proxy = await connected(running);
+    expect(await add(proxy, "+1")).toBe("1");
+    await expect(proxy.invokeOrdered(utf8("+13"))).rejects.toMatchObject({ code: "REFUSED" });
+    const [first] = running.replicas as [Replica];
+    await eventually(async () => (await first.status()).regency > 0);
+    expect(await add(proxy, "+1")).toBe("2");
+    await agreed(running.replicas, 2);
+  });
 
 test("a verifier that throws refuses, and the replica lives", async () => {
   const failures: string[] = [];

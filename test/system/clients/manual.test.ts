@@ -5,6 +5,7 @@ import { fileURLToPath, pathToFileURL } from "node:url";
 import { transform } from "esbuild";
 import { expect, onTestFinished, test } from "vitest";
 import { temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { PROGRAM_PAGES, programOf, type Step, stepsOf } from "../../support/pages.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
@@ -31,8 +32,8 @@ async function follow({ command, output }: Omit<Step, "prompt">, cwd: string): P
   const shown = { code: 0, stdout: expect.stringMatching(output) };
   if (RUNS_UNTIL_CTRL_C.test(command)) {
     const program = start(command, cwd);
-    await expect.poll(() => program.stdout, { message: command }).toMatch(output);
-  } else if (MAY_LAG.test(command)) await expect.poll(toEnd, { message: command, interval: 500 }).toMatchObject(shown);
+    await eventually(() => expect(program.stdout, command).toMatch(output));
+  } else if (MAY_LAG.test(command)) await eventually(async () => expect(await toEnd(), command).toMatchObject(shown));
   else expect(await toEnd(), command).toMatchObject(shown);
 }
 

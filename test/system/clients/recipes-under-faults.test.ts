@@ -5,6 +5,7 @@ import { bundled } from "../../support/bundled.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { Program } from "../../support/programs.ts";
+import { SOAK } from "../../support/soak.ts";
 
 const PROGRAM = await bundled(new URL("./recipe-main.ts", import.meta.url));
 /** Longer than the lease of a program that was killed. */
@@ -29,69 +30,67 @@ async function writers(kv: Kv<string>): Promise<string[]> {
 
 const numberIn = (line: string): string => line.split(" ")[1] ?? "";
 
-test(
-  "a lock whose holder is frozen and comes back: no write with the old fencing number gets through",
-  async () => {
-    const cluster = await TestCluster.start();
-    const kv = await cluster.connect();
-    const frozen = started(cluster, "lock", "frozen");
-    const first = numberIn(await says(frozen, "holds"));
-    await says(frozen, "wrote 5");
-    frozen.signal("SIGSTOP");
-    const next = started(cluster, "lock", "next");
-    const second = numberIn(await says(next, "holds"));
-    await says(next, "wrote 5");
-    frozen.signal("SIGCONT");
-    // The old holder writes again before it looks at its signal. The store refuses this write.
-    await says(frozen, "refused");
-    const { length } = next.stdout.split("\n");
-    await says(next, `wrote ${length + 5}`);
-    expect(BigInt(second)).toBeGreaterThan(BigInt(first));
-    expect(await writers(kv)).toEqual([`${first} frozen`, `${second} next`]);
-    await next.kill("SIGKILL");
-    await frozen.kill("SIGKILL");
-  },
-  TIMEOUT_MS,
-);
+if (SOAK)
+  test(
+    "a lock whose holder is frozen and comes back: no write with the old fencing number gets through",
+    async () => {
+      const cluster = await TestCluster.start();
+      const kv = await cluster.connect();
+      const frozen = started(cluster, "lock", "frozen");
+      const first = numberIn(await says(frozen, "holds"));
+      await says(frozen, "wrote 5");
+      frozen.signal("SIGSTOP");
+      const next = started(cluster, "lock", "next");
+      const second = numberIn(await says(next, "holds"));
+      await says(next, "wrote 5");
+      frozen.signal("SIGCONT");
+      // The old holder writes again before it looks at its signal. The store refuses this write.
+      await says(frozen, "refused");
+      const { length } = next.stdout.split("\n");
+      await says(next, `wrote ${length + 5}`);
+      expect(BigInt(second)).toBeGreaterThan(BigInt(first));
+      expect(await writers(kv)).toEqual([`${first} frozen`, `${second} next`]);
+      await next.kill("SIGKILL");
+      await frozen.kill("SIGKILL");
+    },
+    TIMEOUT_MS,
+  );
 
-test(
-  "an election: one leader at a time, the next one takes over when it is killed, and followers learn of it by a watch",
-  async () => {
-    const cluster = await TestCluster.start();
-    const kv = await cluster.connect();
-    const seen: string[] = [];
-    const stop = new AbortController();
-    const follower = (async () => {
-      for await (const _ of kv.watch({ prefix: "job/", fromRevision: 1n, signal: stop.signal })) {
-        const leader = await kv.leader("job");
-        if (leader && leader.value !== seen.at(-1)) seen.push(leader.value);
+if (SOAK)
+  test(
+    "an election: one leader at a time, the next one takes over when it is killed, and followers learn of it by a watch",
+    async () => {
+      const cluster = await TestCluster.start();
+      const kv = await cluster.connect();
+      const seen: string[] = [];
+      const stop = new AbortController();
+      const follower = (async () => {
+        for await (const _ of kv.watch({ prefix: "job/", fromRevision: 1n, signal: stop.signal })) {
+          const leader = await kv.leader("job");
+          if (leader && leader.value !== seen.at(-1)) seen.push(leader.value);
+        }
+      })().catch((error: unknown) => error);
+      const names = ["a", "b", "c"];
+      const candidates = new Map<string, Program>();
+      for (const name of names) {
+        candidates.set(name, started(cluster, "elect", name));
+        // In this order, because the first one that asks is elected first.
+        await eventually(async () => (await kv.count({ prefix: "job/" })) === candidates.size);
       }
-    })().catch((error: unknown) => error);
-    const names = ["a", "b", "c"];
-    const candidates = new Map<string, Program>();
-    for (const name of names) {
-      candidates.set(name, started(cluster, "elect", name));
-      // In this order, because the first one that asks is elected first.
-      await eventually(async () => ((await kv.count({ prefix: "job/" })) === candidates.size ? true : null), {
-        what: `candidate ${name}`,
-      });
-    }
-    const numbers: string[] = [];
-    for (const [name, candidate] of candidates) {
-      numbers.push(`${numberIn(await says(candidate, "holds"))} ${name}`);
-      await says(candidate, "wrote 5");
-      await eventually(() => (seen.at(-1) === name ? true : null), {
-        what: `the follower to learn that ${name} leads`,
-      });
-      await candidate.kill("SIGKILL");
-    }
-    stop.abort();
-    expect(await follower).toMatchObject({ code: "ABORTED" });
-    expect(seen).toEqual(names);
-    expect(await writers(kv)).toEqual(numbers);
-  },
-  TIMEOUT_MS,
-);
+      const numbers: string[] = [];
+      for (const [name, candidate] of candidates) {
+        numbers.push(`${numberIn(await says(candidate, "holds"))} ${name}`);
+        await says(candidate, "wrote 5");
+        await eventually(() => seen.at(-1) === name);
+        await candidate.kill("SIGKILL");
+      }
+      stop.abort();
+      expect(await follower).toMatchObject({ code: "ABORTED" });
+      expect(seen).toEqual(names);
+      expect(await writers(kv)).toEqual(numbers);
+    },
+    TIMEOUT_MS,
+  );
 
 test(
   "a queue: two producers and three consumers, two of which are killed in the middle: each item gets one result",

@@ -1,15 +1,17 @@
-/** The cache and the signed values of examples/recipes/ with real replicas. The other recipes are in recipes.long.test.ts. */
+/** The cache and the signed values of examples/recipes/ with real replicas. The other recipes are in recipes-under-faults.test.ts. */
 import { expect, test } from "vitest";
 import { type Kv, newIdentity, op } from "../../../client/index.ts";
 import { Cache } from "../../../examples/recipes/cache.ts";
 import { getSigned, putSigned } from "../../../examples/recipes/signed-values.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { FAILOVER, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
+import { random } from "../../support/random.ts";
+import { variants } from "../../support/soak.ts";
 
 /** Random writes, deletions and transactions on a few keys, until `stop` is called. */
 function randomWrites(kv: Kv<string>): { stop(): Promise<void> } {
   let stopped = false;
-  const key = (): string => `cache/${Math.floor(Math.random() * 30)}`;
+  const key = (): string => `cache/${Math.floor(random() * 30)}`;
   const write = async (): Promise<void> => {
     for (let count = 0; !stopped; count++) {
       const [one, other] = [key(), key()];
@@ -35,7 +37,7 @@ function randomWrites(kv: Kv<string>): { stop(): Promise<void> } {
 }
 
 test("a cache that follows a watch equals the store at every revision, while a replica is killed and started again", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await TestCluster.start(FAILOVER);
   const kv = await cluster.connect();
   const writes = randomWrites(await cluster.connect());
   // A store without any write has no revision to read.
@@ -49,10 +51,10 @@ test("a cache that follows a watch equals the store at every revision, while a r
   const following = cache.follow({ signal: stop.signal, changed }).catch((error: unknown) => error);
   const progress = async (): Promise<void> => {
     const target = seen.size + 50;
-    await eventually(() => (seen.size >= target ? true : null), { what: `revision number ${target} at the cache` });
+    await eventually(() => seen.size >= target);
   };
   await progress();
-  for (const replica of [1, 0]) {
+  for (const replica of variants([1], [0])) {
     await cluster.kill(replica, "SIGKILL");
     await progress();
     await cluster.startOne(replica);
@@ -61,7 +63,7 @@ test("a cache that follows a watch equals the store at every revision, while a r
   }
   await writes.stop();
   const { revision } = await kv.put("cache/last", "");
-  await eventually(() => (cache.revision === revision ? true : null), { what: "the last change at the cache" });
+  await eventually(() => cache.revision === revision);
   stop.abort();
   expect(await following).toMatchObject({ code: "ABORTED" });
 
@@ -73,7 +75,7 @@ test("a cache that follows a watch equals the store at every revision, while a r
 });
 
 test("a signed value is accepted only from its writer, for its key, its cluster and its version", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await TestCluster.start({ replicas: 1 });
   const by = { genesis: "ab".repeat(32), identity: newIdentity() };
   const kv = await cluster.connect({ identity: by.identity });
   const read = (key: string, genesis = by.genesis) => getSigned(kv, genesis, key);

@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { type Kv, newIdentity, UnknownOutcomeError } from "../../../client/index.ts";
 import type { Reply } from "../../../protocol/gateway/client-frames.ts";
 import { decodeResult, decodeResults } from "../../../protocol/store/commands.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { FAILOVER, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { WireClient } from "../../support/wire.ts";
@@ -88,15 +88,12 @@ test("listed clients: the one listed is served, another is refused", async () =>
 });
 
 test("a write cut short by the loss of the quorum has an unknown outcome, which can be asked for", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await TestCluster.start(FAILOVER);
   const kv = await cluster.connect();
   await kv.put("key", "0");
   const unknown = await loseQuorumDuring(cluster, kv);
   await Promise.all([cluster.startOne(2), cluster.startOne(3)]);
-  const outcome = await eventually(async () => kv.outcome(unknown.requestId).catch(() => null), {
-    timeoutMs: 60_000,
-    what: "the outcome",
-  });
+  const outcome = await eventually(async () => kv.outcome(unknown.requestId).catch(() => null));
   const entry = await kv.get("key");
   if (outcome.type === "cancelled") expect(entry).toMatchObject({ value: "0", version: 1n });
   else expect(entry).toMatchObject({ value: "1", version: 2n });

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { Browser, CHROMIUM_MISSING } from "../../support/chromium.ts";
 import { temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program } from "../../support/programs.ts";
 import { kv } from "../../unit/cli/streams.ts";
@@ -15,7 +16,6 @@ const PARTIES = ["alice", "bob", "carol", "dave"] as const;
 type Party = (typeof PARTIES)[number];
 
 const HTML = `<img src="x" onerror="document.title='hacked'">`;
-const POLL = { timeout: 60_000, interval: 300 };
 
 async function founded() {
   const top = temporaryFolder();
@@ -51,16 +51,18 @@ async function openConsole(browser: Browser, cluster: string, identity: string):
   onTestFinished(async () => void (await ui.kill("SIGTERM")));
   const [url = ""] = /http:\S+/.exec(await ui.line((line) => line.includes("http://"), 60_000)) ?? [];
   await browser.open(url);
-  await expect.poll(() => browser.ask("location.href"), POLL).toBe(url.replace(/#.*/, ""));
+  await eventually(async () => expect(await browser.ask("location.href")).toBe(url.replace(/#.*/, "")));
 }
 
 test("names, round trips, grants, proposals and the record of four parties", { timeout: 400_000 }, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
   const { at, as, servers } = await founded();
 
-  await expect.poll(() => as("alice", "status"), POLL).toMatch(/\n2 +carol \([0-9a-f]{8}\) +yes[\s\S]*\nround trips: /);
+  await eventually(async () =>
+    expect(await as("alice", "status")).toMatch(/\n2 +carol \([0-9a-f]{8}\) +yes[\s\S]*\nround trips: /),
+  );
   expect(await as("bob", "view", "show")).toMatch(/\n3 +dave \(\w{8}\) [\s\S]*\nadministrators: alice \(\w{8}\), bob/);
-  expect(servers[0]?.stderr).toMatch(/"peer":1,"up":true,"names":"replica 1 is bob \(\w{8}\)"/);
+  await eventually(() => expect(servers[0]?.stderr).toMatch(/"peer":1,"up":true,"names":"replica 1 is bob \(\w{8}\)"/));
 
   const browser = await Browser.start();
   onTestFinished(() => browser.close());

@@ -55,15 +55,8 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await browser.shows(/config\/\s+folder/);
   const open = (key: string) => browser.go(`#key/${Buffer.from(key).toString("base64url")}`);
   await open(`a${HTML}`);
-  await eventually(
-    () =>
-      browser
-        .ask<boolean>(`document.querySelector("#value")?.value === ${JSON.stringify(HTML)}`)
-        .then((is) => is || null),
-    {
-      what: "the value",
-    },
-  );
+  const field = (id = "value") => browser.ask(`document.querySelector("#${id}")?.value`);
+  await eventually(async () => (await field()) === HTML);
   expect(await browser.ask("document.title")).toBe("Quorate");
   expect(await browser.ask("document.querySelectorAll('main img, main script').length")).toBe(0);
   // Even a defect of the page could not turn data into HTML.
@@ -74,7 +67,7 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await browser.shows(/config\/limit\s+revision \d+/);
   await browser.type("#value", "20");
   await browser.press("Save");
-  await eventually(async () => ((await read("config/limit")) === "20" ? true : null), { what: "the saved value" });
+  await eventually(async () => (await read("config/limit")) === "20");
   await browser.shows(/version 2/);
   await browser.type("#value", "30");
   await kv.put("config/limit", "25");
@@ -84,7 +77,6 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   expect(await read("config/limit")).toBe("25");
   await browser.press("Show the new value");
   await browser.shows(/version 3/);
-  const field = (id = "value") => browser.ask(`document.querySelector("#${id}")?.value`);
   expect([await field(), await field("mine")]).toEqual(["25", "30"]);
   await browser.press("Discard my text");
 
@@ -118,23 +110,23 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await browser.shows(/Not saved: config\/limit[\s\S]*Value, with CRLF/);
   await browser.type("#value", "a=2\nb=3\n");
   await browser.press("Save");
-  await expect.poll(() => read("a.ini"), { timeout: 60_000 }).toBe("a=2\r\nb=3\r\n");
+  await eventually(async () => expect(await read("a.ini")).toBe("a=2\r\nb=3\r\n"));
   await browser.press("New key");
   await browser.type("#key", "fresh");
   await browser.type("#prefix", "conf");
   await browser.press("Cluster");
   await browser.press("Keys");
   await browser.press("a new key");
-  await expect.poll(() => field("key"), { timeout: 60_000 }).toBe("fresh");
+  await eventually(async () => expect(await field("key")).toBe("fresh"));
   await browser.press("Save");
   await browser.shows(/fresh\s+revision \d+/);
   await browser.press("config/limit");
-  await expect.poll(field, { timeout: 60_000 }).toBe("typed");
+  await eventually(async () => expect(await field()).toBe("typed"));
   await browser.press("Discard my text");
   expect(await browser.text()).not.toMatch(/Not saved|replicas agree/);
   await browser.press("Delete");
   await browser.press("Delete it now");
-  await eventually(async () => ((await read("config/limit")) === null ? true : null), { what: "the deletion" });
+  await eventually(async () => (await read("config/limit")) === null);
 
   // The changes of other clients appear by themselves.
   await browser.shows(/changes of all keys/i);
@@ -143,7 +135,7 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
       await kv.put("news", `at ${Date.now()}`);
       return /Changes of all keys[\s\S]*news\s+at \d+/.test(await browser.text()) || null;
     },
-    { everyMs: 500, what: "the change" },
+    { everyMs: 500 },
   );
 
   // The search waits for a pause in the typing. It must not take back a user who has left meanwhile, also if the
@@ -169,24 +161,20 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
       headers: { Authorization: "Bearer " + sessionStorage.getItem("quorate-token") },
       body: JSON.stringify({ condition: "${condition}" }),
     })`);
-  await kv.put("late", "1");
+  const late = await kv.put("late", "1");
   await open("late");
   await browser.shows(/late\s+revision \d+ · version 1/);
   await browser.type("#value", "2");
   await Promise.all([change(2, "frozen"), change(3, "frozen")]);
   await browser.press("Save");
-  const outcome = await eventually(
-    () => browser.ask<string | null>(`document.querySelector(".entry form .problem").textContent || null`),
-    { what: "the outcome of the write" },
+  const outcome = await eventually(() =>
+    browser.ask<string | null>(`document.querySelector(".entry form .problem").textContent || null`),
   );
   expect(outcome).toMatch(/has not answered in time\. The change may still happen|replicas needed are connected/);
   await browser.shows(/The cluster has no quorum[\s\S]*Keys that begin with/);
   await Promise.all([change(2, "running"), change(3, "running")]);
-  // On a slow machine the client has noticed the silence first, and has not sent the write.
-  if (!outcome.includes("may still happen")) {
-    await browser.shows(/^(?![\s\S]*no quorum)/);
-    await browser.press("Save");
-  }
+  // The SDK does not resend a write that has timed out, so it may also never happen. Exactly one of the two takes effect.
+  await kv.cas("late", { expect: late.revision, value: "2", timeoutMs: 60_000 });
   expect(await browser.shows(/late\s+revision \d+ · version 2/)).not.toContain("Somebody else");
 
   // The faults that kv dev can cause.
@@ -256,7 +244,7 @@ test("the page shows writers, gives receipts, and checks files", { timeout: 400_
       await kv.put("news", "1");
       return new RegExp(`Changes of all keys[\\s\\S]*news\\s+1\\s+${stamp}`).test(await browser.text()) || null;
     },
-    { everyMs: 500, what: "the change with its stamp" },
+    { everyMs: 500 },
   );
 
   const first = await kv.put("color", HTML);

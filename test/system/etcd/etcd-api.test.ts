@@ -13,8 +13,10 @@ import {
 } from "../../support/etcd-api-server.ts";
 import { eventually } from "../../support/eventually.ts";
 
+const sharedCluster = TestCluster.shared();
+
 test("npm's etcd3", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await sharedCluster();
   const apiServer = await startApiServer(cluster);
   const etcd = connectEtcd3(apiServer);
 
@@ -47,7 +49,7 @@ test("npm's etcd3", async () => {
   await etcd.put("user/cid").value("1");
   await etcd.put("user/cid").value("2");
   await etcd.delete().key("user/cid");
-  await eventually(() => (seen.length >= 3 ? true : null), { what: () => `three changes, not ${seen}` });
+  await eventually(() => seen.length >= 3, { what: () => `three changes, not ${seen}` });
   expect(seen).toEqual(["user/cid 1 -", "user/cid 2 1", "deleted user/cid  2"]);
 
   // The watch continues when the API server was away.
@@ -55,9 +57,7 @@ test("npm's etcd3", async () => {
   await cluster.kv(["put", "user/dan", "5"]);
   const again = await startApiServer(cluster, Number(apiServer.address.split(":")[1]));
   expect(again.address).toBe(apiServer.address);
-  await eventually(() => (seen.length >= 4 ? true : null), {
-    what: "the change that happened while the API server was away",
-  });
+  await eventually(() => seen.length >= 4);
   expect(seen.at(-1)).toBe("user/dan 5 -");
   await watcher.cancel();
 
@@ -82,7 +82,7 @@ test("npm's etcd3", async () => {
 
 test("etcd's command line", async ({ skip }) => {
   skip(ETCDCTL_MISSING !== null, ETCDCTL_MISSING ?? "");
-  const apiServer = await startApiServer(await TestCluster.start());
+  const apiServer = await startApiServer(await TestCluster.start({ replicas: 1 }));
   const run = async (args: readonly string[], stdin = ""): Promise<string> => {
     const { code, stdout, stderr } = await etcdctl(apiServer, args, stdin);
     expect(code, stderr).toBe(0);
@@ -128,18 +128,16 @@ test("etcd's command line", async ({ skip }) => {
 });
 
 test("one call has many watches, and tells their progress on request", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await sharedCluster();
   const { answers, send } = openWatches(await startApiServer(cluster));
   // These are more than the API server opens on one connection to the cluster.
   const count = 600;
   for (let at = 0; at < count; at++) send({ create_request: { key: Buffer.from(`watched/${at}`) } });
-  await eventually(() => (answers.length >= count ? true : null), {
-    what: () => `${count} watches, not ${answers.length}`,
-  });
+  await eventually(() => answers.length >= count, { what: () => `${count} watches, not ${answers.length}` });
   expect(answers.every(({ created }, at) => created && answers[at]?.watch_id.toNumber() === at)).toBe(true);
   const kv = await cluster.connect();
   for (const at of [0, count - 1]) await kv.put(`watched/${at}`, "1");
-  await eventually(() => (answers.length >= count + 2 ? true : null), { what: "two changes" });
+  await eventually(() => answers.length >= count + 2);
   const keys = answers.slice(count).flatMap(({ events }) => events.map((event) => event.kv.key.toString()));
   expect(keys.sort()).toEqual(["watched/0", "watched/599"]);
 
@@ -150,7 +148,7 @@ test("one call has many watches, and tells their progress on request", async () 
       const last = answers.at(-1);
       return last && BigInt(last.header.revision.toString()) >= revision ? last : null;
     },
-    { what: `progress to revision ${revision}`, everyMs: 500 },
+    { everyMs: 500 },
   );
   expect(progress).toMatchObject({ created: false, events: [] });
   expect(progress.watch_id.toNumber()).toBe(-1);
@@ -159,13 +157,13 @@ test("one call has many watches, and tells their progress on request", async () 
   const watch_id = 9_999;
   send({ create_request: { key: Buffer.from("never"), start_revision: 1, progress_notify: true, watch_id } });
   const own = () => answers.filter((answer) => answer.watch_id.toNumber() === watch_id);
-  await eventually(() => (own().length >= 2 ? true : null), { what: "progress without a request" });
+  await eventually(() => own().length >= 2);
   expect(own()).toMatchObject([{ created: true }, { created: false, events: [] }]);
   expect(own()[1]?.header.revision.toNumber()).toBeGreaterThanOrEqual(Number(revision));
 });
 
 test("a large range is deleted at one revision, a watch gets all deletions, and the store has a size", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await sharedCluster();
   const apiServer = await startApiServer(cluster);
   const kv = await cluster.connect();
   const count = 32_000;
@@ -178,13 +176,11 @@ test("a large range is deleted at one revision, a watch gets all deletions, and 
   }
   const { answers, send } = openWatches(apiServer);
   send({ create_request: { key: Buffer.from("large/"), range_end: Buffer.from("large0") } });
-  await eventually(() => answers[0] ?? null, { what: "the watch" });
+  await eventually(() => answers[0] ?? null);
   const { deleted, header } = await connectEtcd3(apiServer).delete().prefix("large/").exec();
   expect(deleted).toBe(String(count));
   const told = () => answers.flatMap(({ events }) => events);
-  await eventually(() => (told().length >= count ? true : null), {
-    what: () => `${count} deletions, not ${told().length}`,
-  });
+  await eventually(() => told().length >= count, { what: () => `${count} deletions, not ${told().length}` });
   expect(told()).toHaveLength(count);
   const revisions = answers
     .filter(({ events }) => events.length > 0)
@@ -195,10 +191,7 @@ test("a large range is deleted at one revision, a watch gets all deletions, and 
     const url = `http://${apiServer.address}/v3/maintenance/${call}`;
     return (await (await fetch(url, { method: "POST", body: "{}" })).json()) as { dbSize?: string; alarms?: unknown[] };
   };
-  const size = await eventually(async () => Number((await ask("status")).dbSize) || null, {
-    what: "a size",
-    everyMs: 500,
-  });
+  const size = await eventually(async () => Number((await ask("status")).dbSize) || null, { everyMs: 500 });
   expect(size).toBeGreaterThan(count);
   expect((await ask("alarm")).alarms ?? []).toEqual([]);
 });

@@ -12,8 +12,10 @@ import { loadDefinitions } from "../../../apps/etcd/definitions/load.ts";
 import { frameOf } from "../../../apps/etcd/grpc-frames.ts";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { connectEtcd3, issueCertificate, startApiServer } from "../../support/etcd-api-server.ts";
+import { eventually } from "../../support/eventually.ts";
 
 const key = Buffer.from("a").toString("base64");
+const sharedCluster = TestCluster.shared();
 
 function sessionWith(url: string, options: SecureClientSessionOptions = {}) {
   const session = connectHttp2(url, options).on("error", () => undefined);
@@ -60,7 +62,7 @@ test("JSON in all its forms, but not for web pages", async () => {
   onTestFinished(() => webSocket.terminate());
   const messages: unknown[] = [];
   webSocket.on("open", () => webSocket.send(create)).on("message", (data) => messages.push(JSON.parse(`${data}`)));
-  await expect.poll(() => messages).toMatchObject(answers);
+  await eventually(() => expect(messages).toMatchObject(answers));
   const [refusal] = await once(new WebSocket(`ws://${address}/v3/watch`, { origin: "http://example.test" }), "error");
   expect(refusal.message).toContain("403");
 
@@ -70,14 +72,14 @@ test("JSON in all its forms, but not for web pages", async () => {
   const lines: unknown[] = [];
   createInterface(open).on("line", (line) => lines.push(JSON.parse(line)));
   open.write(create);
-  await expect.poll(() => lines).toMatchObject(answers);
+  await eventually(() => expect(lines).toMatchObject(answers));
   await Promise.all([cluster.kill(0, "SIGKILL"), cluster.kill(1, "SIGKILL")]);
   await once(open, "end");
   expect(lines.at(-1)).toMatchObject({ error: { message: "etcdserver: no leader", code: 14, grpc_code: 14 } });
 });
 
 test("large requests and answers pass, and clients that leave in the middle of a call leave nothing behind", async () => {
-  const apiServer = await startApiServer(await TestCluster.start());
+  const apiServer = await startApiServer(await sharedCluster());
   const { kv } = connectEtcd3(apiServer, { grpcOptions: { "grpc.max_receive_message_length": -1 } });
   const keys = Array.from({ length: 128 }, (_, at) => Buffer.from(`k/${at}`));
   const all = { key: Buffer.from("k/"), range_end: Buffer.from("k0") };
@@ -118,7 +120,7 @@ test("large requests and answers pass, and clients that leave in the middle of a
     }
     return [...calls].filter(([, count]) => count !== 0).map(([name]) => name);
   };
-  await expect.poll(running).toEqual([]);
+  await eventually(async () => expect(await running()).toEqual([]));
   const deletions = await kv.txn({
     success: keys.map((each) => ({ request_delete_range: { key: each, prev_kv: true } })),
   });
@@ -131,7 +133,7 @@ test("large requests and answers pass, and clients that leave in the middle of a
 });
 
 test("other machines can connect only if the user allows it; TLS can demand a certificate, and follows its files", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await sharedCluster();
   const refused = await cluster.kv(["etcd", "--listen", "0.0.0.0:0"]);
   expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining("--allow-remote") });
 
@@ -145,7 +147,8 @@ test("other machines can connect only if the user allows it; TLS can demand a ce
   const options = ["--tls-cert", files.cert, "--tls-key", files.key, "--tls-client-ca", files.cert];
   const { address, program } = await startApiServer(cluster, 0, options);
   const credentials = { rootCertificate: first.ca, privateKey: first.key, certChain: first.cert };
-  const etcd = new Etcd3({ hosts: `https://${address}`, credentials });
+  const grpcOptions = { "grpc.ssl_target_name_override": "first" };
+  const etcd = new Etcd3({ hosts: `https://${address}`, credentials, grpcOptions });
   onTestFinished(() => etcd.close());
   await etcd.put("a").value("1");
   const count = async (tls: SecureClientSessionOptions): Promise<unknown> => {
@@ -164,5 +167,5 @@ test("other machines can connect only if the user allows it; TLS can demand a ce
     writeFileSync(files.key, content);
     expect(await count(renewed)).toBe("1");
   }
-  await expect.poll(() => program.stderr).toContain("the former ones stay in use");
+  await eventually(() => expect(program.stderr).toContain("the former ones stay in use"));
 });

@@ -15,8 +15,9 @@ import {
 import { eventually } from "../../support/eventually.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { type Ended, Program } from "../../support/programs.ts";
+import { searched } from "../../support/soak.ts";
 
-const KEYS = 100_000;
+const KEYS = searched(100_000, 3_000);
 const TEST_MS_MAX = 400_000;
 const MISSING =
   spawnSync("etcd", ["--version"]).status === 0 ? ETCDCTL_MISSING : "etcd is not installed (Debian: etcd-server)";
@@ -46,14 +47,12 @@ async function startEtcd({
   onTestFinished(async () => void (await program.kill("SIGKILL")));
   const options = ["--endpoints", url, ...(tls ? ["--cacert", tls.cert, "--cert", tls.cert, "--key", tls.key] : [])];
   const ctl = (...args: string[]) => ended("etcdctl", [...options, ...args]);
-  await eventually(async () => ((await ctl("endpoint", "health")).code === 0 ? true : null), {
-    what: () => `etcd: ${program.stderr}`,
-  });
+  await eventually(async () => (await ctl("endpoint", "health")).code === 0, { what: () => `etcd: ${program.stderr}` });
   return { url, ctl, options };
 }
 
 test(
-  "100,000 keys move over TLS while a program holds a lock and another one watches",
+  "many keys move over TLS while a program holds a lock and another one watches",
   async ({ skip }) => {
     skip(MISSING !== null, MISSING ?? "");
     const folder = temporaryFolder();
@@ -61,7 +60,8 @@ test(
     issueCertificate(tls, "root");
     const { url, ctl, options } = await startEtcd({ tls });
     const [cert, privateKey] = [readFileSync(tls.cert), readFileSync(tls.key)];
-    const old = new Etcd3({ hosts: url, credentials: { rootCertificate: cert, certChain: cert, privateKey } });
+    const credentials = { rootCertificate: cert, certChain: cert, privateKey };
+    const old = new Etcd3({ hosts: url, credentials, grpcOptions: { "grpc.ssl_target_name_override": "root" } });
     onTestFinished(() => old.close());
     const put = (at: number) => ({
       request_put: { key: Buffer.from(`data/${at}`), value: Buffer.alloc(100, `${at} `) },
@@ -92,7 +92,6 @@ test(
     const files = ["--etcd-cacert", tls.cert, "--etcd-cert", tls.cert, "--etcd-key", tls.key];
     const { code, stdout, stderr } = await cluster.kv([...from, ...files, "-o", "json"], { timeoutMs: TEST_MS_MAX });
     expect(code, stderr).toBe(0);
-    console.log(stdout);
     expect(JSON.parse(stdout)).toMatchObject({
       imported: KEYS + 3,
       equal: KEYS + 3,
@@ -124,7 +123,7 @@ test(
     await again.line((line) => line === "new", 60_000);
 
     expect(await moved.getAll().prefix("data/").count()).toBe(KEYS);
-    expect(await moved.get("data/99999").buffer()).toEqual(put(99_999).request_put.value);
+    expect(await moved.get(`data/${KEYS - 1}`).buffer()).toEqual(put(KEYS - 1).request_put.value);
     expect((await cluster.kv(["import", "--from-etcd", apiServer.address])).stderr).toContain("this same cluster");
   },
   TEST_MS_MAX,
@@ -140,7 +139,7 @@ test("the output of etcdctl, a snapshot, and an etcd with users", async ({ skip 
     ["a/leased", "3", "--lease", lease],
   ])
     await ctl("put", ...args);
-  const cluster = await TestCluster.start();
+  const cluster = await TestCluster.start({ replicas: 1 });
   const stdin = (await ctl("get", "", "--prefix", "-w", "json")).stdout;
   expect(await cluster.kv(["import", "-"], { stdin })).toMatchObject({
     code: 0,

@@ -1,13 +1,12 @@
 /** What a cluster does with one and with two of four replicas down (protocol section 1), with real processes. */
 
-import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import type { TestCluster as Cluster } from "../../support/cluster.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { FAILOVER, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
+import { SOAK } from "../../support/soak.ts";
 
 /** Every operation once, through the command line where it has a word for it. */
-async function everyOperation(cluster: Cluster, name: string): Promise<void> {
+async function everyOperation(cluster: TestCluster, name: string): Promise<void> {
   const kv = await cluster.connect();
   const { revision } = await kv.put(`${name}/a`, "one");
   await kv.put(`${name}/b`, "two", { ifAbsent: true });
@@ -29,7 +28,7 @@ async function everyOperation(cluster: Cluster, name: string): Promise<void> {
 }
 
 /** The same through the command line, a process each. */
-async function everyVerb(cluster: Cluster): Promise<void> {
+async function everyVerb(cluster: TestCluster): Promise<void> {
   const records = ['{"key":"cli/a","value":"1"}', '{"key":"cli/b","valueBase64":"/wA="}', ""].join("\n");
   expect((await cluster.kv(["import", "-"], { stdin: records })).code).toBe(0);
   expect(await cluster.kv(["put", "cli/c"], { stdin: "from stdin" })).toMatchObject({ code: 0, stderr: "" });
@@ -47,7 +46,7 @@ async function everyVerb(cluster: Cluster): Promise<void> {
 }
 
 /** `kv put` ends by itself with 3, and says in one line what is missing. */
-async function refusesToWrite(cluster: Cluster, missing: readonly number[]): Promise<void> {
+async function refusesToWrite(cluster: TestCluster, missing: readonly number[]): Promise<void> {
   // Time enough to connect with the two that are there.
   const put = await cluster.kv(["put", "blocked", "x", "--timeout", "4s"], { timeoutMs: 30_000 });
   expect(put).toMatchObject({ code: 3, stdout: "" });
@@ -57,7 +56,7 @@ async function refusesToWrite(cluster: Cluster, missing: readonly number[]): Pro
 }
 
 test("one follower down: every operation works, and it has them all when it is back", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await TestCluster.start(FAILOVER);
   await cluster.kill(2, "SIGKILL");
   await everyOperation(cluster, "down");
   await everyVerb(cluster);
@@ -69,14 +68,13 @@ test("one follower down: every operation works, and it has them all when it is b
 });
 
 test("two followers down: writes end with exit code 3, and service resumes when one stopped with SIGTERM starts", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await TestCluster.start(FAILOVER);
   const kv = await cluster.connect();
   const { revision } = await kv.put("before", "safe");
   await cluster.kill(2, "SIGKILL");
   expect(await cluster.kill(3, "SIGTERM")).toEqual({ code: 0, signal: null });
   await refusesToWrite(cluster, [2, 3]);
   const waiting = kv.put("waiting", "until they are back", { timeoutMs: 60_000 });
-  await sleep(500);
   await cluster.startOne(3);
   await waiting;
   expect(await kv.get("before")).toMatchObject({ value: "safe", modRevision: revision, version: 1n });
@@ -84,18 +82,19 @@ test("two followers down: writes end with exit code 3, and service resumes when 
   expect((await cluster.kv(["put", "blocked", "free again"])).code).toBe(0);
 });
 
-test("two followers down: service resumes when one stopped with SIGSTOP goes on", async () => {
-  const cluster = await TestCluster.start();
-  const kv = await cluster.connect();
-  const { revision } = await kv.put("before", "safe");
-  await cluster.kill(1, "SIGKILL");
-  cluster.signal(2, "SIGSTOP");
-  const sent = kv.put("sent", "once", { timeoutMs: 60_000 });
-  await refusesToWrite(cluster, [1, 2]);
-  cluster.signal(2, "SIGCONT");
-  await sent;
-  expect((await kv.get("sent"))?.version).toBe(1n);
-  expect(await kv.get("before")).toMatchObject({ value: "safe", modRevision: revision, version: 1n });
-  await eventually(async () => ((await cluster.http(2, "/readyz")).code === 200 ? true : null), { what: "readiness" });
-  await cluster.agreement([0, 2, 3]);
-});
+if (SOAK)
+  test("two followers down: service resumes when one stopped with SIGSTOP goes on", async () => {
+    const cluster = await TestCluster.start(FAILOVER);
+    const kv = await cluster.connect();
+    const { revision } = await kv.put("before", "safe");
+    await cluster.kill(1, "SIGKILL");
+    cluster.signal(2, "SIGSTOP");
+    const sent = kv.put("sent", "once", { timeoutMs: 60_000 });
+    await refusesToWrite(cluster, [1, 2]);
+    cluster.signal(2, "SIGCONT");
+    await sent;
+    expect((await kv.get("sent"))?.version).toBe(1n);
+    expect(await kv.get("before")).toMatchObject({ value: "safe", modRevision: revision, version: 1n });
+    await eventually(async () => (await cluster.http(2, "/readyz")).code === 200);
+    await cluster.agreement([0, 2, 3]);
+  });

@@ -1,88 +1,116 @@
-/**
- * The leader ends under load (protocol sections 4 and 5), with real processes: by SIGKILL again and again, together with
- * all others, by SIGTERM. Each time service is back by itself.
- */
+/** The leader exits or freezes under load, alone or with others, and service resumes without help (protocol sections 4 and 5). */
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
+import { runLeaderKill } from "../../bench/faults/leader-kill.ts";
 import { PROXY_WORKS } from "../../support/cluster.ts";
+import { SOAK, searched, variants } from "../../support/soak.ts";
 import { underLoad } from "../../support/under-load.ts";
 
-test("three leaders in a row, each killed with SIGKILL under load and started again: nothing acknowledged is lost", async () => {
-  const { cluster, load, conclude } = await underLoad();
-  const led = new Set<number>();
-  for (let round = 0; round < 3; round++) {
+const BFT = { mode: "bft", replicas: 4 } as const;
+const CFT = { mode: "cft", replicas: 3 } as const;
+const ROUNDS = searched(3);
+const EXITS = variants(
+  [
+    ["SIGKILL", BFT],
+    ["SIGKILL", CFT],
+  ],
+  [
+    ["SIGTERM", BFT],
+    ["SIGKILL", { proxied: PROXY_WORKS }],
+  ],
+);
+
+test.for(EXITS)("a leader that gets %s is replaced, and follows after its restart: %j", async ([signal, options]) => {
+  const { cluster, load, conclude } = await underLoad(options);
+  if ("proxied" in options && options.proxied) cluster.proxy.delay(cluster.ids, cluster.ids, { msMin: 10, msMax: 60 });
+  for (let round = 0; round < ROUNDS; round++) {
     const { regency, leader } = await cluster.leadership({ from: round });
-    led.add(leader);
     const others = cluster.ids.filter((id) => id !== leader);
-    await cluster.kill(leader, "SIGKILL");
-    await cluster.leadership({ from: regency + 1, ids: others });
+    expect((await cluster.kill(leader, signal)).code).toBe(signal === "SIGTERM" ? 0 : null);
+    expect((await cluster.leadership({ from: regency + 1, ids: others })).leader).not.toBe(leader);
     await load.progress(100);
     await cluster.startOne(leader);
     await cluster.isBack(leader);
+    await load.progress(20);
   }
-  expect(led.size).toBeGreaterThan(1);
   await conclude();
 });
 
-test.runIf(PROXY_WORKS)(
-  "two leaders killed while every link is late: another leads each time, and nothing acknowledged is lost",
-  async () => {
-    const { cluster, load, conclude } = await underLoad({ proxied: true });
-    cluster.proxy.delay(cluster.ids, cluster.ids, { msMin: 10, msMax: 60 });
-    for (let round = 0; round < 3; round++) {
-      const { regency, leader } = await cluster.leadership({ from: round });
-      await load.progress(20);
-      await cluster.kill(leader, "SIGKILL");
-      const others = cluster.ids.filter((id) => id !== leader);
-      await cluster.leadership({ from: regency + 1, ids: others });
-      await load.progress(20);
-      await cluster.startOne(leader);
-      await cluster.isBack(leader);
-    }
-    await conclude();
+test("a frozen leader is replaced; resumed, it follows the next one, and its vote counts again", async () => {
+  const { cluster, load, conclude } = await underLoad();
+  let resumed = -1;
+  for (let round = 0; round < ROUNDS; round++) {
+    const { regency, leader } = await cluster.leadership({ from: round });
+    cluster.signal(leader, "SIGSTOP");
+    await cluster.leadership({ from: regency + 1, ids: cluster.ids.filter((id) => id !== leader) });
+    await load.progress(100);
+    cluster.signal(leader, "SIGCONT");
+    resumed = leader;
+    await cluster.isBack(leader, regency + 1);
+  }
+  // Without this follower, every quorum needs the resumed replica.
+  const { leader } = await cluster.leadership({ from: ROUNDS });
+  const follower = cluster.ids.find((id) => id !== leader && id !== resumed) as number;
+  await cluster.kill(follower);
+  await load.progress(100);
+  await conclude(cluster.ids.filter((id) => id !== follower));
+});
+
+test.for(variants([BFT], [CFT]))(
+  "$mode: all are killed at once, and resume with or without the leader",
+  async (size) => {
+    const { cluster, load, conclude } = await underLoad(size);
+    await cluster.killAll("SIGKILL");
+    await cluster.startAll();
+    await load.progress(100);
+    const { leader } = await cluster.leadership();
+    const others = cluster.ids.filter((id) => id !== leader);
+    await cluster.killAll("SIGKILL");
+    await Promise.all(others.map((id) => cluster.startOne(id)));
+    await load.progress(100);
+    expect((await cluster.leadership({ ids: others })).leader).not.toBe(leader);
+    await conclude(others);
   },
 );
 
-test("all replicas killed at once under load: started again, service resumes without help", async () => {
-  const { cluster, load, conclude } = await underLoad();
-  for (let round = 0; round < 2; round++) {
-    await cluster.killAll("SIGKILL");
-    await cluster.startAll();
+if (SOAK) {
+  test.for([{ replicas: 7 }, { ...CFT, replicas: 5 }])("the leader and its successor are killed: %j", async (size) => {
+    const { cluster, load, conclude } = await underLoad(size);
+    const { regency, leader } = await cluster.leadership();
+    const victims = [leader, (leader + 1) % size.replicas];
+    const others = cluster.ids.filter((id) => !victims.includes(id));
+    await Promise.all(victims.map((id) => cluster.kill(id, "SIGKILL")));
+    await cluster.leadership({ from: regency + 2, ids: others });
     await load.progress(100, 60_000);
-  }
-  await conclude();
-});
+    await conclude(others);
+  });
 
-test("all replicas killed at once, and the leader is gone for good: the others go on", async () => {
-  const { cluster, load, conclude } = await underLoad();
-  const { leader } = await cluster.leadership();
-  const others = cluster.ids.filter((id) => id !== leader);
-  await cluster.killAll("SIGKILL");
-  await Promise.all(others.map((id) => cluster.startOne(id)));
-  await load.progress(100, 60_000);
-  expect((await cluster.leadership({ ids: others })).leader).not.toBe(leader);
-  await conclude(others);
-});
+  test("a leader frozen for a moment, shorter than T: it may go on leading, and nothing is lost", async () => {
+    const { cluster, load, conclude } = await underLoad();
+    for (let round = 0; round < 3; round++) {
+      const { leader } = await cluster.leadership();
+      cluster.signal(leader, "SIGSTOP");
+      await sleep(300);
+      cluster.signal(leader, "SIGCONT");
+      await load.progress(50);
+    }
+    await conclude();
+  });
 
-test("the leader stopped with SIGTERM under load: another leads, and it follows when it is started again", async () => {
-  const { cluster, load, conclude } = await underLoad();
-  const { leader } = await cluster.leadership();
-  const others = cluster.ids.filter((id) => id !== leader);
-  expect(await cluster.kill(leader, "SIGTERM")).toEqual({ code: 0, signal: null });
-  await load.progress(100);
-  expect((await cluster.leadership({ ids: others })).leader).not.toBe(leader);
-  await cluster.startOne(leader);
-  await cluster.isBack(leader);
-  await load.progress(100);
-  await conclude();
-});
-
-test("seven replicas, the leader and the one after it killed at once: the third leads", async () => {
-  const { cluster, load, conclude } = await underLoad({ replicas: 7 });
-  const { regency, leader } = await cluster.leadership();
-  const victims = [leader, (leader + 1) % 7];
-  const others = cluster.ids.filter((id) => !victims.includes(id));
-  await Promise.all(victims.map((id) => cluster.kill(id, "SIGKILL")));
-  await cluster.leadership({ from: regency + 2, ids: others });
-  await load.progress(100, 60_000);
-  await conclude(others);
-});
+  test("leaders killed and frozen under kv bench: the timeline shows outage and recovery, nothing is lost", async () => {
+    const result = await runLeaderKill({ rounds: 1, clients: 20, connections: 2, requestTimeoutMs: 1_000 });
+    expect(result.outages.map(({ way }) => way)).toEqual(["SIGKILL", "SIGSTOP"]);
+    expect(result.acknowledged).toBeGreaterThan(0);
+    expect(result.recorded).toBeGreaterThan(0);
+    for (const { way, regency, leader, benchGapMs } of result.outages) {
+      const mark = `${way} to replica ${leader}, the leader of regency ${regency}`;
+      const at = result.intervals.findIndex(({ marks }) => marks.includes(mark));
+      expect(at, mark).toBeGreaterThanOrEqual(0);
+      expect(benchGapMs).toBeGreaterThan(0);
+      const after = result.intervals.slice(at + 1);
+      expect(Math.max(...after.map(({ operations }) => operations)), `answers after ${mark}`).toBeGreaterThan(0);
+      const told = after.flatMap(({ marks }) => marks);
+      expect(told.join("; ")).toMatch(/regency [1-9]\d*, replica \d leads/);
+    }
+  });
+}

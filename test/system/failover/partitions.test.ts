@@ -7,18 +7,16 @@ import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { PROXY_WORKS, type TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 import { underLoad } from "../../support/under-load.ts";
 
 /** Until `replica` has noticed that it hears from exactly these. */
 async function hearsFrom(cluster: TestCluster, replica: number, peers: readonly number[]): Promise<void> {
-  await eventually(
-    async () => {
-      const status = await cluster.status(replica);
-      const connected = status.peers.filter((peer) => peer.connected).map((peer) => peer.replica);
-      return JSON.stringify(connected) === JSON.stringify(peers) ? true : null;
-    },
-    { what: `replica ${replica} to be connected with ${peers.join(", ") || "nobody"}` },
-  );
+  await eventually(async () => {
+    const status = await cluster.status(replica);
+    const connected = status.peers.filter((peer) => peer.connected).map((peer) => peer.replica);
+    return JSON.stringify(connected) === JSON.stringify(peers);
+  });
 }
 
 /** Until a replica that hears from nobody has executed all it knows; the last instance of that. */
@@ -31,109 +29,81 @@ async function restsAt(cluster: TestCluster, replica: number): Promise<number> {
       before = executed;
       return rests ? executed : null;
     },
-    { everyMs: 500, what: `replica ${replica} to have executed what it knows` },
+    { everyMs: 500 },
   );
 }
 
-test.runIf(PROXY_WORKS)(
-  "a follower cut off from everybody: service goes on, and it catches up when healed",
-  async () => {
+if (SOAK)
+  test.runIf(PROXY_WORKS)(
+    "a follower cut off from everybody: service goes on, and it catches up when healed",
+    async () => {
+      const { cluster, load, conclude } = await underLoad({ proxied: true });
+      const follower = 3;
+      cluster.proxy.cut([follower], cluster.proxy.others(follower));
+      await hearsFrom(cluster, follower, []);
+      const executed = await restsAt(cluster, follower);
+      await load.progress(200);
+      expect((await cluster.status(follower)).executed).toBe(executed);
+      cluster.proxy.heal();
+      await load.progress(100);
+      await conclude();
+    },
+  );
+
+if (SOAK)
+  test.runIf(PROXY_WORKS)(
+    "a follower that hears and is not heard: service goes on, and it follows until the others close its links",
+    async () => {
+      const { cluster, load, conclude } = await underLoad({ proxied: true });
+      cluster.proxy.swallow([2], cluster.proxy.others(2));
+      // The others close a link on which they hear nothing for `silenceMs`: a busy machine has time for a few instances before that.
+      const { executed } = await cluster.status(0);
+      await Promise.all([cluster.reports(2, (status) => status.executed >= executed + 5), load.progress(200)]);
+      cluster.proxy.heal();
+      await load.progress(100);
+      await conclude();
+    },
+  );
+
+if (SOAK)
+  test.runIf(PROXY_WORKS)("links that flap between all replicas: service goes on between and after", async () => {
     const { cluster, load, conclude } = await underLoad({ proxied: true });
-    const follower = 3;
-    cluster.proxy.cut([follower], cluster.proxy.others(follower));
-    await hearsFrom(cluster, follower, []);
-    const executed = await restsAt(cluster, follower);
+    for (let round = 0; round < 9; round++) {
+      const one = round % 4;
+      const other = (one + 1 + (round % 3)) % 4;
+      cluster.proxy.cut([one], [other]);
+      await sleep(50 + 50 * (round % 5));
+      cluster.proxy.heal();
+      await sleep(100);
+    }
     await load.progress(200);
-    expect((await cluster.status(follower)).executed).toBe(executed);
-    cluster.proxy.heal();
-    await load.progress(100);
     await conclude();
-  },
-);
-
-test.runIf(PROXY_WORKS)(
-  "a follower that hears and is not heard: service goes on, and it follows until the others close its links",
-  async () => {
-    const { cluster, load, conclude } = await underLoad({ proxied: true });
-    cluster.proxy.swallow([2], cluster.proxy.others(2));
-    // The others close a link on which they hear nothing for `silenceMs`: a busy machine has time for a few instances before that.
-    const { executed } = await cluster.status(0);
-    await eventually(async () => ((await cluster.status(2)).executed >= executed + 5 ? true : null), {
-      what: "the unheard follower to execute what it hears",
-    });
-    await load.progress(200);
-    cluster.proxy.heal();
-    await load.progress(100);
-    await conclude();
-  },
-);
-
-test.runIf(PROXY_WORKS)("links that flap between all replicas: service goes on between and after", async () => {
-  const { cluster, load, conclude } = await underLoad({ proxied: true });
-  for (let round = 0; round < 9; round++) {
-    const one = round % 4;
-    const other = (one + 1 + (round % 3)) % 4;
-    cluster.proxy.cut([one], [other]);
-    await sleep(50 + 50 * (round % 5));
-    cluster.proxy.heal();
-    await sleep(100);
-  }
-  await load.progress(200);
-  await conclude();
-});
-
-test.runIf(PROXY_WORKS)("every link 50 to 200 ms late: service goes on, only slower", async () => {
-  const { cluster, load, conclude } = await underLoad({ proxied: true });
-  cluster.proxy.delay(cluster.ids, cluster.ids, { msMin: 50, msMax: 200 });
-  await load.progress(100);
-  cluster.proxy.heal();
-  await load.progress(100);
-  await conclude();
-});
-
-test.runIf(PROXY_WORKS)(
-  "the leader cut off from everybody: another leads within 4 T, and it follows when healed",
-  async () => {
-    const { cluster, load, conclude } = await underLoad({ proxied: true });
-    const before = await cluster.leadership();
-    const others = cluster.proxy.others(before.leader);
-    cluster.proxy.cut([before.leader], others);
-    const after = await cluster.leadership({ from: before.regency + 1, ids: others });
-    expect(after.leader).not.toBe(before.leader);
-    await load.progress(200);
-    cluster.proxy.heal();
-    await eventually(async () => ((await cluster.status(before.leader)).regency >= after.regency ? true : null), {
-      what: "the old leader to learn of the new one",
-    });
-    await load.progress(100);
-    await conclude();
-  },
-);
-
-test.runIf(PROXY_WORKS)("a leader that hears and is not heard is replaced, and follows when healed", async () => {
-  const { cluster, load, conclude } = await underLoad({ proxied: true });
-  const before = await cluster.leadership();
-  const others = cluster.proxy.others(before.leader);
-  cluster.proxy.swallow([before.leader], others);
-  const after = await cluster.leadership({ from: before.regency + 1, ids: others });
-  await load.progress(200);
-  cluster.proxy.heal();
-  await eventually(async () => ((await cluster.status(before.leader)).regency >= after.regency ? true : null), {
-    what: "the old leader to learn of the new one",
   });
-  await conclude();
-});
 
-test.runIf(PROXY_WORKS)(
-  "a leader that is heard and hears nothing is replaced; what was held for it arrives late and harms nothing",
-  async () => {
+if (SOAK)
+  test.runIf(PROXY_WORKS)("every link 50 to 200 ms late: service goes on, only slower", async () => {
     const { cluster, load, conclude } = await underLoad({ proxied: true });
-    const before = await cluster.leadership();
-    const others = cluster.proxy.others(before.leader);
-    cluster.proxy.hold(others, [before.leader]);
-    await cluster.leadership({ from: before.regency + 1, ids: others });
+    cluster.proxy.delay(cluster.ids, cluster.ids, { msMin: 50, msMax: 200 });
+    await load.progress(100);
+    cluster.proxy.heal();
+    await load.progress(100);
+    await conclude();
+  });
+
+// The leader loses its links, is not heard, or receives nothing until the healing.
+test.runIf(PROXY_WORKS).for(variants(["cut"], ["swallow", "hold"]))(
+  "%s: an isolated leader is replaced, and follows when healed",
+  async (fault) => {
+    const { cluster, load, conclude } = await underLoad({ proxied: true });
+    const { regency, leader } = await cluster.leadership();
+    const others = cluster.proxy.others(leader);
+    if (fault === "hold") cluster.proxy.hold(others, [leader]);
+    else cluster.proxy[fault]([leader], others);
+    const after = await cluster.leadership({ from: regency + 1, ids: others });
+    expect(after.leader).not.toBe(leader);
     await load.progress(200);
     cluster.proxy.heal();
+    await cluster.reports(leader, (status) => status.regency >= after.regency);
     await load.progress(100);
     await conclude();
   },
@@ -147,7 +117,7 @@ test.runIf(PROXY_WORKS)(
     await hearsFrom(cluster, 0, [1]);
     await hearsFrom(cluster, 3, [2]);
     const acknowledged = load.acknowledged;
-    await sleep(2_500);
+    await expect((await cluster.connect()).put("split", "1", { timeoutMs: 2_500 })).rejects.toThrow();
     // What was decided just before the cut may still be answered; with no quorum on either side nothing else can.
     expect(load.acknowledged - acknowledged).toBeLessThanOrEqual(10);
     cluster.proxy.heal();

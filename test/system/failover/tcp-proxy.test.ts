@@ -64,14 +64,11 @@ class Dialer {
   }
 
   async hears(text: string): Promise<void> {
-    await eventually(() => (this.heard.includes(`{${text}}`) ? true : null), {
-      everyMs: 5,
-      what: () => `${text} in ${this.heard}`,
-    });
+    await eventually(() => this.heard.includes(`{${text}}`), { everyMs: 5, what: () => `${text} in ${this.heard}` });
   }
 
   async closes(): Promise<void> {
-    await eventually(() => (this.closed ? true : null), { everyMs: 5, what: "the connection to be reset" });
+    await eventually(() => this.closed, { everyMs: 5 });
   }
 }
 

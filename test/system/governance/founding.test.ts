@@ -3,7 +3,6 @@ import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
-import { eventually } from "../../support/eventually.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { releasedPrograms } from "../../support/released.ts";
 import { MISSING, RELEASES } from "../../support/released-package.ts";
@@ -35,8 +34,7 @@ async function founded(names: readonly string[], ...options: string[]) {
 }
 
 async function voting(cluster: TestCluster, id: number): Promise<void> {
-  const votes = async () => (await cluster.status(id)).state === "voting" || null;
-  await eventually(votes, { what: `the votes of replica ${id}`, timeoutMs: 120_000 });
+  await cluster.votes(id);
   await cluster.agreement();
 }
 
@@ -63,8 +61,7 @@ test(
       expect((await cluster.kv(["get", "alice/a", "--timeout", "60s"], { program })).stdout).toContain("2");
     }
 
-    await cluster.kill(2, "SIGKILL");
-    rmSync(join(cluster.home(2), "data"), { recursive: true });
+    await cluster.wipe(2);
     await cluster.startOne(2);
     await voting(cluster, 2);
     await cluster.kill(1, "SIGTERM");

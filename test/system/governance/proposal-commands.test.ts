@@ -1,8 +1,7 @@
 /** A cluster of `kv init` with a threshold gets to the newest level and to named parties, through `kv` alone. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
-import { writeCluster } from "../../../cli/local/write-cluster.ts";
+import { expect, test } from "vitest";
 import { readIdentityFile } from "../../../client/files/identity-file.ts";
 import { knownChain } from "../../../client/files/known-cluster.ts";
 import { proposalFileText, withApproval } from "../../../client/governance/proposal-file.ts";
@@ -11,10 +10,9 @@ import { hex } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { type Proposal, proposalId } from "../../../protocol/governance/proposal.ts";
 import { encodeClientLimit } from "../../../protocol/ordering/settings.ts";
-import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { prepared } from "../../support/joining.ts";
 import { freeBasePort } from "../../support/ports.ts";
-import { compiled, Program } from "../../support/programs.ts";
 import { type Ran, kv as run } from "../../unit/cli/streams.ts";
 
 /** Two proposals whose ids begin with the same 4 digits, as a liar finds them. */
@@ -34,12 +32,8 @@ function twins(cluster: string): Proposal[] {
 test("two of three administrators raise the level, name the parties and change them", {
   timeout: 600_000,
 }, async () => {
-  const folder = temporaryFolder();
-  const at = (name: string): string => join(folder, name);
-  const where = { directory: at("cluster"), hosts: ["127.0.0.1"], basePort: await freeBasePort(4) };
-  await writeCluster({ ...where, replicas: 4, clients: "listed", signedRequests: false, level: 4 });
-  const cluster = TestCluster.over(folder);
-  await cluster.startAll();
+  const cluster = await TestCluster.start({ clients: "listed", level: 4 });
+  const at = (name: string): string => join(cluster.folder, name);
   const global = ["--cluster", cluster.clusterPath, "--timeout", "30s"];
   const kv = (...argv: string[]): Promise<Ran> => run([...global, ...argv]);
   const keysOf = (who: string): string[] => ["--admin-key", ...who.split("+").map((name) => at(`${name}.key`))];
@@ -129,9 +123,7 @@ test("two of three administrators raise the level, name the parties and change t
   // A party joins by proposal only with --drop-old-clients; with two keys at hand, released clients can follow.
   const init = ["--host", "127.0.0.1", "--base-port", `${await freeBasePort(1)}`, "--dir", at("erin"), "--join"];
   await good(kv("party", "init", "erin", ...init));
-  const env = { QUORATE_STOP_ON_STDIN_END: "1" };
-  const erin = new Program(compiled("server/main"), ["--config", at("erin/node.yaml")], { env });
-  onTestFinished(async () => void (await erin.kill("SIGKILL")));
+  cluster.launch(5, { home: at("erin") });
   const replace = ["party", "replace", "dave", at("erin/erin.party.json")];
   await refused(as("alice", ...replace, "--propose"), "--drop-old-clients");
   await refused(as("alice", ...replace), "add --propose");

@@ -2,7 +2,6 @@
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { writeCluster } from "../../../cli/local/write-cluster.ts";
 import { proposalFileText, readProposalFile, withApproval } from "../../../client/governance/proposal-file.ts";
 import { connectGovernance, type Governance, type Identity, newIdentity } from "../../../client/index.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
@@ -12,22 +11,12 @@ import { clientIdOf, publicKeysBytes } from "../../../protocol/crypto/identity.t
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";
-import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { prepared } from "../../support/joining.ts";
-import { freeBasePort } from "../../support/ports.ts";
-
-async function clusterAtLevel0(): Promise<TestCluster> {
-  const folder = temporaryFolder();
-  const where = { directory: join(folder, "cluster"), hosts: ["127.0.0.1"], basePort: await freeBasePort(4) };
-  await writeCluster({ ...where, replicas: 4, clients: "listed", signedRequests: false, level: 0 });
-  const cluster = TestCluster.over(folder);
-  await cluster.startAll();
-  return cluster;
-}
 
 test("administrators on their own machines raise the level, grant, add a replica and remove one of them", async () => {
-  const cluster = await clusterAtLevel0();
+  const cluster = await TestCluster.start({ clients: "listed", level: 0 });
   const viewFile = join(cluster.folder, "views");
   const connected = async (identity: string | Identity): Promise<Governance> => {
     const governance = await connectGovernance({ cluster: cluster.clusterPath, identity, viewFile, timeoutMs: 30_000 });
@@ -52,9 +41,7 @@ test("administrators on their own machines raise the level, grant, add a replica
   rmSync(ballotsOf(2), { recursive: true, force: true });
   await cluster.startAll();
   expect(await dave.reject(upgrade.id.slice(0, 6))).toMatchObject({ rejections: [{ key: hex(keys[3].signKey) }] });
-  await eventually(async () => ((await reader.list()) && readdirSync(ballotsOf(2)).length === 2 ? true : null), {
-    what: "both ballots at replica 2",
-  });
+  await eventually(async () => (await reader.list()) && readdirSync(ballotsOf(2)).length === 2);
   await expect(reader.approve(upgrade.id)).rejects.toMatchObject({ code: "NOT_ADMINISTRATOR" });
   await expect(reader.finish(upgrade.id)).rejects.toMatchObject({ detail: { reason: "PENDING", have: 1, need: 3 } });
   await expect(alice.reject(upgrade.id)).rejects.toMatchObject({ detail: { reason: "APPROVED" } });

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { connect, type Kv } from "../../../client/index.ts";
 import { temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { Load } from "../../support/load.ts";
 import { type Step, stepsOf } from "../../support/pages.ts";
 import { canChangeUser, Party } from "../../support/parties.ts";
@@ -14,6 +15,7 @@ import { freeBasePort } from "../../support/ports.ts";
 import type { Program } from "../../support/programs.ts";
 import { ReleasedClient, releasedPrograms } from "../../support/released.ts";
 import { MISSING, RELEASES } from "../../support/released-package.ts";
+import { SOAK } from "../../support/soak.ts";
 
 const NAMES = ["alice", "bob", "carol", "dave", "erin", "offline"] as const;
 type Name = (typeof NAMES)[number];
@@ -64,7 +66,7 @@ class Reader {
     if (line.startsWith("kv-server")) {
       const server = party.start(line);
       this.servers.set(party.name, server);
-      await expect.poll(() => server.stdout, { message: `${party.name}$ ${line}` }).toMatch(output);
+      await eventually(() => expect(server.stdout, `${party.name}$ ${line}`).toMatch(output));
       return server.stdout;
     }
     const { code, stdout, stderr } = await party.run(line, ENV);
@@ -143,7 +145,7 @@ test.skipIf(process.platform !== "linux")(
       putTimeoutMs: 60_000,
     });
     const clusterPath = join(bob.home, "q/cluster.json");
-    const released = (MISSING === null ? RELEASES : []).map(
+    const released = (SOAK && MISSING === null ? RELEASES : []).map(
       (release) => new ReleasedClient(releasedPrograms(release), { clusterPath }, `bob/${release}`),
     );
     await reader.through("kv proposal approve GRANT_ID");

@@ -2,8 +2,7 @@
 import { existsSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { connect } from "../../../client/index.ts";
-import { PROXY_WORKS, TestCluster } from "../../support/cluster.ts";
-import { eventually } from "../../support/eventually.ts";
+import { FAILOVER, PROXY_WORKS, TestCluster } from "../../support/cluster.ts";
 
 const MANUAL = new URL("../../../docs/operating/members.md", import.meta.url);
 const SECTION = "## Change all addresses";
@@ -26,7 +25,7 @@ const here = (word: string): string => word.replaceAll("10.1.0.", "127.0.1.");
 test.skipIf(!PROXY_WORKS)(
   "a new network: the manual's commands bring the cluster back, with its data",
   async () => {
-    const cluster = await TestCluster.start();
+    const cluster = await TestCluster.start(FAILOVER);
     expect(await cluster.kv(["put", "kept", "yes"])).toMatchObject({ code: 0 });
     await cluster.killAll("SIGTERM");
 
@@ -53,9 +52,7 @@ test.skipIf(!PROXY_WORKS)(
     const show = await cluster.kv(["view", "show", "-o", "json", "--timeout", "30s"]);
     const { view, members } = JSON.parse(show.stdout) as { view: number; members: { host: string }[] };
     expect([view, members.map(({ host }) => host)]).toEqual([4, [1, 2, 3, 4].map((last) => `127.0.1.${last}`)]);
-    await eventually(async () => ((await kv.put("after", "moved")) ? true : null), {
-      what: "a write in the last view",
-    });
+    await kv.put("after", "moved");
     await kv.close();
   },
   240_000,

@@ -2,12 +2,15 @@
 import { expect, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";
 import { Load } from "../../support/load.ts";
+import { variants } from "../../support/soak.ts";
 
-for (const { n, f } of [
-  { n: 5, f: 1 },
-  { n: 7, f: 2 },
-  { n: 10, f: 3 },
-]) {
+for (const { n, f } of variants(
+  [{ n: 7, f: 2 }],
+  [
+    { n: 5, f: 1 },
+    { n: 10, f: 3 },
+  ],
+)) {
   test(`n = ${n}: writes, reads and ranges, also with ${f} killed, who catch up`, async () => {
     const cluster = await TestCluster.start({ replicas: n });
     const kv = await cluster.connect({ timeoutMs: 60_000 });

@@ -12,19 +12,10 @@ test("livez, readyz, metrics and status of a cluster that works, and of one that
   await kv.get("key/1");
   const { revision } = await cluster.agreement();
   expect(revision).toBe("20");
-  // All agree before every link stands: one that was dialled too early is dialled again after a while. And a client goes on
-  // when a quorum has let it in.
-  const linked = async (): Promise<true | null> => {
-    const all = await Promise.all(cluster.ids.map((replica) => cluster.status(replica)));
-    const stand = all.every(({ peers }) => peers.every(({ connected, decided }) => connected && decided !== null));
-    return (stand && all.every(({ queues }) => queues?.clientConnections === 1)) || null;
-  };
-  await eventually(linked, { what: "every link to stand" });
   for (const replica of cluster.ids) {
     const pid = cluster.server(replica).pid;
-    await expect
-      .poll(() => cluster.status(replica))
-      .toMatchObject({
+    await eventually(async () =>
+      expect(await cluster.status(replica)).toMatchObject({
         replica,
         pid,
         n: 4,
@@ -48,12 +39,13 @@ test("livez, readyz, metrics and status of a cluster that works, and of one that
           clientConnections: 1,
         }),
         disk: { journalBytes: expect.any(Number), stateBytes: expect.any(Number), low: false },
-      });
+      }),
+    );
     expect(await cluster.http(replica, "/livez")).toEqual({ code: 200, text: "ok\n" });
-    await expect.poll(async () => (await cluster.http(replica, "/readyz")).code).toBe(200);
+    await eventually(async () => expect((await cluster.http(replica, "/readyz")).code).toBe(200));
     expect((await cluster.http(replica, "/nothing")).code).toBe(404);
   }
-  await expect.poll(async () => (await cluster.status(0)).disk.journalBytes).toBeGreaterThan(0);
+  await eventually(async () => expect((await cluster.status(0)).disk.journalBytes).toBeGreaterThan(0));
   expect(await cluster.metric(0, "quorate_instances_decided")).toBeGreaterThan(0);
   expect(await cluster.metric(0, "quorate_rejected_total")).toBe(0);
 
@@ -61,22 +53,19 @@ test("livez, readyz, metrics and status of a cluster that works, and of one that
   await cluster.kill(3, "SIGKILL");
   await cluster.kill(2, "SIGKILL");
   for (const replica of [0, 1]) {
-    const unready = await eventually(
-      async () => {
-        const answer = await cluster.http(replica, "/readyz");
-        return answer.code === 503 ? answer : null;
-      },
-      { what: `replica ${replica} to be unready` },
-    );
+    const unready = await eventually(async () => {
+      const answer = await cluster.http(replica, "/readyz");
+      return answer.code === 503 ? answer : null;
+    });
     expect(unready.text).toContain("[-]quorum failed");
     expect((await cluster.http(replica, "/livez")).code).toBe(200);
     const away = async () => (await cluster.status(replica)).peers.filter(({ connected }) => !connected);
-    await expect.poll(away).toMatchObject([{ replica: 2 }, { replica: 3 }]);
+    await eventually(async () => expect(await away()).toMatchObject([{ replica: 2 }, { replica: 3 }]));
   }
   const status = await cluster.kv(["status", "--timeout", "10s"]);
   expect(status.code).toBe(3);
   expect(status.stderr).toMatch(/^kv: no quorum: 2 of 4 [^\n]*\n$/);
   expect(status.stdout).toContain("not running");
   await cluster.startOne(2);
-  await eventually(async () => ((await cluster.http(0, "/readyz")).code === 200 ? true : null), { what: "readiness" });
+  await eventually(async () => (await cluster.http(0, "/readyz")).code === 200);
 });

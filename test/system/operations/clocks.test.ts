@@ -6,6 +6,7 @@ import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { CLOCK } from "../../support/shifted-clock.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 
 const MINUTE_S = 60;
 const HOUR_S = 3_600;
@@ -29,8 +30,7 @@ class Clocks {
   }
 
   async startAll(): Promise<void> {
-    const start = (replica: number) => this.#cluster.startOne(replica, { env: this.#environment(this.#file(replica)) });
-    await Promise.all(this.#cluster.ids.map(start));
+    await this.#cluster.startAll((replica) => ({ env: this.#environment(this.#file(replica)) }));
   }
 
   /** For a program that ends soon: its clock is ahead by so much. */
@@ -50,7 +50,7 @@ test("kv on a machine whose clock is wrong by hours or years, both ways", async 
   const clocks = new Clocks(cluster);
   const keys = (await cluster.kv(["id", "-o", "json"])).stdout;
   const { keys: hexKeys } = JSON.parse(keys) as { keys: string };
-  for (const aheadS of [5 * YEAR_S, -2 * HOUR_S, 2 * HOUR_S, -50 * YEAR_S]) {
+  for (const aheadS of variants([5 * YEAR_S, -2 * HOUR_S], [2 * HOUR_S, -50 * YEAR_S])) {
     const kv = (...args: string[]) =>
       run(compiled("cli/main"), ["--cluster", cluster.clusterPath, ...args], { env: clocks.environment(aheadS) });
     expect(await kv("put", "a", String(aheadS)), `${aheadS} s ahead`).toMatchObject({ code: 0 });
@@ -75,60 +75,53 @@ test("clocks that were ahead everywhere are set right: writes go on, and an alar
   const kv = await cluster.connect();
   await kv.put("a", "1");
   clocks.set(0);
-  const alarm = await eventually(
-    async () => {
-      await kv.put("a", "2");
-      return (await cluster.status(1)).alarms.find(({ code }) => code === "TIME_AHEAD") ?? null;
-    },
-    { what: "the alarm TIME_AHEAD" },
-  );
+  const alarm = await eventually(async () => {
+    await kv.put("a", "2");
+    return (await cluster.status(1)).alarms.find(({ code }) => code === "TIME_AHEAD") ?? null;
+  });
   expect(alarm.detail).toMatch(/ 10 min ahead of the clocks/);
   for (let count = 0; count < 20; count++) await kv.put("a", String(count));
   expect((await cluster.kv(["status"])).stdout).toMatch(/ALARM TIME_AHEAD/);
 });
 
-test("the clock of one machine jumps by a day, both ways: writes go on, and that replica says that its clock is wrong", async () => {
-  const cluster = await TestCluster.create();
-  const clocks = new Clocks(cluster);
-  clocks.set(0);
-  await clocks.startAll();
-  const kv = await cluster.connect();
-  await kv.put("a", "1");
-  const { leader } = await cluster.status(0);
-  for (const aheadS of [DAY_S, -DAY_S]) {
-    clocks.set(aheadS, [leader]);
-    await eventually(
-      async () => {
-        await kv.put("a", String(aheadS));
-        return (await alarmsOf(cluster, leader)).includes("CLOCK_WRONG") ? true : null;
-      },
-      { timeoutMs: 60_000, what: "the alarm CLOCK_WRONG" },
-    );
-  }
-  const others = cluster.ids.filter((replica) => replica !== leader);
-  expect((await Promise.all(others.map((replica) => alarmsOf(cluster, replica)))).flat()).toEqual([]);
-});
-
-test.each([
-  ["years ahead", 5 * YEAR_S],
-  ["at its beginning", -50 * YEAR_S],
-  ["two hours behind", -2 * HOUR_S],
-])(
-  "the first leader starts with its clock %s: writes go on at the right time, and it says that its clock is wrong",
-  async (_how, aheadS) => {
+if (SOAK)
+  test("the clock of one machine jumps by a day, both ways: writes go on, and that replica says that its clock is wrong", async () => {
     const cluster = await TestCluster.create();
     const clocks = new Clocks(cluster);
     clocks.set(0);
-    clocks.set(aheadS, [0]);
     await clocks.startAll();
     const kv = await cluster.connect();
-    for (let count = 0; count < 20; count++) await kv.put("a", String(count));
-    await eventually(async () => ((await alarmsOf(cluster, 0)).includes("CLOCK_WRONG") ? true : null), {
-      timeoutMs: 60_000,
-      what: "the alarm CLOCK_WRONG",
-    });
-    const others = [1, 2, 3].map((replica) => alarmsOf(cluster, replica));
-    expect((await Promise.all(others)).flat(), "agreed time is not ahead").toEqual([]);
-    expect((await cluster.status(0)).regency, "nobody is replaced for a clock").toBe(0);
-  },
-);
+    await kv.put("a", "1");
+    const { leader } = await cluster.status(0);
+    for (const aheadS of [DAY_S, -DAY_S]) {
+      clocks.set(aheadS, [leader]);
+      await eventually(async () => {
+        await kv.put("a", String(aheadS));
+        return (await alarmsOf(cluster, leader)).includes("CLOCK_WRONG");
+      });
+    }
+    const others = cluster.ids.filter((replica) => replica !== leader);
+    expect((await Promise.all(others.map((replica) => alarmsOf(cluster, replica)))).flat()).toEqual([]);
+  });
+
+if (SOAK)
+  test.each([
+    ["years ahead", 5 * YEAR_S],
+    ["at its beginning", -50 * YEAR_S],
+    ["two hours behind", -2 * HOUR_S],
+  ])(
+    "the first leader starts with its clock %s: writes go on at the right time, and it says that its clock is wrong",
+    async (_how, aheadS) => {
+      const cluster = await TestCluster.create();
+      const clocks = new Clocks(cluster);
+      clocks.set(0);
+      clocks.set(aheadS, [0]);
+      await clocks.startAll();
+      const kv = await cluster.connect();
+      for (let count = 0; count < 20; count++) await kv.put("a", String(count));
+      await eventually(async () => (await alarmsOf(cluster, 0)).includes("CLOCK_WRONG"));
+      const others = [1, 2, 3].map((replica) => alarmsOf(cluster, replica));
+      expect((await Promise.all(others)).flat(), "agreed time is not ahead").toEqual([]);
+      expect((await cluster.status(0)).regency, "nobody is replaced for a clock").toBe(0);
+    },
+  );

@@ -1,5 +1,5 @@
 /** `kv dev`: a whole cluster from one command, stopped by Ctrl-C, with its data kept. */
-import { readFileSync, renameSync } from "node:fs";
+import { renameSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { findDevControl } from "../../../apps/console/dev-control.ts";
@@ -7,22 +7,8 @@ import { startReplica } from "../../../cli/local/replica-process.ts";
 import { temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freeBasePort } from "../../support/ports.ts";
-import { compiled, Program, run } from "../../support/programs.ts";
-
-/** Does this process exist (a zombie counts as gone)? */
-function exists(pid: number): boolean {
-  try {
-    return !/^\d+ \(.*\) Z /.test(readFileSync(`/proc/${pid}/stat`, "utf8"));
-  } catch {
-    // No /proc, or no such process.
-  }
-  try {
-    process.kill(pid, 0);
-    return true;
-  } catch {
-    return false;
-  }
-}
+import { compiled, isRunning, Program, run } from "../../support/programs.ts";
+import { SOAK } from "../../support/soak.ts";
 
 /** Runs `kv dev` until it has printed its commands; the processes it runs, by replica. */
 async function startDev(args: readonly string[]): Promise<{ dev: Program; pids: readonly number[] }> {
@@ -45,7 +31,7 @@ test("kv dev starts a cluster, Ctrl-C stops every replica, and the next one goes
 
   const { dev, pids } = await startDev(args);
   expect(new Set(pids).size, dev.stdout).toBe(4);
-  expect(pids.every(exists)).toBe(true);
+  expect(pids.every(isRunning)).toBe(true);
   const commands = dev.stdout.split("\n").filter((line) => /^ {2}(?:npx )?kv /.test(line));
   expect(commands.length).toBeGreaterThanOrEqual(3);
   expect((await kv("put", "kept", "over a restart")).code).toBe(0);
@@ -54,7 +40,7 @@ test("kv dev starts a cluster, Ctrl-C stops every replica, and the next one goes
   expect(again.stderr).toMatch(/^kv: port \d+ [^\n]*in use[^\n]*\n$/);
 
   expect(await dev.kill("SIGINT")).toEqual({ code: 0, signal: null });
-  expect(pids.filter(exists)).toEqual([]);
+  expect(pids.filter(isRunning)).toEqual([]);
 
   const second = await startDev(args);
   const get = await kv("get", "kept", "-o", "raw");
@@ -64,9 +50,7 @@ test("kv dev starts a cluster, Ctrl-C stops every replica, and the next one goes
   expect((await kv("put", "kept", "by three")).code).toBe(0);
 
   await second.dev.kill("SIGKILL");
-  await eventually(() => (second.pids.some(exists) ? null : true), {
-    what: "every replica to end with the kv dev that was killed",
-  });
+  await eventually(() => !second.pids.some(isRunning));
 });
 
 test("kv dev follows the membership: who retires has not failed, and the next start runs the members of the newest view", async () => {
@@ -98,40 +82,39 @@ test("kv dev follows the membership: who retires has not failed, and the next st
   expect(await second.dev.kill("SIGINT")).toEqual({ code: 0, signal: null });
 });
 
-test("the console can put a replica into each fault and back, and the cluster goes on", async () => {
-  const dir = join(temporaryFolder(), "dev");
-  const basePort = await freeBasePort(4);
-  const { dev } = await startDev(["--dir", dir, "--base-port", String(basePort)]);
-  const cluster = join(dir, "cluster.json");
-  const control = findDevControl(cluster);
-  const conditionOf = async (replica: number) => (await control?.replicas())?.[replica]?.condition;
-  /** What replica 3 says about its links. */
-  const connected = async (): Promise<boolean[]> => {
-    const answer = await fetch(`http://127.0.0.1:${basePort + 32}/status`);
-    const { peers } = (await answer.json()) as { peers: { connected: boolean }[] };
-    return peers.map((peer) => peer.connected);
-  };
-  for (const condition of ["frozen", "stopped", "cut off", "lying", "running"] as const) {
-    expect(await control?.change(3, condition)).toMatchObject({ status: 200 });
-    expect(await conditionOf(3)).toBe(condition);
-    if (condition === "cut off") expect(await connected()).toEqual([false, false, false]);
-    const put = await run(compiled("cli/main"), [
-      "put",
-      "condition",
-      condition,
-      "--cluster",
-      cluster,
-      "--timeout",
-      "30s",
-    ]);
-    expect(put, put.stderr).toMatchObject({ code: 0 });
-    const get = await run(compiled("cli/main"), ["get", "condition", "--cluster", cluster, "--timeout", "30s"]);
-    expect(get.stdout).toBe(`${condition}\n`);
-  }
-  await eventually(async () => ((await connected()).every((each) => each) ? true : null), {
-    what: "the links of replica 3",
+if (SOAK)
+  test("the console can put a replica into each fault and back, and the cluster goes on", async () => {
+    const dir = join(temporaryFolder(), "dev");
+    const basePort = await freeBasePort(4);
+    const { dev } = await startDev(["--dir", dir, "--base-port", String(basePort)]);
+    const cluster = join(dir, "cluster.json");
+    const control = findDevControl(cluster);
+    const conditionOf = async (replica: number) => (await control?.replicas())?.[replica]?.condition;
+    /** What replica 3 says about its links. */
+    const connected = async (): Promise<boolean[]> => {
+      const answer = await fetch(`http://127.0.0.1:${basePort + 32}/status`);
+      const { peers } = (await answer.json()) as { peers: { connected: boolean }[] };
+      return peers.map((peer) => peer.connected);
+    };
+    for (const condition of ["frozen", "stopped", "cut off", "lying", "running"] as const) {
+      expect(await control?.change(3, condition)).toMatchObject({ status: 200 });
+      expect(await conditionOf(3)).toBe(condition);
+      if (condition === "cut off") expect(await connected()).toEqual([false, false, false]);
+      const put = await run(compiled("cli/main"), [
+        "put",
+        "condition",
+        condition,
+        "--cluster",
+        cluster,
+        "--timeout",
+        "30s",
+      ]);
+      expect(put, put.stderr).toMatchObject({ code: 0 });
+      const get = await run(compiled("cli/main"), ["get", "condition", "--cluster", cluster, "--timeout", "30s"]);
+      expect(get.stdout).toBe(`${condition}\n`);
+    }
+    await eventually(async () => (await connected()).every((each) => each));
+    expect(dev.stdout).not.toContain("down");
+    expect(await dev.kill("SIGINT")).toEqual({ code: 0, signal: null });
+    expect(findDevControl(cluster)).toBe(null);
   });
-  expect(dev.stdout).not.toContain("down");
-  expect(await dev.kill("SIGINT")).toEqual({ code: 0, signal: null });
-  expect(findDevControl(cluster)).toBe(null);
-});

@@ -7,6 +7,7 @@ import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { prepared } from "../../support/joining.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
@@ -35,7 +36,9 @@ function moveApart(): void {
 
 test("kv status, kv view and kv snapshot save work from afar with a key, and nobody reads the status without one", async () => {
   moveApart();
-  const cluster = await TestCluster.start({ clients: "listed" });
+  const cluster = await TestCluster.create({ clients: "listed" });
+  await cluster.launchAll();
+  for (const id of cluster.ids) await eventually(async () => (await cluster.http(id, "/readyz")).code === 200);
   // kv would find the keys beside the cluster file by itself.
   const [client, admin, stranger] = ["client.key", "admin.key", "stranger.key"].map((name) =>
     join(cluster.folder, name),

@@ -4,17 +4,17 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { clusterFileText } from "../../../protocol/membership/cluster.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { FAILOVER, TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { change } from "../../support/joining.ts";
-
-const SOON = { timeout: 60_000 };
+import { SOAK, variants } from "../../support/soak.ts";
 
 async function readiness(cluster: TestCluster, replicas = cluster.ids): Promise<number[]> {
   return await Promise.all(replicas.map(async (replica) => (await cluster.http(replica, "/readyz")).code));
 }
 
 async function allReady(cluster: TestCluster, replicas = cluster.ids): Promise<void> {
-  await expect.poll(() => readiness(cluster, replicas), SOON).toEqual(replicas.map(() => 200));
+  await eventually(async () => expect(await readiness(cluster, replicas)).toEqual(replicas.map(() => 200)));
 }
 
 async function loseDisk(cluster: TestCluster, replica: number): Promise<void> {
@@ -23,12 +23,12 @@ async function loseDisk(cluster: TestCluster, replica: number): Promise<void> {
   for (const name of readdirSync(data)) rmSync(join(data, name), { recursive: true });
 }
 
-test.each(["bft", "cft"] as const)(
+test.each(variants(["bft"], ["cft"]))(
   "%s: replicas become ready without any client, after every kind of start",
   async (mode) => {
-    const cluster = await TestCluster.start({ mode, replicas: mode === "bft" ? 4 : 3 });
+    const cluster = await TestCluster.start({ ...FAILOVER, mode, replicas: mode === "bft" ? 4 : 3 });
     await allReady(cluster);
-    for (const replica of cluster.ids) {
+    for (const replica of SOAK ? cluster.ids : [0, 1]) {
       await cluster.kill(replica, replica % 2 === 0 ? "SIGTERM" : "SIGKILL");
       await allReady(
         cluster,
@@ -49,21 +49,21 @@ test.each(["bft", "cft"] as const)(
 );
 
 test("frozen replicas and lost disks are no quorum, and the last replica still gives its data", async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await TestCluster.start(FAILOVER);
   const kv = await cluster.connect();
   await kv.put("kept", "1");
   await kv.close();
   await allReady(cluster);
 
   for (const replica of [2, 3]) cluster.signal(replica, "SIGSTOP");
-  await expect.poll(() => readiness(cluster, [0, 1]), SOON).toEqual([503, 503]);
+  await eventually(async () => expect(await readiness(cluster, [0, 1])).toEqual([503, 503]));
   for (const replica of [2, 3]) cluster.signal(replica, "SIGCONT");
   await allReady(cluster);
 
   await Promise.all([2, 3].map((replica) => loseDisk(cluster, replica)));
   await Promise.all([2, 3].map((replica) => cluster.startOne(replica)));
-  await expect.poll(async () => (await cluster.http(0, "/readyz")).text, SOON).toContain("4 of 4 connected, 2 voting");
-  await expect.poll(() => readiness(cluster), SOON).toEqual([503, 503, 503, 503]);
+  await eventually(async () => expect((await cluster.http(0, "/readyz")).text).toContain("4 of 4 connected, 2 voting"));
+  await eventually(async () => expect(await readiness(cluster)).toEqual([503, 503, 503, 503]));
   expect(await cluster.metric(0, "quorate_ready")).toBe(0);
   expect(await cluster.kv(["status", "--timeout", "3s"])).toMatchObject({
     code: 3,
@@ -89,27 +89,28 @@ test("frozen replicas and lost disks are no quorum, and the last replica still g
 
 test("a removed member leaves the metrics", async () => {
   const cluster = await TestCluster.start({ mode: "cft", replicas: 2 });
-  await expect.poll(() => cluster.metric(0, "quorate_replica_connected"), SOON).toBe(1);
+  await eventually(async () => expect(await cluster.metric(0, "quorate_replica_connected")).toBe(1));
   await change(cluster, ["remove", "1"]);
-  await expect
-    .poll(async () => (await cluster.http(0, "/metrics")).text, SOON)
-    .not.toContain("quorate_replica_connected{");
+  await eventually(async () =>
+    expect((await cluster.http(0, "/metrics")).text).not.toContain("quorate_replica_connected{"),
+  );
   await allReady(cluster, [0]);
 });
 
-test("a new machine with an edited cluster file blames the file, not the others, and its advice works", async () => {
-  const cluster = await TestCluster.start();
-  await allReady(cluster);
-  await loseDisk(cluster, 3);
-  const first = readFileSync(cluster.clusterPath);
-  writeFileSync(cluster.clusterPath, clusterFileText({ ...cluster.file, maxClients: 77 }));
-  const server = cluster.launch(3);
-  expect((await server.exited).code).toBe(2);
-  expect(server.stderr).toContain("began with another version of cluster.json");
-  expect((await cluster.kv(["status"])).stderr).toContain("(kv client limit 77)");
-  writeFileSync(cluster.clusterPath, first);
-  expect(await cluster.kv(["recover", "--replica", "3", "--yes"])).toMatchObject({ code: 0 });
-  await cluster.startOne(3);
-  await allReady(cluster);
-  expect((await cluster.status(3)).alarms.map(({ code }) => code)).toEqual(["REPAIRED"]);
-});
+if (SOAK)
+  test("a new machine with an edited cluster file blames the file, not the others, and its advice works", async () => {
+    const cluster = await TestCluster.start(FAILOVER);
+    await allReady(cluster);
+    await loseDisk(cluster, 3);
+    const first = readFileSync(cluster.clusterPath);
+    writeFileSync(cluster.clusterPath, clusterFileText({ ...cluster.file, maxClients: 77 }));
+    const server = cluster.launch(3);
+    expect((await server.exited).code).toBe(2);
+    expect(server.stderr).toContain("began with another version of cluster.json");
+    expect((await cluster.kv(["status"])).stderr).toContain("(kv client limit 77)");
+    writeFileSync(cluster.clusterPath, first);
+    expect(await cluster.kv(["recover", "--replica", "3", "--yes"])).toMatchObject({ code: 0 });
+    await cluster.startOne(3);
+    await allReady(cluster);
+    expect((await cluster.status(3)).alarms.map(({ code }) => code)).toEqual(["REPAIRED"]);
+  });

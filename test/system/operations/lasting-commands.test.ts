@@ -5,10 +5,12 @@ import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { describe, expect, onTestFinished, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { compiled, isRunning, Program } from "../../support/programs.ts";
+import { random } from "../../support/random.ts";
+import { variants } from "../../support/soak.ts";
 
 const KV = fileURLToPath(compiled("cli/main"));
-const SOON = { timeout: 60_000 };
 const HAS_SCRIPT = spawnSync("script", ["--version"], { encoding: "utf8" }).stdout?.includes("util-linux") === true;
 /** Prints its own id, and those of a child, an orphan and a daemon. */
 const FAMILY = `a=$(sleep 100 >/dev/null & echo $!); b=$(setsid sleep 100 >/dev/null & echo $!); sleep 100 & echo "ids $$ $! $a $b"; wait`;
@@ -20,11 +22,11 @@ function started(cluster: TestCluster, file: string, args: readonly string[]): P
 }
 
 const kvOn = (cluster: TestCluster, ...args: string[]): Program => started(cluster, process.execPath, [KV, ...args]);
-const printed = (program: Program, text: string) => program.line((line) => line.includes(text), SOON.timeout);
+const printed = (program: Program, text: string) => program.line((line) => line.includes(text), 60_000);
 
 /** Runs shell lines, in which `kv` is a function, in a terminal of their own. */
 function inTerminal(cluster: TestCluster, lines: string): Program {
-  const name = `${Math.random()}.sh`;
+  const name = `${random()}.sh`;
   writeFileSync(join(cluster.folder, name), `kv() { '${process.execPath}' '${KV}' "$@"; }\n${lines}`);
   return started(cluster, "script", ["-qec", `exec bash ${name}`, "/dev/null"]);
 }
@@ -40,7 +42,7 @@ async function idsOf(program: Program): Promise<number[]> {
 const childrenOf = (id: number): string[] =>
   spawnSync("ps", ["-o", "pid=", "--ppid", String(id)], { encoding: "latin1" }).stdout.match(/\d+/g) ?? [];
 
-const gone = (ids: readonly number[]) => expect.poll(() => ids.filter(isRunning), SOON).toEqual([]);
+const gone = (ids: readonly number[]) => eventually(() => expect(ids.filter(isRunning)).toEqual([]));
 
 test("they wait for a cluster that starts later unless a timeout is set, outlive the signals of a logout, and end at SIGTERM", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
@@ -71,7 +73,7 @@ test("they wait for a cluster that starts later unless a timeout is set, outlive
   const impatient = kvOn(cluster, "lock", "other", "--wait", "0", "--", "true");
   const interrupted = kvOn(cluster, "watch");
   for (const program of [...all, interrupted])
-    await expect.poll(() => program.stderr, SOON).toContain("waiting for the cluster");
+    await eventually(() => expect(program.stderr).toContain("waiting for the cluster"));
   expect([(await impatient.exited).code, impatient.stderr]).toEqual([3, expect.stringContaining("QUORUM_UNAVAILABLE")]);
   expect((await interrupted.kill("SIGTERM")).code).toBe(0);
   await cluster.startOne(0);
@@ -106,7 +108,7 @@ test("a watch on a cluster that was replaced says so", async () => {
   const watch = kvOn(cluster, "watch", "--from-revision", "1");
   await printed(watch, "put");
   await cluster.kill(0, "SIGTERM");
-  await expect.poll(() => watch.stderr, SOON).toContain("waiting for the cluster: 0 of the 1 replicas");
+  await eventually(() => expect(watch.stderr).toContain("waiting for the cluster: 0 of the 1 replicas"));
   const port = String(cluster.member(0).clientPort);
   await kvOn(cluster, "init", "--dir", "new", "--replicas", "1", "--base-port", port).exited;
   const server = [fileURLToPath(compiled("server/main")), "--config", "new/replica-0/node.yaml"];
@@ -125,17 +127,18 @@ describe("the command of kv lock", () => {
       stopped: (holder) => holder.signal("SIGSTOP"),
       deleted: () => kv.deletePrefix("deleted/"),
     };
-    const ends = Object.entries(ways).map(async ([name, act]) => {
+    // The lock of a killed or stopped holder is free only when its lease expires.
+    const ends = variants(["quit", "deleted"], ["killed", "stopped"]).map(async (name) => {
       const holder = kvOn(cluster, "lock", name, "--", "sh", "-c", FAMILY);
       const ids = await idsOf(holder);
-      await act(holder);
+      await ways[name]?.(holder);
       if (name === "deleted") await gone(ids);
       await using _ = await kv.lock(name);
       expect(ids.filter(isRunning), name).toEqual([]);
       holder.signal("SIGCONT");
       return (await holder.exited).code;
     });
-    expect(await Promise.all(ends)).toEqual([null, 131, 4, 4]);
+    expect(await Promise.all(ends)).toEqual(variants([131, 4], [null, 4]));
   });
 
   test("gets standard input, and a try takes only a free lock", async () => {
@@ -163,9 +166,9 @@ describe("the command of kv lock", () => {
     terminal.type("\x03");
     await printed(terminal, "got");
     // The kernel merges equal signals that wait. kv has taken the first when it has started a new witness.
-    await expect.poll(() => childrenOf(kv).some((id) => !before.includes(id)), SOON).toBe(true);
+    await eventually(() => expect(childrenOf(kv).some((id) => !before.includes(id))).toBe(true));
     process.kill(kv, "SIGINT");
-    await expect.poll(() => terminal.stdout.match(/got/g)?.length, SOON).toBeGreaterThan(1);
+    await eventually(() => expect(terminal.stdout.match(/got/g)?.length).toBeGreaterThan(1));
     process.kill(kv, "SIGUSR2");
     await printed(terminal, "code");
     expect(terminal.stdout).toContain("code 2");
@@ -191,6 +194,6 @@ describe("the command of kv lock", () => {
     closed.signal("SIGKILL");
     await printed(lost, "code 4");
     await gone(ids);
-    await expect.poll(() => kv.count({ prefix: "closed/" }), { timeout: 15_000 }).toBe(0);
+    await eventually(async () => expect(await kv.count({ prefix: "closed/" })).toBe(0), { timeoutMs: 15_000 });
   });
 });

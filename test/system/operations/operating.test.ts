@@ -9,6 +9,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { connectAdministration } from "../../../client/index.ts";
 import { clusterFileText } from "../../../protocol/membership/cluster.ts";
 import { PROXY_WORKS, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
 import { madeCertificate } from "../../unit/network/certificates.ts";
@@ -90,9 +91,7 @@ test("an edited cluster file: the server, kv and a snapshot say what differs and
   writeFileSync(cluster.clusterPath, clusterFileText({ ...cluster.file, clients: [...cluster.file.clients, id] }));
   const edit = `client ${id.slice(0, 8)} was added (kv client grant)`;
   for (const args of [["get", "a", "--identity", stranger], ["status"], ["snapshot", "verify", snapshot]]) {
-    await expect
-      .poll(async () => (await cluster.kv(args)).stderr, { timeout: 30_000, message: args[0] ?? "" })
-      .toContain(edit);
+    await eventually(async () => expect((await cluster.kv(args)).stderr, args[0] ?? "").toContain(edit));
   }
   await cluster.kill(0, "SIGTERM");
   const refused = async (): Promise<string> => {

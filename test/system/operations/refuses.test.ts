@@ -6,6 +6,7 @@ import { newIdentity } from "../../../client/index.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
 import { occupy, TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { compiled, type Ended, run } from "../../support/programs.ts";
+import { searched } from "../../support/soak.ts";
 
 /** Starts a replica that must refuse, and gives what it said. Exit code 1: another start may succeed. */
 async function refusal(cluster: TestCluster, replica: number, exitCode = 2): Promise<string> {
@@ -20,10 +21,10 @@ function expectRefusal({ code, stdout, stderr }: Ended, exitCode: number): strin
 }
 
 test("a second server on one directory", async () => {
-  const cluster = await TestCluster.start();
-  const said = await refusal(cluster, 2, 1);
+  const cluster = await TestCluster.start({ replicas: 1 });
+  const said = await refusal(cluster, 0, 1);
   expect(said).toContain("[STORAGE_LOCKED]");
-  expect((await cluster.http(2, "/livez")).code).toBe(200);
+  expect((await cluster.http(0, "/livez")).code).toBe(200);
   expect((await cluster.kv(["put", "still", "served"])).code).toBe(0);
 });
 
@@ -35,7 +36,7 @@ test("the data directory of the only replica that was removed after the founding
   const path = join(cluster.home(0), "data");
   const aside = join(cluster.folder, "aside");
   renameSync(path, aside);
-  for (let start = 0; start < 2; start++) {
+  for (let start = 0; start < searched(2); start++) {
     const said = await refusal(cluster, 0);
     expect(said).toContain("[STORAGE_UNFOUNDED]");
     expect(said).toMatch(/put the directory back/);

@@ -11,6 +11,7 @@ import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import type { Member } from "../../../protocol/ordering/view.ts";
 import { PROXY_WORKS, TestCluster } from "../../support/cluster.ts";
 import { connectEtcd3, startApiServer } from "../../support/etcd-api-server.ts";
+import { eventually } from "../../support/eventually.ts";
 import { change, prepared } from "../../support/joining.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
@@ -43,7 +44,8 @@ test.skipIf(!PROXY_WORKS)(
   async () => {
     vi.stubEnv("QUORATE_LISTEN_ADMIN_HOST", HIDDEN.QUORATE_LISTEN_ADMIN_HOST);
     onTestFinished(() => void vi.unstubAllEnvs());
-    const cluster = await TestCluster.start({ clients: "listed" });
+    const cluster = await TestCluster.create({ clients: "listed" });
+    await cluster.launchAll();
     await expect(cluster.http(0, "/livez")).rejects.toThrow();
     const kv = (...args: string[]) => output(cluster, args);
 
@@ -61,7 +63,7 @@ test.skipIf(!PROXY_WORKS)(
     expect((await answersTo(cluster, third)).slice(0, 4)).toEqual([200, 200, 200, 401]);
     const { folder } = await prepared(cluster, 4);
     await change(cluster, ["replace", "3", join(folder, "join.json")]);
-    await expect.poll(() => answersTo(cluster, third), { timeout: 30_000 }).toEqual(PATHS.map(() => "refused"));
+    await eventually(async () => expect(await answersTo(cluster, third)).toEqual(PATHS.map(() => "refused")));
 
     await cluster.kill(2, "SIGTERM");
     const { clientPort, adminPort } = cluster.member(2);

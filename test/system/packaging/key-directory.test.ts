@@ -4,7 +4,9 @@ import { join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import { Browser, CHROMIUM_MISSING } from "../../support/chromium.ts";
-import { freeBasePort, temporaryFolder } from "../../support/cluster.ts";
+import { temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program } from "../../support/programs.ts";
 import { kv } from "../../unit/cli/streams.ts";
 
@@ -48,7 +50,7 @@ test("the key directory shows what its mirror proves, refuses liars, and ends wi
   expect((await kv(["put", "keys/bob/releases", "mine", ...asAlice])).err).toContain("NOT_PERMITTED");
   expect(await browser.shows(/Proven: these 7 keys are all/)).toContain(`alice/web\t${HTML}\talice`);
   expect(await browser.ask("document.images.length")).toBe(0);
-  await expect.poll(async () => (await kv(["get", ...printed("kv get")])).out).toMatch(/^MCow/);
+  await eventually(async () => expect((await kv(["get", ...printed("kv get")])).out).toMatch(/^MCow/));
 
   await browser.type("#name", "bob/nothing");
   await browser.shows(/Proven: there is no key for bob\/nothing/);

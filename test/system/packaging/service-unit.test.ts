@@ -7,7 +7,8 @@ import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
+import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -95,9 +96,7 @@ test.skipIf(!possible)("a replica under the unit changes its keys, and erases th
   expect(statSync(`${key}.next`).uid).toBe(NOBODY);
   const change = await cluster.kv(["view", "rotate-key", join(cluster.home(0), "rotate.json"), "--yes"]);
   expect(change.code, change.stderr).toBe(0);
-  await until(() => (existsSync(`${key}.next`) ? null : true), {
-    what: "the next keys to take the place of the first",
-  });
+  await eventually(() => (existsSync(`${key}.next`) ? null : true));
   expect(readFileSync(key, "utf8")).not.toBe(before);
 
   const removed = await cluster.kv(["view", "remove", "0", "--yes"]);

@@ -1,17 +1,18 @@
 /** `kv audit` with real processes: what the unit tests cannot show, in few clusters. */
 import { spawnSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
 import { copyFileSync, cpSync, mkdirSync, readdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { FAILOVER, TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { Party } from "../../support/parties.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, type Ended, Program } from "../../support/programs.ts";
+import { randomBytes } from "../../support/random.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
+import { SOAK } from "../../support/soak.ts";
 
 const LONG = { timeout: 600_000 };
 const WAIT_MS = 120_000;
@@ -40,7 +41,7 @@ function follower(cluster: TestCluster, archive: string): Program {
 }
 
 test("an archive outlasts kills, a full disk and changes of members; older disks do not pass it", LONG, async () => {
-  const cluster = await TestCluster.start();
+  const cluster = await TestCluster.start(FAILOVER);
   const kv = commands(cluster);
   const file = (name: string): string => join(cluster.folder, name);
   const archive = file("archive");
@@ -114,54 +115,55 @@ test("an archive outlasts kills, a full disk and changes of members; older disks
   expect(found).toMatchObject({ code: 4, stdout: expect.stringContaining(`\t${written.at(-1)}\n`) });
 });
 
-test("a log that is cut gives a gap; a restored cluster is audited from its founding", LONG, async () => {
-  const cluster = await TestCluster.start({ replicas: 1, settings: { checkpointPeriod: 128 } });
-  const kv = commands(cluster);
-  const file = (name: string): string => join(cluster.folder, name);
-  const client = await cluster.connect({ timeoutMs: WAIT_MS });
-  await kv("audit", "follow", file("archive"), "--once");
-  const [{ instance: kept } = {}] = await kv("audit", "check", file("archive"));
-  const logFirst = async () => ((await cluster.status(0)) as unknown as { log: { first: number } }).log.first;
-  const cut = async (): Promise<true | null> => {
-    await client.put("a", "1");
-    return (await logFirst()) > Number(kept) + 1 || null;
-  };
-  await eventually(cut, { what: "a cut of the log", everyMs: 10, timeoutMs: WAIT_MS });
-  expect(await kv("audit", "follow", file("archive"), "--once")).toMatchObject([
-    { type: "snapshot", lostFrom: Number(kept) + 1 },
-    { type: "kept" },
-  ]);
-  expect(await cluster.kv(["audit", "check", file("archive")])).toMatchObject({
-    code: 4,
-    stdout: expect.stringMatching(/^gap /m),
-  });
+if (SOAK)
+  test("a log that is cut gives a gap; a restored cluster is audited from its founding", LONG, async () => {
+    const cluster = await TestCluster.start({ replicas: 1, settings: { checkpointPeriod: 128 } });
+    const kv = commands(cluster);
+    const file = (name: string): string => join(cluster.folder, name);
+    const client = await cluster.connect({ timeoutMs: WAIT_MS });
+    await kv("audit", "follow", file("archive"), "--once");
+    const [{ instance: kept } = {}] = await kv("audit", "check", file("archive"));
+    const logFirst = async () => ((await cluster.status(0)) as unknown as { log: { first: number } }).log.first;
+    const cut = async (): Promise<true | null> => {
+      await client.put("a", "1");
+      return (await logFirst()) > Number(kept) + 1 || null;
+    };
+    await eventually(cut, { what: "a cut of the log", everyMs: 10, timeoutMs: WAIT_MS });
+    expect(await kv("audit", "follow", file("archive"), "--once")).toMatchObject([
+      { type: "snapshot", lostFrom: Number(kept) + 1 },
+      { type: "kept" },
+    ]);
+    expect(await cluster.kv(["audit", "check", file("archive")])).toMatchObject({
+      code: 4,
+      stdout: expect.stringMatching(/^gap /m),
+    });
 
-  await kv("snapshot", "save", file("origin.qsnap"));
-  const folder = temporaryFolder();
-  const place = ["--dir", join(folder, "cluster"), "--replicas", "1", "--base-port", `${await freeBasePort(1)}`];
-  await kv("init", ...place, "--from-snapshot", file("origin.qsnap"));
-  const restored = TestCluster.over(folder);
-  await restored.startAll();
-  const again = commands(restored);
-  await again("put", "a", "2");
-  const wrong = await restored.kv([
-    "audit",
-    "follow",
-    file("restored"),
-    "--origin",
-    join(file("archive"), "00000001.qlog"),
-  ]);
-  expect(wrong).toMatchObject({ code: 2, stderr: expect.stringContaining("SNAPSHOT_INVALID") });
-  await again("audit", "follow", file("restored"), "--once", "--origin", file("origin.qsnap"));
-  const [entry] = await again("get", "a");
-  expect(await again("audit", "log", file("restored"), "--key", "a")).toMatchObject([
-    { value: "2", revision: entry?.modRevision, version: entry?.version },
-  ]);
-  expect(await again("audit", "follow", file("late"), "--once")).toMatchObject([
-    { type: "snapshot", lostFrom: null },
-    { type: "kept" },
-  ]);
-});
+    await kv("snapshot", "save", file("origin.qsnap"));
+    const folder = temporaryFolder();
+    const place = ["--dir", join(folder, "cluster"), "--replicas", "1", "--base-port", `${await freeBasePort(1)}`];
+    await kv("init", ...place, "--from-snapshot", file("origin.qsnap"));
+    const restored = TestCluster.over(folder);
+    await restored.startAll();
+    const again = commands(restored);
+    await again("put", "a", "2");
+    const wrong = await restored.kv([
+      "audit",
+      "follow",
+      file("restored"),
+      "--origin",
+      join(file("archive"), "00000001.qlog"),
+    ]);
+    expect(wrong).toMatchObject({ code: 2, stderr: expect.stringContaining("SNAPSHOT_INVALID") });
+    await again("audit", "follow", file("restored"), "--once", "--origin", file("origin.qsnap"));
+    const [entry] = await again("get", "a");
+    expect(await again("audit", "log", file("restored"), "--key", "a")).toMatchObject([
+      { value: "2", revision: entry?.modRevision, version: entry?.version },
+    ]);
+    expect(await again("audit", "follow", file("late"), "--once")).toMatchObject([
+      { type: "snapshot", lostFrom: null },
+      { type: "kept" },
+    ]);
+  });
 
 test.skipIf(process.platform !== "linux")(
   "a chartered cluster is audited through its client port alone",
@@ -188,42 +190,47 @@ test.skipIf(process.platform !== "linux")(
   },
 );
 
-test("a follower finds the cluster after all members of its cluster file have left", LONG, async () => {
-  const cluster = await TestCluster.start({ replicas: 1 });
-  const kv = commands(cluster);
-  const own = (name: string): string => join(cluster.folder, name);
-  const follow = ["audit", "follow", own("archive"), "--once", "--cluster", own("cluster.json")];
-  for (const name of ["cluster.json", "client.key"]) copyFileSync(join(cluster.directory, name), own(name));
-  await kv("put", "a", "1");
-  await kv(...follow);
-  await kv("init", "--join", "--dir", cluster.home(1), "--id", "1", "--base-port", `${await freeBasePort(2)}`);
-  cluster.launch(1);
-  await kv("view", "add", join(cluster.home(1), "join.json"), "--yes");
-  await kv(...follow);
-  await kv("view", "remove", "0", "--yes");
-  await cluster.kill(0, "SIGKILL");
-  await kv("put", "a", "2");
-  expect(await kv(...follow)).toMatchObject([{ type: "view", view: 2 }, { type: "kept" }]);
-  expect(await kv("audit", "log", own("archive"), "--key", "a")).toMatchObject([{ value: "1" }, { value: "2" }]);
-});
+if (SOAK)
+  test("a follower finds the cluster after all members of its cluster file have left", LONG, async () => {
+    const cluster = await TestCluster.start({ replicas: 1 });
+    const kv = commands(cluster);
+    const own = (name: string): string => join(cluster.folder, name);
+    const follow = ["audit", "follow", own("archive"), "--once", "--cluster", own("cluster.json")];
+    for (const name of ["cluster.json", "client.key"]) copyFileSync(join(cluster.directory, name), own(name));
+    await kv("put", "a", "1");
+    await kv(...follow);
+    await kv("init", "--join", "--dir", cluster.home(1), "--id", "1", "--base-port", `${await freeBasePort(2)}`);
+    cluster.launch(1);
+    await kv("view", "add", join(cluster.home(1), "join.json"), "--yes");
+    await kv(...follow);
+    await kv("view", "remove", "0", "--yes");
+    await cluster.kill(0, "SIGKILL");
+    await kv("put", "a", "2");
+    expect(await kv(...follow)).toMatchObject([{ type: "view", view: 2 }, { type: "kept" }]);
+    expect(await kv("audit", "log", own("archive"), "--key", "a")).toMatchObject([{ value: "1" }, { value: "2" }]);
+  });
 
-test.skipIf(MISSING !== null).each(RELEASES)(`replicas of %s are audited${SKIPPED}`, LONG, async (release) => {
-  const released = releasedPrograms(release);
-  const basePort = await freeBasePort(1);
-  const cluster = await clusterMadeBy(released, { mode: "bft", replicas: 1, basePort, checkpointPeriod: 1_000 });
-  const kv = commands(cluster);
-  const archive = join(cluster.folder, "archive");
-  await cluster.startOne(0, { program: released.server });
-  await kv("put", "a", "1");
-  await kv("audit", "follow", archive, "--once");
-  await cluster.kill(0, "SIGTERM");
-  await cluster.startOne(0);
-  await kv("view", "upgrade", "--yes");
-  await kv("delete", "a");
-  await kv("audit", "follow", archive, "--once");
-  const writer = expect.stringMatching(/^[0-9a-f]{64}$/);
-  expect(await kv("audit", "log", archive, "--key", "a")).toMatchObject([
-    { type: "put", writer },
-    { type: "delete", writer },
-  ]);
-});
+test.skipIf(MISSING !== null).each(SOAK ? RELEASES : RELEASES.slice(0, 1))(
+  `replicas of %s are audited${SKIPPED}`,
+  LONG,
+  async (release) => {
+    const released = releasedPrograms(release);
+    const basePort = await freeBasePort(1);
+    const cluster = await clusterMadeBy(released, { mode: "bft", replicas: 1, basePort, checkpointPeriod: 1_000 });
+    const kv = commands(cluster);
+    const archive = join(cluster.folder, "archive");
+    await cluster.startOne(0, { program: released.server });
+    await kv("put", "a", "1");
+    await kv("audit", "follow", archive, "--once");
+    await cluster.kill(0, "SIGTERM");
+    await cluster.startOne(0);
+    await kv("view", "upgrade", "--yes");
+    await kv("delete", "a");
+    await kv("audit", "follow", archive, "--once");
+    const writer = expect.stringMatching(/^[0-9a-f]{64}$/);
+    expect(await kv("audit", "log", archive, "--key", "a")).toMatchObject([
+      { type: "put", writer },
+      { type: "delete", writer },
+    ]);
+  },
+);

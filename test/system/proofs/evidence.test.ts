@@ -10,9 +10,7 @@ import { compiled, run } from "../../support/programs.ts";
 const LIAR = await bundled(new URL("../../support/lying-replica.ts", import.meta.url));
 
 test("the file names the liar to an outsider, and the alarm lasts as long as the file, also across a restart", async () => {
-  const cluster = await TestCluster.create();
-  await Promise.all([0, 1, 2].map((replica) => cluster.startOne(replica)));
-  await cluster.startOne(3, { program: LIAR, args: ["--lies", "votes"] });
+  const cluster = await TestCluster.start({ liar: { replica: 3, program: LIAR, args: ["--lies", "votes"] } });
   const kv = await cluster.connect();
   const alarm = async () => (await cluster.status(1)).alarms.find(({ code }) => code === "CONTRADICTION") ?? null;
   // The liar sends two valid WRITEs in one ballot of seven.
@@ -24,13 +22,13 @@ test("the file names the liar to an outsider, and the alarm lasts as long as the
   await cluster.kill(3, "SIGKILL");
   await cluster.kill(1, "SIGTERM");
   await cluster.startOne(1);
-  expect(await alarm()).not.toBeNull();
+  await eventually(alarm);
   const folder = join(cluster.home(1), "data/evidence");
   expect(readdirSync(folder)).toEqual(["0-3"]);
 
   const kept = join(cluster.folder, "kept");
   renameSync(join(folder, "0-3"), kept);
-  await eventually(async () => ((await alarm()) === null ? true : null), { what: "the end of the alarm" });
+  await eventually(async () => (await alarm()) === null);
   const verify = ["verify", kept, "--cluster", join(cluster.directory, "cluster.json")];
   const { code, stdout } = await run(compiled("cli/main"), verify);
   expect(stdout).toMatch(/is valid evidence.*\nfaulty +replica 3, key /);

@@ -7,6 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { connectMirror, op } from "../../../client/index.ts";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { compiled, Program } from "../../support/programs.ts";
+import { SOAK } from "../../support/soak.ts";
 
 const SOURCES = fileURLToPath(new URL("go-verifier", import.meta.url));
 const WAIT_MS = 120_000;
@@ -20,7 +21,7 @@ async function built(): Promise<string> {
   const program = join(temporaryFolder(), "verifier");
   const inSources = (command: string, ...args: string[]) => promisify(execFile)(command, args, { cwd: SOURCES });
   await inSources("go", "build", "-buildvcs=false", "-o", program, ".");
-  await inSources("go", "vet", ".");
+  if (SOAK) await inSources("go", "vet", ".");
   expect((await inSources("gofmt", "-d", ".")).stdout).toBe("");
   return program;
 }

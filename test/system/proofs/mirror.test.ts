@@ -7,11 +7,13 @@ import { bytes, connectMirror, type Kv, type Mirror } from "../../../client/inde
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { installedNginx, startNginx } from "../../bench/harness/nginx.ts";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
+import { SOAK } from "../../support/soak.ts";
 import { SignedStore, site } from "../../unit/apps/mirror/signed-store.ts";
 
-const SOON = { timeout: 180_000, interval: 200 };
-const WAITING = { timeoutMs: SOON.timeout, maxAgeMs: 3_600_000, codec: bytes };
+const WAIT_MS = 180_000;
+const WAITING = { timeoutMs: WAIT_MS, maxAgeMs: 3_600_000, codec: bytes };
 const KV = compiled("cli/main");
 
 async function listed(entries: AsyncIterable<{ value: Uint8Array }>): Promise<string[]> {
@@ -42,7 +44,7 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
     settings: { mirrored: ["pub/"] },
   });
   const patiently = async (...args: string[]) => {
-    const done = await cluster.kv([...args, "--timeout", "60s"], { timeoutMs: SOON.timeout });
+    const done = await cluster.kv([...args, "--timeout", "60s"], { timeoutMs: WAIT_MS });
     expect(done, done.stderr).toMatchObject({ code: 0 });
     return done.stdout;
   };
@@ -62,10 +64,10 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
   await patiently("client", "grant", "--key-file", publicKey, "--read", "pub/");
 
   const mirror = start("pub/");
-  const { url } = JSON.parse(await mirror.line(() => true, SOON.timeout)) as { url: string };
+  const { url } = JSON.parse(await mirror.line(() => true, WAIT_MS)) as { url: string };
   const health = async () => (await fetch(`${url}health`)).json();
   const reader = await connectMirror({ cluster: cluster.file, urls: [url], ...WAITING });
-  const kv = await cluster.connectBytes({ timeoutMs: SOON.timeout });
+  const kv = await cluster.connectBytes({ timeoutMs: WAIT_MS });
   await expectSame(kv, reader, 0);
 
   const one = Uint8Array.of(1);
@@ -86,21 +88,18 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
   await kv.delete("pub/many/1");
   await kv.put("pub/many/2", Uint8Array.of(2));
   const { revision: oldest } = await kv.put("private", one);
-  // Compaction keeps the changes of the last 30 s.
-  await expect
-    .poll(
-      async () => {
-        await kv.compact(oldest);
-        return (await kv.historyState()).oldest;
-      },
-      { ...SOON, interval: 2_000 },
-    )
-    .toBe(oldest);
+  const isCompacted = async (): Promise<boolean> => {
+    await kv.compact(oldest);
+    return (await kv.historyState()).oldest === oldest;
+  };
+  // Compaction keeps the changes of the last 30 s. Raising the revision drops them at once.
+  if (SOAK) await eventually(isCompacted, { timeoutMs: WAIT_MS, everyMs: 2_000 });
+  else await kv.raiseRevision(oldest + 100n);
   mirror.signal("SIGCONT");
   await expectSame(kv, reader, 989);
 
   await Promise.all([0, 1].map((id) => cluster.kill(id, "SIGKILL")));
-  await expect.poll(health, SOON).toMatchObject({ status: "stale", keys: 989 });
+  await eventually(async () => expect(await health()).toMatchObject({ status: "stale", keys: 989 }));
   expect((await reader.get("pub/many/2"))?.value).toEqual(Uint8Array.of(2));
   const outsider = join(temporaryFolder(), "cluster.json");
   copyFileSync(cluster.clusterPath, outsider);
@@ -111,10 +110,10 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
     stderr: expect.stringContaining("[STALE]"),
   });
   await Promise.all([0, 1].map((id) => cluster.startOne(id)));
-  await expect.poll(health, SOON).toMatchObject({ status: "ok" });
+  await eventually(async () => expect(await health()).toMatchObject({ status: "ok" }));
 
   await kv.now();
-  await cluster.agreement(cluster.ids, SOON.timeout);
+  await cluster.agreement(cluster.ids, WAIT_MS);
   await patiently("view", "remove", "4", "--yes");
   const { revision } = await kv.put("pub/new", bytesOf("member"));
   expect(await get("pub/new", "--min-revision", `${revision}`, "--max-age", "1h")).toMatchObject({
@@ -151,7 +150,7 @@ test("the manual's configuration of nginx caches answers, passes minRevision on,
     await response.arrayBuffer();
     return ["x-cache", "access-control-allow-origin"].map((name) => response.headers.get(name));
   };
-  await expect.poll(() => cached("get?key=pub/a"), SOON).toEqual(["HIT", "*"]);
+  await eventually(async () => expect(await cached("get?key=pub/a")).toEqual(["HIT", "*"]));
   for (let time = 0; time < 2; time++) expect(await cached("get?key=pub/a&min=2")).toEqual(["MISS", "*"]);
   const minRevision = store.write({ "pub/a": "new" });
   answer = store.mirror();

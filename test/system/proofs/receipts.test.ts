@@ -8,11 +8,13 @@ import { verifyReceipt } from "../../../client/index.ts";
 import { KEPT_HISTORY_NOTE } from "../../../storage/base/kept-history.ts";
 import { Browser, CHROMIUM_MISSING } from "../../support/chromium.ts";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { change, prepared } from "../../support/joining.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { SOAK } from "../../support/soak.ts";
 
 const TIMEOUT = { timeout: 600_000 };
 
@@ -46,7 +48,7 @@ async function receiptInBrowser(cluster: TestCluster, key: string): Promise<stri
   const browser = await Browser.start();
   onTestFinished(() => browser.close());
   await browser.open(`http://127.0.0.1:${(server.address() as AddressInfo).port}/`);
-  await expect.poll(() => browser.ask("document.title").catch(() => ""), { timeout: 60_000 }).toBe("receipt");
+  await eventually(async () => expect(await browser.ask("document.title").catch(() => "")).toBe("receipt"));
   const identity = JSON.stringify(readFileSync(join(cluster.directory, "client.key"), "utf8"));
   return await browser.ask(`import("/sdk.js").then(async ({ connect, identityFromKeyFile }) => {
     const kv = await connect({ cluster: ${JSON.stringify(cluster.file)}, identity: identityFromKeyFile(${identity}), timeoutMs: 60000 });
@@ -115,37 +117,41 @@ test(
   },
 );
 
-test(
-  "liars: all operators, with older disks, cannot sign a lower revision with a later time without giving evidence",
-  TIMEOUT,
-  async () => {
-    const cluster = await TestCluster.start();
-    const { file, kv, verify } = outsiderOf(cluster);
-    const restart = async (meanwhile: (data: string, id: number) => void): Promise<void> => {
-      await cluster.killAll("SIGTERM");
-      for (const id of cluster.ids) meanwhile(join(cluster.home(id), "data"), id);
-      await cluster.startAll();
-    };
-    expect(await kv(["put", "first", "1"])).toMatchObject({ code: 0 });
-    await cluster.agreement();
-    await restart((data, id) => cpSync(data, file(`older-${id}`), { recursive: true }));
-    expect(await kv(["put", "deed", "alice", "--receipt", file("before")])).toMatchObject({ code: 0 });
-    await restart((data, id) => {
-      rmSync(data, { recursive: true });
-      cpSync(file(`older-${id}`), data, { recursive: true });
-    });
-    expect(await kv(["receipt", "unrelated", "--file", file("after")])).toMatchObject({ code: 0 });
-    const { code, stdout } = await verify("before", "after");
-    expect([code, stdout]).toEqual([4, expect.stringContaining("revision 1 has a later time than revision 2")]);
-    expect(stdout.match(/signed both notes/g)?.length).toBeGreaterThanOrEqual(2);
+if (SOAK)
+  test(
+    "liars: all operators, with older disks, cannot sign a lower revision with a later time without giving evidence",
+    TIMEOUT,
+    async () => {
+      const cluster = await TestCluster.start();
+      const { file, kv, verify } = outsiderOf(cluster);
+      const restart = async (meanwhile: (data: string, id: number) => void): Promise<void> => {
+        await cluster.killAll("SIGTERM");
+        for (const id of cluster.ids) meanwhile(join(cluster.home(id), "data"), id);
+        await cluster.launchAll();
+      };
+      expect(await kv(["put", "first", "1"])).toMatchObject({ code: 0 });
+      await cluster.agreement();
+      await restart((data, id) => cpSync(data, file(`older-${id}`), { recursive: true }));
+      expect(await kv(["put", "deed", "alice", "--receipt", file("before")])).toMatchObject({ code: 0 });
+      await restart((data, id) => {
+        rmSync(data, { recursive: true });
+        cpSync(file(`older-${id}`), data, { recursive: true });
+      });
+      expect(await kv(["receipt", "unrelated", "--file", file("after")])).toMatchObject({ code: 0 });
+      const { code, stdout } = await verify("before", "after");
+      expect([code, stdout]).toEqual([4, expect.stringContaining("revision 1 has a later time than revision 2")]);
+      expect(stdout.match(/signed both notes/g)?.length).toBeGreaterThanOrEqual(2);
 
-    await restart((data) => {
-      mkdirSync(join(data, "aside"), { recursive: true });
-      writeFileSync(join(data, "aside", KEPT_HISTORY_NOTE), "a history was set aside\n");
-    });
-    expect(await kv(["receipt", "first"])).toMatchObject({ code: 4, stderr: expect.stringContaining("OTHER_HISTORY") });
-  },
-);
+      await restart((data) => {
+        mkdirSync(join(data, "aside"), { recursive: true });
+        writeFileSync(join(data, "aside", KEPT_HISTORY_NOTE), "a history was set aside\n");
+      });
+      expect(await kv(["receipt", "first"])).toMatchObject({
+        code: 4,
+        stderr: expect.stringContaining("OTHER_HISTORY"),
+      });
+    },
+  );
 
 test.skipIf(MISSING)(`released replicas give a clear refusal, and nothing is written${SKIPPED}`, TIMEOUT, async () => {
   const released = releasedPrograms("ec15e44a");

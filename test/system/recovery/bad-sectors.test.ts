@@ -7,27 +7,20 @@ import { copyFileSync, mkdirSync, rmSync, symlinkSync, truncateSync, writeFileSy
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { temporaryFolder } from "../../support/cluster.ts";
-import {
-  dataOf,
-  expectRecords,
-  type Filled,
-  filledCluster,
-  largestTable,
-  votes,
-  write,
-} from "../../support/lost-data.ts";
+import { dataOf, expectRecords, type Filled, filledCluster, largestTable, write } from "../../support/lost-data.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 
 const DISK_BYTES = 64 * 1024 * 1024;
 /** What is left of it holds the file system's own tables. */
 const GOOD_BYTES = 1024 * 1024;
-const STORES = ["journal", "state"] as const;
+const STORES = variants(["journal"], ["state"]);
 
 /** Replica 3 has started once more: LevelDB puts what is in its logs into tables then, and no values are in memory. */
 async function filledWithTables(): Promise<Filled> {
   const filled = await filledCluster({ records: 2_000, together: 32 });
   await filled.cluster.kill(3, "SIGTERM");
   await filled.cluster.startOne(3);
-  await votes(filled, 3);
+  await filled.cluster.votes(3);
   return filled;
 }
 
@@ -80,7 +73,7 @@ function diskProblem(): string | null {
 }
 
 async function expectRepaired(filled: Filled, store: string): Promise<void> {
-  const { alarms } = await votes(filled, 3);
+  const { alarms } = await filled.cluster.votes(3);
   expect(
     alarms
       .filter(({ code }) => code === "REPAIRED")
@@ -113,26 +106,27 @@ test.for(STORES)(
   },
 );
 
-test.runIf(process.platform === "linux").each(STORES)(
-  "a table of the %s is lost while the replica runs: it goes on after one restart at most",
-  async (store) => {
-    const filled = await filledWithTables();
-    const { cluster } = filled;
-    const server = cluster.server(3);
-    // LevelDB maps its tables: the next look at this one is a SIGBUS, as where the disk cannot read it.
-    truncateSync(largestTable(dataOf(filled, 3), store), 0);
-    const kv = await cluster.connect();
-    const noticed = async () => {
-      const status = await cluster.status(3).catch(() => null);
-      return server.ended || status?.alarms.some(({ code }) => code === "REPAIRED");
-    };
-    // What nobody looks at while it runs, the next start finds.
-    for (let round = 0; round < 3 && !(await noticed()); round++) {
-      for await (const { key } of kv.range({ prefix: "record/" })) expect(key).toContain("record/");
-      await write(filled, 300);
-    }
-    if (!(await noticed())) await cluster.kill(3, "SIGTERM");
-    if (server.ended) await cluster.startOne(3);
-    await expectRepaired(filled, store);
-  },
-);
+if (SOAK)
+  test.runIf(process.platform === "linux").each(STORES)(
+    "a table of the %s is lost while the replica runs: it goes on after one restart at most",
+    async (store) => {
+      const filled = await filledWithTables();
+      const { cluster } = filled;
+      const server = cluster.server(3);
+      // LevelDB maps its tables: the next look at this one is a SIGBUS, as where the disk cannot read it.
+      truncateSync(largestTable(dataOf(filled, 3), store), 0);
+      const kv = await cluster.connect();
+      const noticed = async () => {
+        const status = await cluster.status(3).catch(() => null);
+        return server.ended || status?.alarms.some(({ code }) => code === "REPAIRED");
+      };
+      // What nobody looks at while it runs, the next start finds.
+      for (let round = 0; round < 3 && !(await noticed()); round++) {
+        for await (const { key } of kv.range({ prefix: "record/" })) expect(key).toContain("record/");
+        await write(filled, 300);
+      }
+      if (!(await noticed())) await cluster.kill(3, "SIGTERM");
+      if (server.ended) await cluster.startOne(3);
+      await expectRepaired(filled, store);
+    },
+  );

@@ -3,34 +3,32 @@ import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
-import { damage, dataOf, expectRecords, filledCluster, votes, write } from "../../support/lost-data.ts";
+import { damage, dataOf, expectRecords, filledCluster, write } from "../../support/lost-data.ts";
+import { variants } from "../../support/soak.ts";
 
-for (const store of ["journal", "state"] as const) {
+for (const store of variants(["state"], ["journal"])) {
   test(`one bit turned in a table of the ${store}: it is set aside, said in log and status, and made good`, async () => {
     // Enough for tables: what is younger is only in LevelDB's log.
-    const filled = await filledCluster({ records: 8_000, together: 64 });
+    const filled = await filledCluster({ records: 8_000, together: 200 });
     const { cluster } = filled;
     await cluster.kill(3, "SIGTERM");
     damage(dataOf(filled, 3), store);
     await cluster.startOne(3);
     // The state is not read as a whole at the start: a scrub, a checkpoint or the replay of the log finds it.
-    await eventually(
-      async () => {
-        await write(filled, 40);
-        const { alarms } = await cluster.status(3);
-        return alarms.some(({ code }) => code === "REPAIRED") ? true : null;
-      },
-      { timeoutMs: 60_000, what: `replica 3 to notice its damaged ${store}` },
-    );
+    await eventually(async () => {
+      await write(filled, 40);
+      const { alarms } = await cluster.status(3);
+      return alarms.some(({ code }) => code === "REPAIRED");
+    });
     const { alarms } = await cluster.status(3);
     expect(alarms.map(({ detail }) => detail).join()).toContain(`the ${store} store`);
     const said = () => cluster.log(3).filter((line) => line.store === store && Number(line.level) >= 40);
-    await expect.poll(said).not.toEqual([]);
+    await eventually(() => expect(said()).not.toEqual([]));
     expect(existsSync(join(dataOf(filled, 3), "aside"))).toBe(true);
     expect(readdirSync(join(dataOf(filled, 3), "aside")).join()).toContain(store);
-    await votes(filled, 3);
+    await cluster.votes(3);
     await write(filled, 100);
-    await expect.poll(async () => (await cluster.status(3)).disk.asideBytes).toBeGreaterThan(0);
+    await eventually(async () => expect((await cluster.status(3)).disk.asideBytes).toBeGreaterThan(0));
     await expectRecords(filled, { recovered: 3, down: [0] });
   });
 }

@@ -11,9 +11,9 @@ import {
   type Filled,
   filledCluster,
   robUntilTransfers,
-  votes,
   write,
 } from "../../support/lost-data.ts";
+import { SOAK, searched } from "../../support/soak.ts";
 
 /** What the alarm says, by what the replica missed first: the directory, a file that it needed, or the whole store at its next start. */
 const GONE = /are not where they were opened any more|its files are gone|is missing/;
@@ -26,46 +26,46 @@ async function notices({ cluster }: Filled, replica: number, store: "journal" | 
     const { alarms } = await cluster.status(replica);
     return alarms.some((alarm) => tellsLoss(alarm) && alarm.detail.startsWith(`the ${store} store`)) || null;
   };
-  await eventually(named, {
-    what: `replica ${replica} to notice that its ${store} is gone`,
-  });
+  await eventually(named, { what: `replica ${replica} to notice that its ${store} is gone` });
 }
 
-test("the data directory deleted under load: the replica votes again in the same process, and nothing is lost", async () => {
-  const filled = await filledCluster();
-  const { cluster } = filled;
-  const { pid } = await cluster.status(3);
-  const writing = write(filled, 4_000);
-  deleteInUse(dataOf(filled, 3));
-  await notices(filled, 3, "journal");
-  await writing;
-  await write(filled, 100);
-  const { pid: now, alarms } = await votes(filled, 3);
-  expect(now).toBe(pid);
-  expect(alarms.filter((alarm) => !tellsLoss(alarm))).toEqual([]);
-  await expect.poll(() => cluster.metric(3, "quorate_repairs_total")).toBeGreaterThan(0);
-  await cluster.agreement();
-  await expectRecords(filled, { recovered: 3, down: [0] });
-});
+if (SOAK)
+  test("the data directory deleted under load: the replica votes again in the same process, and nothing is lost", async () => {
+    const filled = await filledCluster({ records: 2_400, together: 8 });
+    const { cluster } = filled;
+    const { pid } = await cluster.status(3);
+    const writing = write(filled, 4_000);
+    deleteInUse(dataOf(filled, 3));
+    await notices(filled, 3, "journal");
+    await writing;
+    await write(filled, 100);
+    const { pid: now, alarms } = await cluster.votes(3);
+    expect(now).toBe(pid);
+    expect(alarms.filter((alarm) => !tellsLoss(alarm))).toEqual([]);
+    await eventually(async () => expect(await cluster.metric(3, "quorate_repairs_total")).toBeGreaterThan(0));
+    await cluster.agreement();
+    await expectRecords(filled, { recovered: 3, down: [0] });
+  });
 
 test("the state alone deleted in an idle cluster is noticed without a request", async () => {
-  const filled = await filledCluster();
+  const filled = await filledCluster({ records: searched(600, 40) });
   const { cluster } = filled;
   deleteInUse(join(dataOf(filled, 3), "state"));
   await notices(filled, 3, "state");
-  await votes(filled, 3);
+  await cluster.votes(3);
   await cluster.agreement();
   await expectRecords(filled, { recovered: 3, down: [0] });
 });
 
-test("the data directory deleted while a state is fetched into it: that is noticed at the latest when it is to be installed", async () => {
-  const filled = await filledCluster({ records: 6_000, together: 20 });
-  const { pid } = await robUntilTransfers(filled, 3);
-  deleteInUse(dataOf(filled, 3));
-  expect((await votes(filled, 3)).pid).toBe(pid);
-  await write(filled, 100);
-  await expectRecords(filled, { recovered: 3, down: [0] });
-});
+if (SOAK)
+  test("the data directory deleted while a state is fetched into it: that is noticed at the latest when it is to be installed", async () => {
+    const filled = await filledCluster({ records: 6_000, together: 20 });
+    const { pid } = await robUntilTransfers(filled, 3);
+    deleteInUse(dataOf(filled, 3));
+    expect((await filled.cluster.votes(3)).pid).toBe(pid);
+    await write(filled, 100);
+    await expectRecords(filled, { recovered: 3, down: [0] });
+  });
 
 test("the data of the only replica: nobody could give it back, so it halts and says what an operator finds it by", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });

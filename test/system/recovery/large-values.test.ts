@@ -3,7 +3,8 @@ import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
-import { advance, dataOf, type Filled, filledCluster, rob, SHORT_PERIOD, votes } from "../../support/lost-data.ts";
+import { advance, dataOf, type Filled, filledCluster, SHORT_PERIOD } from "../../support/lost-data.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 
 const KEYS = Array.from({ length: 12 }, (_, key) => `large/${key}`);
 const largeValue = (key: string) => `${key};`.repeat(40_000);
@@ -25,7 +26,7 @@ async function clusterWithLargeValues(): Promise<Filled> {
 
 /** Replica 0 is killed first, so every read needs the answer of replica 3. */
 async function expectValues(filled: Filled): Promise<void> {
-  await votes(filled, 3);
+  await filled.cluster.votes(3);
   await filled.cluster.agreement();
   await filled.cluster.kill(0, "SIGKILL");
   const kv = await filled.cluster.connect();
@@ -49,10 +50,9 @@ function flipBit(file: string): void {
   writeFileSync(file, content);
 }
 
-test.each([
-  ["state", "has a wrong bit", flipBit],
-  ["journal", "is deleted", (file: string) => rmSync(file)],
-] as const)("a replica repairs its %s if a value file %s", async (store, _, harm) => {
+test.each(
+  variants([["state", "has a wrong bit", flipBit]], [["journal", "is deleted", (file: string) => rmSync(file)]]),
+)("a replica repairs its %s if a value file %s", async (store, _, harm) => {
   const filled = await clusterWithLargeValues();
   await filled.cluster.kill(3, "SIGTERM");
   for (const file of valueFiles(filled, 3, store)) harm(file);
@@ -62,13 +62,14 @@ test.each([
   expect(readdirSync(join(dataOf(filled, 3), "aside"))).toEqual([`${store}-1`]);
 });
 
-test("a replica that lost its disk fetches a checkpoint with large values", async () => {
-  const filled = await clusterWithLargeValues();
-  // When the logs are truncated, only a checkpoint has the values.
-  while (filled.cluster.ids.some((id) => valueFiles(filled, id, "journal").length > 0))
-    await advance(filled, SHORT_PERIOD);
-  await rob(filled, 3);
-  await filled.cluster.startOne(3);
-  await advance(filled, 10);
-  await expectValues(filled);
-});
+if (SOAK)
+  test("a replica that lost its disk fetches a checkpoint with large values", async () => {
+    const filled = await clusterWithLargeValues();
+    // When the logs are truncated, only a checkpoint has the values.
+    while (filled.cluster.ids.some((id) => valueFiles(filled, id, "journal").length > 0))
+      await advance(filled, SHORT_PERIOD);
+    await filled.cluster.wipe(3);
+    await filled.cluster.startOne(3);
+    await advance(filled, 10);
+    await expectValues(filled);
+  });

@@ -1,10 +1,10 @@
 /** Checkpoints make the log below them superfluous, and it goes (protocol section 6, "Checkpoints"). */
 import { expect, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
-import { advance, expectRecords, fetched, filledCluster, SHORT_PERIOD, votes } from "../../support/lost-data.ts";
+import { advance, expectRecords, fetched, filledCluster, SHORT_PERIOD } from "../../support/lost-data.ts";
 
 test("the log is truncated as checkpoints are taken, and a replica that was down for long fetches one", async () => {
-  const filled = await filledCluster({ records: 400 });
+  const filled = await filledCluster({ records: 400, together: 40 });
   const { cluster } = filled;
   const away = (await cluster.status(3)).executed;
   await cluster.kill(3, "SIGKILL");
@@ -15,18 +15,15 @@ test("the log is truncated as checkpoints are taken, and a replica that was down
   }
   for (const id of [0, 1, 2]) {
     // The log reaches down to the second-newest checkpoint: two periods, and what is decided while one is computed.
-    const log = await eventually(
-      async () => {
-        const { log: now } = await cluster.status(id);
-        return now && now.first > away + 1 && now.last - now.first <= 4 * SHORT_PERIOD ? now : null;
-      },
-      { what: `replica ${id} to truncate its log` },
-    );
+    const log = await eventually(async () => {
+      const { log: now } = await cluster.status(id);
+      return now && now.first > away + 1 && now.last - now.first <= 4 * SHORT_PERIOD ? now : null;
+    });
     expect(log.first).toBeGreaterThan(away + 1);
   }
   await cluster.startOne(3);
-  await votes(filled, 3);
-  expect(fetched(filled, 3)).toBe(true);
+  await cluster.votes(3);
+  await eventually(() => fetched(cluster, 3));
   await cluster.agreement();
   await expectRecords(filled, { recovered: 3, down: [0] });
 });

@@ -2,49 +2,58 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
-import { TestCluster } from "../../support/cluster.ts";
+import { FAILOVER, TestCluster } from "../../support/cluster.ts";
 import { Load } from "../../support/load.ts";
+import { random } from "../../support/random.ts";
+import { RecordedLoad } from "../../support/recorded-load.ts";
+import { SOAK, searched, variants } from "../../support/soak.ts";
 
-test("all four stopped with SIGTERM under load and started again go on, and every acknowledged write is there", async () => {
-  const cluster = await TestCluster.start();
-  const connections = [await cluster.connect(), await cluster.connect()];
-  const load = new Load({ connections, writers: 24, readers: 2, putTimeoutMs: 2_000 });
-  for (let round = 0; round < 3; round++) {
+test.for(variants(["bft"], ["cft"]))(
+  "%s: all stop at SIGTERM under load, and restart with every write",
+  async (mode) => {
+    const cluster = await TestCluster.start({ ...FAILOVER, mode, replicas: mode === "bft" ? 4 : 3 });
+    const connections = [await cluster.connect(), await cluster.connect()];
+    const load = new Load({ connections, writers: 24, readers: 2, putTimeoutMs: 2_000 });
+    const recorded = new RecordedLoad({ connections, clients: 6, keys: 3, pace: () => load.pace() });
+    for (let round = 0; round < searched(3); round++) {
+      await load.progress(200);
+      const order = [...cluster.ids].sort(() => random() - 0.5);
+      const exits = order.map(async (replica, position) => {
+        await sleep(position * random() * 40);
+        return cluster.kill(replica, "SIGTERM");
+      });
+      expect(await Promise.all(exits)).toEqual(order.map(() => ({ code: 0, signal: null })));
+      await cluster.startAll();
+    }
     await load.progress(200);
-    const order = [...cluster.ids].sort(() => Math.random() - 0.5);
-    const exits = order.map(async (replica, position) => {
-      await sleep(position * Math.random() * 40);
-      return cluster.kill(replica, "SIGTERM");
-    });
-    expect(await Promise.all(exits)).toEqual(order.map(() => ({ code: 0, signal: null })));
-    await cluster.startAll();
-  }
-  await load.progress(200);
-  await load.stop();
-  await load.verify(await cluster.connect());
-  await cluster.agreement();
-  for (const id of cluster.ids) await cluster.isBack(id);
-});
+    await Promise.all([load.stop(), recorded.stop()]);
+    recorded.verify();
+    await load.verify(await cluster.connect());
+    await cluster.agreement();
+    for (const id of cluster.ids) await cluster.isBack(id);
+  },
+);
 
-test("a follower killed with SIGKILL again and again under load catches up each time, and nothing is lost", async () => {
-  const cluster = await TestCluster.start();
-  const load = new Load({
-    connections: [await cluster.connect()],
-    writers: 16,
-    readers: 1,
-    strict: true,
-    putTimeoutMs: 20_000,
+if (SOAK)
+  test("a follower killed with SIGKILL again and again under load catches up each time, and nothing is lost", async () => {
+    const cluster = await TestCluster.start(FAILOVER);
+    const load = new Load({
+      connections: [await cluster.connect()],
+      writers: 16,
+      readers: 1,
+      strict: true,
+      putTimeoutMs: 20_000,
+    });
+    for (let round = 0; round < 6; round++) {
+      const victim = 1 + (round % 3);
+      await load.progress(100);
+      expect(await cluster.kill(victim, "SIGKILL")).toEqual({ code: null, signal: "SIGKILL" });
+      await load.progress(300);
+      await cluster.startOne(victim);
+      // Its vote, too, is needed when the next one is killed.
+      await cluster.isBack(victim);
+    }
+    await load.stop();
+    await cluster.agreement();
+    await load.verify(await cluster.connect());
   });
-  for (let round = 0; round < 6; round++) {
-    const victim = 1 + (round % 3);
-    await load.progress(100);
-    expect(await cluster.kill(victim, "SIGKILL")).toEqual({ code: null, signal: "SIGKILL" });
-    await load.progress(300);
-    await cluster.startOne(victim);
-    // Its vote, too, is needed when the next one is killed.
-    await cluster.isBack(victim);
-  }
-  await load.stop();
-  await cluster.agreement();
-  await load.verify(await cluster.connect());
-});

@@ -1,7 +1,6 @@
 /** The way back from one replica's data, with real processes. */
 
 import { spawnSync } from "node:child_process";
-import { randomBytes } from "node:crypto";
 import { readdirSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -9,6 +8,7 @@ import { expect, test } from "vitest";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled } from "../../support/programs.ts";
+import { randomBytes } from "../../support/random.ts";
 import { dumpedKeys, linesOf, salvaged } from "../../support/salvage.ts";
 import { kv } from "../../unit/cli/streams.ts";
 

@@ -5,7 +5,6 @@ import { join } from "node:path";
 import { expect } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { TestCluster } from "../../support/cluster.ts";
-import { isBack } from "../../support/leadership.ts";
 import { run } from "../../support/programs.ts";
 import { releasedPrograms } from "../../support/released.ts";
 import type { Release } from "../../support/released-package.ts";
@@ -120,10 +119,10 @@ export async function checkOldData(cluster: TestCluster, release: Release): Prom
   if (hasParties && cluster.file.mode === "bft") await checkProofs(cluster);
   await isWhole();
 
-  for (const { code } of await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")))) expect(code).toBe(0);
+  for (const { code } of await cluster.killAll("SIGTERM")) expect(code).toBe(0);
   rmSync(join(cluster.home(1), "data"), { recursive: true });
   await cluster.startAll();
-  await isBack(cluster, 1);
+  await cluster.isBack(1);
   await cluster.agreement();
   await isWhole();
   for (const id of cluster.ids) expect(await cluster.metric(id, "quorate_root_mismatches_total")).toBe(0);

@@ -5,7 +5,9 @@ import { renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished } from "vitest";
 import type { Mode } from "../../../protocol/ordering/view.ts";
-import { freeBasePort, occupy, TestCluster, temporaryFolder, until } from "../../support/cluster.ts";
+import { occupy, TestCluster, temporaryFolder } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { run } from "../../support/programs.ts";
 import { randomBytes } from "../../support/random.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
@@ -28,7 +30,7 @@ export async function storedCluster(release: Release, mode: Mode): Promise<TestC
       () => true,
       () => null,
     );
-  await until(lock, { what: "another test run that uses the stored cluster", timeoutMs: 100_000, everyMs: 500 });
+  await eventually(lock, { what: "another test run that uses the stored cluster", timeoutMs: 100_000, everyMs: 500 });
   const folder = temporaryFolder();
   execFileSync("tar", ["-xzpf", join(SAMPLES, `${release}-${mode}.tgz`), "-C", folder]);
   renameSync(join(folder, mode), join(folder, "cluster"));
@@ -82,6 +84,6 @@ export async function writtenCluster(release: Release, mode: Mode): Promise<Test
   save("entries.jsonl", await kv("range", ...stamps));
   if (release !== "3b6550c") save("history-user-7.jsonl", await kv("history", "user/7", ...stamps));
   await cluster.agreement();
-  await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")));
+  await cluster.killAll("SIGTERM");
   return cluster;
 }

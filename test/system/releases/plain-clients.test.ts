@@ -6,8 +6,8 @@ import { expect, test } from "vitest";
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { clientIdOf, parseKeyFile } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { TestCluster, until } from "../../support/cluster.ts";
-import { isBack } from "../../support/leadership.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { releasedPrograms } from "../../support/released.ts";
 import { MISSING } from "../../support/released-package.ts";
 
@@ -36,20 +36,18 @@ test.skipIf(MISSING !== null)(
       expect(code).toBe(4);
       expect(stderr).toContain("accepts only encrypted connections");
     };
-    await until(async () => ((await cluster.status(3)).clientsMustEncrypt ? true : null), {
-      what: "replica 3 knows it",
-    });
+    await eventually(async () => (await cluster.status(3)).clientsMustEncrypt);
     await refused();
     expect(await today("get", "key")).toBe("in plain\n");
     // The rule is in the state, also of a replica that starts again.
     for (const id of cluster.ids) {
       await cluster.kill(id, "SIGTERM");
       await cluster.startOne(id);
-      await isBack(cluster, id);
+      await cluster.isBack(id);
     }
     await refused();
     await today("client", "encryption", "optional");
-    await until(async () => ((await old("get", "key")).code === 0 ? true : null), { what: "old clients are served" });
+    await eventually(async () => (await old("get", "key")).code === 0);
   },
   300_000,
 );

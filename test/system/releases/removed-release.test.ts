@@ -1,8 +1,8 @@
 /** A removed member of a released package retires beside members of today (protocol section 7, "Removed members"). */
 
 import { expect, test } from "vitest";
-import { freeBasePort } from "../../support/cluster.ts";
 import { change } from "../../support/joining.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { clusterMadeBy, releasedPrograms } from "../../support/released.ts";
 import { MISSING, SKIPPED } from "../../support/released-package.ts";
 import { variants } from "../../support/soak.ts";

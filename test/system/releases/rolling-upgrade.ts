@@ -1,12 +1,14 @@
 /** From each released package to today's, one replica at a time and under load, with programs of both (docs/operating/upgrading.md). */
 
 import { join } from "node:path";
+import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";
-import { freeBasePort, sleep, type TestCluster, until } from "../../support/cluster.ts";
-import { isBack } from "../../support/leadership.ts";
+import type { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { Load } from "../../support/load.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled } from "../../support/programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
 import { MISSING, RELEASES, type Release, SKIPPED } from "../../support/released-package.ts";
@@ -58,12 +60,12 @@ function notEncrypted(cluster: TestCluster): Promise<number[]> {
     const rows = [...out.matchAll(/^(\d+) .* yes(, not encrypted)? /gm)];
     return rows.length < cluster.ids.length ? null : rows.filter(([, , plain]) => plain).map(([, id]) => Number(id));
   };
-  return until(named, { what: "kv view show to be connected to all members" });
+  return eventually(named, { what: "kv view show to be connected to all members" });
 }
 
 async function hasLevel(cluster: TestCluster, id: number): Promise<void> {
   const reached = async () => ((await cluster.status(id)).level === LEVEL_NEWEST ? true : null);
-  await until(reached, { what: `level ${LEVEL_NEWEST} at replica ${id}` });
+  await eventually(reached, { what: `level ${LEVEL_NEWEST} at replica ${id}` });
 }
 
 /**
@@ -108,7 +110,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       const sdks = release === RELEASES.at(-1) ? RELEASES : [release];
       const oldClients = sdks.map((sdk) => new ReleasedClient(releasedPrograms(sdk), cluster, sdk));
       const pace = SOAK ? { readers: 1, pauseMs: needsBusyLeader ? 0 : 10 } : { pauseMs: 200 };
-      const load = new Load({ connections: [kv], writers: 8, ...pace });
+      const load = new Load({ connections: [kv], writers: 8, busy: needsBusyLeader, ...pace });
       if (needsBusyLeader && mode === "bft") {
         await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster)) ? "a" : "no"} passive member`);
       }
@@ -120,7 +122,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
           await load.progress(needsBusyLeader ? 300 : 10);
           expect(await cluster.kill(id, "SIGTERM")).toEqual({ code: 0, signal: null });
           await cluster.startOne(id, { program });
-          await isBack(cluster, id);
+          await cluster.isBack(id);
         }
         expect(await notEncrypted(cluster)).toEqual(cluster.ids.filter((other) => !encrypts && other > id));
       }
@@ -139,7 +141,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       expect((await refused.exited).code).not.toBe(0);
       expect(refused.stderr).toContain(encrypts ? "LEVEL_UNKNOWN" : "STORAGE_FORMAT");
       await cluster.startOne(0);
-      await isBack(cluster, 0);
+      await cluster.isBack(0);
       await load.stop();
       for (const { acknowledged, errors, lost } of await Promise.all(oldClients.map((old) => old.stop()))) {
         expect({ errors, lost }).toEqual({ errors: [], lost: [] });
@@ -151,7 +153,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       await cluster.kill(1, "SIGTERM");
       await succeeds(cluster, ["recover", "--replica", "1", "--yes"], released.kv);
       await cluster.startOne(1);
-      await isBack(cluster, 1);
+      await cluster.isBack(1);
       await cluster.agreement();
       for (const id of cluster.ids) expect(await cluster.metric(id, "quorate_root_mismatches_total")).toBe(0);
     },

@@ -4,8 +4,9 @@ import { copyFileSync, mkdirSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import { freeBasePort, until } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { Load } from "../../support/load.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { clusterMadeBy, ReleasedClient, releasedPrograms } from "../../support/released.ts";
 import { MISSING, SKIPPED } from "../../support/released-package.ts";
@@ -52,7 +53,7 @@ test.skipIf(MISSING !== null).for(variants([{ release: "ec15e44a", level: 5 }], 
     expect(early.code, "released replicas keep no proposals").not.toBe(0);
     expect(early.stderr).toMatch(/release/);
 
-    await Promise.all(cluster.ids.map((id) => cluster.kill(id, "SIGTERM")));
+    await cluster.killAll("SIGTERM");
     await cluster.startAll();
     await succeeds("alice", ["view", "set-administrators", ...publicFiles, "--threshold", "3", "--yes", ...first]);
     const client = await cluster.connect({ timeoutMs: 60_000 });
@@ -69,9 +70,7 @@ test.skipIf(MISSING !== null).for(variants([{ release: "ec15e44a", level: 5 }], 
 
     await approved(["view", "upgrade"]);
     for (const id of cluster.ids) {
-      await until(async () => ((await cluster.status(id)).level === LEVEL_NEWEST ? true : null), {
-        what: `the level at replica ${id}`,
-      });
+      await eventually(async () => (await cluster.status(id)).level === LEVEL_NEWEST);
     }
     await approved(["client", "limit", "5000"]);
     expect(await succeeds("carol", ["proposal", "log"])).toMatch(/5,?000.*\n +signed by: /);

@@ -14,7 +14,7 @@ import { type Identity, parseKeyFile } from "../../../protocol/crypto/identity.t
 import { temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { change, prepared } from "../../support/joining.ts";
-import { fetched, filledCluster, rob, votes, write } from "../../support/lost-data.ts";
+import { fetched, filledCluster, write } from "../../support/lost-data.ts";
 import { record } from "./recorder.ts";
 import {
   bytesOn,
@@ -71,20 +71,18 @@ test("a recording of all traffic shows no key and no value, and all static keys 
   expect(bytesOf(({ kind }) => kind === "client")).toBeGreaterThan(STATE_BYTES_MIN);
   expect(bytesOf(({ kind }) => kind === "link")).toBeGreaterThan(STATE_BYTES_MIN);
 
-  await rob(filled, 3);
+  await cluster.wipe(3);
   const before = bytesOf((each) => isLinkOf(each, 3));
   await cluster.startOne(3);
   await write(filled, 40);
-  await votes(filled, 3);
-  expect(fetched(filled, 3)).toBe(true);
+  await cluster.votes(3);
+  await eventually(() => fetched(cluster, 3));
   expect(bytesOf((each) => isLinkOf(each, 3)) - before).toBeGreaterThan(STATE_BYTES_MIN);
 
   const joined = await prepared(cluster, 4);
   await change(cluster, ["add", join(joined.folder, "join.json")]);
   await kv.put(KEY, VALUE.repeat(20_001));
-  await eventually(async () => (bytesOf((each) => isLinkOf(each, 4)) > STATE_BYTES_MIN ? true : null), {
-    what: "the state of the new member in the recording",
-  });
+  await eventually(async () => bytesOf((each) => isLinkOf(each, 4)) > STATE_BYTES_MIN);
 
   const file = join(cluster.folder, "saved.qsnap");
   const beforeSaving = bytesOf(({ kind }) => kind === "client");

@@ -1,11 +1,12 @@
 /** Clients' rights on real processes, from the command line to the disk (protocol section 2, "Rights"). */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { setTimeout as sleep } from "node:timers/promises";
 import { expect, test } from "vitest";
 import { connect, connectAdministration, QuorateError } from "../../../client/index.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { FAILOVER, TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
 import { compiled, type Ended, run } from "../../support/programs.ts";
+import { shiftableClock } from "../../support/shifted-clock.ts";
 
 interface Person {
   readonly key: string;
@@ -38,7 +39,7 @@ async function states(cluster: TestCluster): Promise<Map<string, string>> {
 }
 
 test("granted, used within its rights, refused outside, revoked; all of it survives restarts and a lost disk", async () => {
-  const cluster = await TestCluster.start({ clients: "listed" });
+  const cluster = await TestCluster.start({ ...FAILOVER, clients: "listed" });
   const alice = await person(cluster, "alice");
   const as = (...args: string[]) => cluster.kv([...args, "--identity", alice.key]);
   expect(refusal(await as("get", "a/1"))).toBe(4);
@@ -122,6 +123,7 @@ test("granted, used within its rights, refused outside, revoked; all of it survi
 }, 240_000);
 
 test("a founding client can be revoked, which leaves the administrator in charge; a grant expires", async () => {
+  const setAhead = shiftableClock();
   const cluster = await TestCluster.start({ clients: "listed" });
   const [founder] = [...(await states(cluster)).keys()];
   expect((await cluster.kv(["client", "revoke", founder as string])).code).toBe(0);
@@ -134,14 +136,16 @@ test("a founding client can be revoked, which leaves the administrator in charge
   });
   try {
     const keys = Buffer.from(bob.keys, "hex");
-    await administration.grant({ keys, read: [""], write: [""], expiresMs: Date.now() + 8_000 });
+    await administration.grant({ keys, read: [""], write: [""], expiresMs: Date.now() + 600_000 });
     const kv = await connect({ cluster: cluster.clusterPath, identity: bob.key });
     await kv.put("k", "v");
-    await sleep(8_500);
+    setAhead(660);
+    await eventually(async () => (await kv.get("k").catch((error: unknown) => error)) instanceof QuorateError);
+    await eventually(async () => (await states(cluster)).get(bob.id) !== "granted");
     await expect(kv.get("k")).rejects.toMatchObject({ code: "NOT_PERMITTED" });
     await expect(kv.put("k", "w")).rejects.toMatchObject({ code: "NOT_PERMITTED" });
     await kv.close();
-    await administration.grant({ keys, read: ["k"] });
+    expect(await cluster.kv(["client", "grant", "--keys", bob.keys, "--read", "k"])).toMatchObject({ code: 0 });
     const again = await connect({ cluster: cluster.clusterPath, identity: bob.key });
     expect((await again.get("k"))?.value).toBe("v");
     await again.close();

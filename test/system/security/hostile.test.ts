@@ -3,7 +3,6 @@
  * log gets one line per kind, and the load that goes on meanwhile sees no error.
  */
 import { connect, type Socket } from "node:net";
-import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
 import { newIdentity } from "../../../client/index.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
@@ -16,6 +15,7 @@ import { openTcpLinks } from "../../../server/network/links/tcp-links.ts";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { Load } from "../../support/load.ts";
+import { randomBytes } from "../../support/random.ts";
 import { Stranger, WireClient } from "../../support/wire.ts";
 
 const ROUNDS = 4;
@@ -48,7 +48,7 @@ const atTheGateway: Record<string, (cluster: TestCluster, replica: number) => Pr
     const stranger = new Stranger(cluster.file, replica);
     await stranger.hello();
     // No frame has this type. With a random one, the bytes can be a valid frame.
-    stranger.send(Buffer.concat([Buffer.of(0xff), nodeCrypto.random(1_000)]));
+    stranger.send(Buffer.concat([Buffer.of(0xff), randomBytes(1_000)]));
     expect(await stranger.closed).toBe(4400);
   },
   async text(cluster, replica) {
@@ -76,14 +76,14 @@ const atTheGateway: Record<string, (cluster: TestCluster, replica: number) => Pr
     const stranger = new Stranger(cluster.file, replica);
     await stranger.hello();
     const keys = publicKeysBytes(newIdentity());
-    stranger.send(encodeAuth({ keys, session: 1, mac: latin1(nodeCrypto.random(32)), signature: null }));
+    stranger.send(encodeAuth({ keys, session: 1, mac: latin1(randomBytes(32)), signature: null }));
     expect(await stranger.closed).toBe(4401);
   },
   /** Everything right, for another cluster. */
   async wrongCluster(cluster, replica) {
     const stranger = new Stranger(cluster.file, replica);
     const { nonce } = await stranger.hello();
-    const other = latin1(nodeCrypto.random(32));
+    const other = latin1(randomBytes(32));
     const mine = newIdentity();
     const member = clusterOf(nodeCrypto, cluster.file).view.members[replica];
     if (!member) throw new Error("no such member");
@@ -98,7 +98,7 @@ const atTheGateway: Record<string, (cluster: TestCluster, replica: number) => Pr
   /** Known to the gateway, with a request that is somebody else's. */
   async forgedOwner(cluster, replica) {
     const client = await WireClient.open(cluster.file, { replica, identity: attacker, session: session++ });
-    const request = client.request(1, put, { client: latin1(nodeCrypto.random(32)) });
+    const request = client.request(1, put, { client: latin1(randomBytes(32)) });
     client.send(client.frameOf(request));
     expect(await client.closed).toBe(4400);
   },
@@ -106,14 +106,14 @@ const atTheGateway: Record<string, (cluster: TestCluster, replica: number) => Pr
   async forgedMac(cluster, replica) {
     const client = await WireClient.open(cluster.file, { replica, identity: attacker, session: session++ });
     const request = client.request(1, put);
-    client.send(client.frameOf({ ...request, digest: latin1(nodeCrypto.random(32)) }));
+    client.send(client.frameOf({ ...request, digest: latin1(randomBytes(32)) }));
     expect(await client.closed).toBe(4400);
   },
 };
 
 /** What is sent to the port for replicas, by who cannot prove to be one. */
 const atTheLinks: Record<string, Uint8Array> = {
-  garbage: nodeCrypto.random(1_000),
+  garbage: randomBytes(1_000),
   oversized: Buffer.concat([u32(0xffff_ffff), Buffer.alloc(64 * 1024)]),
   empty: u32(0),
   silent: new Uint8Array(0),
@@ -137,10 +137,9 @@ async function poseAsReplica(
     limits: { backoffMsMin: 50, backoffMsMax: 100 },
   });
   onTestFinished(() => links.close());
-  const refused = async (): Promise<true | null> =>
-    (await cluster.faults(POSED_TO)).some(({ code }) => code === options.refusal) || null;
-  await eventually(refused, { what: `replica ${POSED_TO} to refuse with ${options.refusal}` });
-  await sleep(1_000);
+  await eventually(async () =>
+    (await cluster.faults(POSED_TO)).some(({ code, count }) => code === options.refusal && count >= ROUNDS),
+  );
   expect(links.connected()).toEqual([]);
   await links.close();
 }
@@ -151,7 +150,7 @@ function unwelcome(): never {
 
 async function atTheAdminPort(cluster: TestCluster, replica: number): Promise<void> {
   const { adminPort } = cluster.member(replica);
-  await raw(adminPort, nodeCrypto.random(1_000));
+  await raw(adminPort, randomBytes(1_000));
   await raw(adminPort, Buffer.from(`GET /status HTTP/1.1\r\nHost: x\r\nX: ${"y".repeat(100_000)}\r\n\r\n`));
   expect((await cluster.http(replica, "/nowhere")).code).toBe(404);
   expect((await cluster.http(replica, "/livez")).code).toBe(200);
@@ -166,7 +165,7 @@ test("hostile connections to every port are closed, counted and logged once, and
   const attacks: Promise<unknown>[] = [];
   for (const replica of victims) {
     const { peerPort, clientPort } = cluster.member(replica);
-    attacks.push(raw(clientPort, nodeCrypto.random(1_000)));
+    attacks.push(raw(clientPort, randomBytes(1_000)));
     for (let round = 0; round < ROUNDS; round++) {
       for (const attack of Object.values(atTheGateway)) attacks.push(attack(cluster, replica));
       for (const bytes of Object.values(atTheLinks)) attacks.push(raw(peerPort, bytes));
@@ -174,14 +173,14 @@ test("hostile connections to every port are closed, counted and logged once, and
     }
   }
   attacks.push(poseAsReplica(cluster, { self: 0, identity: newIdentity(), refusal: "LINK_MAC" }));
-  const clusterId = latin1(nodeCrypto.random(32));
+  const clusterId = latin1(randomBytes(32));
   attacks.push(poseAsReplica(cluster, { self: 1, identity: newIdentity(), clusterId, refusal: "LINK_CLUSTER" }));
   await Promise.all(attacks);
   await load.progress(50);
   await load.stop();
   await load.verify(await cluster.connect());
   await cluster.agreement();
-  for (const replica of victims) await expectCountedAndLoggedOnce(cluster, replica);
+  for (const replica of victims) await eventually(() => expectCountedAndLoggedOnce(cluster, replica));
 });
 
 async function expectCountedAndLoggedOnce(cluster: TestCluster, replica: number): Promise<void> {

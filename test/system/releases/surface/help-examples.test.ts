@@ -10,7 +10,9 @@ import { mkdirSync, mkdtempSync, symlinkSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
-import { freeBasePort, TestCluster, until } from "../../../support/cluster.ts";
+import { TestCluster } from "../../../support/cluster.ts";
+import { eventually } from "../../../support/eventually.ts";
+import { freeBasePort } from "../../../support/ports.ts";
 import { compiled } from "../../../support/programs.ts";
 import { SOAK } from "../../../support/soak.ts";
 import { type Help, helpsOf, sectionOf } from "./help.ts";
@@ -207,7 +209,7 @@ async function shell(script: string, at: { cwd: string; env: NodeJS.ProcessEnv; 
   const closed = once(child, "close");
   const printed = (): boolean => at.until?.test(said.stdout) ?? false;
   const what = (): string => `${script}\n${said.stdout}${said.stderr}`;
-  await until(() => child.exitCode !== null || printed() || null, { what, timeoutMs: 240_000, everyMs: 20 });
+  await eventually(() => child.exitCode !== null || printed() || null, { what, timeoutMs: 240_000, everyMs: 20 });
   signal("SIGTERM");
   await closed;
   return { works: at.until ? printed() : child.exitCode === 0, report: what() };
@@ -217,12 +219,12 @@ async function folderOfCluster(stopped?: number): Promise<TestCluster> {
   const cluster = await TestCluster.start({ clients: "listed", settings: { mirrored: ["pub/"] } });
   symlinkSync(".", join(cluster.directory, ".kv"));
   if (stopped === undefined) return cluster;
-  await until(async () => (await cluster.status(stopped)).executed > 0 || null, { what: "data to leave behind" });
+  await eventually(async () => (await cluster.status(stopped)).executed > 0 || null);
   await cluster.agreement();
   await cluster.kill(stopped, "SIGTERM");
   // One of the others may still wait for batches that it has asked of the stopped replica.
   for (const id of cluster.ids.filter((other) => other !== stopped))
-    await until(async () => (await cluster.status(id)).state === "voting" || null, { what: `the votes of ${id}` });
+    await eventually(async () => (await cluster.status(id)).state === "voting" || null);
   return cluster;
 }
 

@@ -5,11 +5,11 @@
 
 import { setTimeout as sleep } from "node:timers/promises";
 import { afterEach, expect, test } from "vitest";
-import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
-import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { TestCluster } from "../../support/cluster.ts";
-import { Load } from "../../support/load.ts";
-import { WireClient } from "../../support/wire.ts";
+import { type Identity, newIdentity } from "../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { FAILOVER, TestCluster } from "../support/cluster.ts";
+import { Load } from "../support/load.ts";
+import { WireClient } from "../support/wire.ts";
 
 const ROUNDS = 8;
 const open: WireClient[] = [];
@@ -53,7 +53,7 @@ test.each([
   ["with one good MAC", {}, () => withOneMac],
   ["signed, without the keys of their client, where leaders take turns", { rotation: 40 }, withoutKeys],
 ])("requests that one replica alone can check, %s: every honest write succeeds", async (_how, options, begin) => {
-  const cluster = await TestCluster.start(options);
+  const cluster = await TestCluster.start({ ...FAILOVER, ...options });
   const load = new Load({ connections: [await cluster.connect()], writers: 4, strict: true, putTimeoutMs: 30_000 });
   await load.progress(20);
   const send = begin();

@@ -1,9 +1,9 @@
 /** Programs that connect for one call, beside a service with the same key (protocol section 3, "The end of a session"). */
 import { expect, test } from "vitest";
-import { connect, newIdentity } from "../../../client/index.ts";
-import { SESSIONS_MAX } from "../../../protocol/base/limits.ts";
-import { TestCluster } from "../../support/cluster.ts";
-import { WireClient } from "../../support/wire.ts";
+import { connect, newIdentity } from "../../client/index.ts";
+import { SESSIONS_MAX } from "../../protocol/base/limits.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { WireClient } from "../support/wire.ts";
 
 test("more short programs than a client has sessions leave a service its session", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });

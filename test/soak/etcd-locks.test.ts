@@ -3,20 +3,19 @@ import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { EtcdLockFailedError } from "etcd3";
 import { expect, onTestFinished, test } from "vitest";
-import { TestCluster } from "../../support/cluster.ts";
-import { connectEtcd3, ETCDCTL_MISSING, startApiServer, startEtcdctl } from "../../support/etcd-api-server.ts";
-import { eventually } from "../../support/eventually.ts";
+import { bundled } from "../support/bundled.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { connectEtcd3, ETCDCTL_MISSING, startApiServer, startEtcdctl } from "../support/etcd-api-server.ts";
+import { eventually } from "../support/eventually.ts";
 
-const LIAR = new URL("../../support/lying-replica.ts", import.meta.url);
+const LIAR = await bundled(new URL("../support/lying-replica.ts", import.meta.url));
 const TTL_SECONDS = 60;
 const TEST_MS_MAX = 400_000;
 
 test(
   "a lock holds while replicas are killed and one lies",
   async () => {
-    const cluster = await TestCluster.create({ replicas: 7 });
-    const liar = 5;
-    await Promise.all(cluster.ids.map((id) => cluster.startOne(id, id === liar ? { program: LIAR } : {})));
+    const cluster = await TestCluster.start({ replicas: 7, liar: { replica: 5, program: LIAR } });
     const apiServer = await startApiServer(cluster);
     const etcd = connectEtcd3(apiServer);
     const lock = await etcd.lock("reports").ttl(TTL_SECONDS).acquire();
@@ -52,7 +51,7 @@ test(
     for (const replica of [0, 2]) {
       await cluster.kill(replica, "SIGKILL");
       const target = tries + 3;
-      await eventually(() => (tries >= target ? true : null), { what: `refused locks without replica ${replica}` });
+      await eventually(() => tries >= target);
       await cluster.startOne(replica);
       await cluster.isBack(replica);
     }

@@ -2,9 +2,9 @@
 import { cpSync, mkdirSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import type { StatusDocument } from "../../../protocol/status.ts";
-import { bundled } from "../../support/bundled.ts";
-import { eventually } from "../../support/eventually.ts";
+import type { StatusDocument } from "../../protocol/status.ts";
+import { bundled } from "../support/bundled.ts";
+import { eventually } from "../support/eventually.ts";
 import {
   advance,
   expectRecords,
@@ -12,24 +12,22 @@ import {
   fetched,
   filledCluster,
   isTransferring,
-  rob,
   robUntilTransfers,
   transfers,
-  votes,
   write,
-} from "../../support/lost-data.ts";
+} from "../support/lost-data.ts";
 
-const LIAR = await bundled(new URL("../../support/lying-replica.ts", import.meta.url));
+const LIAR = await bundled(new URL("../support/lying-replica.ts", import.meta.url));
 
 test("a data directory deleted while its replica is down: the replica votes again without help, with the state of the others", async () => {
   const filled = await filledCluster();
   const { cluster } = filled;
-  await rob(filled, 3);
-  await write(filled, 200);
+  await cluster.wipe(3);
+  await write(filled, 50);
   await cluster.startOne(3);
-  await votes(filled, 3);
-  expect(fetched(filled, 3)).toBe(true);
-  await write(filled, 200);
+  await cluster.votes(3);
+  await eventually(() => fetched(cluster, 3));
+  await write(filled, 50);
   await cluster.agreement();
   for (const id of cluster.ids) {
     const { alarms } = await cluster.status(id);
@@ -50,7 +48,7 @@ test("a new directory with the key, node.yaml and cluster.json of a replica, and
   mkdirSync(home, { mode: 0o700 });
   cpSync(kept, home, { recursive: true });
   await cluster.startOne(2);
-  await votes(filled, 2);
+  await cluster.votes(2);
   await cluster.agreement();
   await expectRecords(filled, { recovered: 2, down: [0] });
 });
@@ -67,10 +65,10 @@ test("the receiver and then the donor are killed in the middle of a transfer, wh
   } while (!isTransferring(status));
   const donor = status.recovery?.donor ?? 0;
   await cluster.kill(donor, "SIGKILL");
-  await eventually(() => (fetched(filled, 3) ? true : null), { what: "replica 3 to complete its state" });
+  await eventually(() => fetched(cluster, 3));
   // With the donor and the votes of one that forgot its own, two are missing: a quorum needs one of them back.
   await cluster.startOne(donor);
-  await votes(filled, 3);
+  await cluster.votes(3);
   await write(filled, 100);
   await expectRecords(filled, { recovered: 3, down: [donor] });
 });
@@ -78,10 +76,10 @@ test("the receiver and then the donor are killed in the middle of a transfer, wh
 test("with f of seven down, one that lost its data fetches the state, and votes", async () => {
   const filled = await filledCluster({ replicas: 7, records: 900, together: 3 });
   const { cluster } = filled;
-  await Promise.all([rob(filled, 6), cluster.kill(5, "SIGKILL")]);
+  await Promise.all([cluster.wipe(6), cluster.kill(5, "SIGKILL")]);
   await cluster.startOne(6);
-  await votes(filled, 6);
-  expect(fetched(filled, 6)).toBe(true);
+  await cluster.votes(6);
+  await eventually(() => fetched(cluster, 6));
   await write(filled, 100);
   await cluster.kill(0, "SIGKILL");
   await expectRecords(filled, { recovered: 6, down: [0, 5] });
@@ -90,15 +88,17 @@ test("with f of seven down, one that lost its data fetches the state, and votes"
 test("two of seven lost their data at once: both fetch the state, and vote", async () => {
   const filled = await filledCluster({ replicas: 7, records: 900, together: 3 });
   const { cluster } = filled;
-  await Promise.all([rob(filled, 6), rob(filled, 5)]);
+  await Promise.all([cluster.wipe(6), cluster.wipe(5)]);
   await Promise.all([cluster.startOne(6), cluster.startOne(5)]);
-  await Promise.all([votes(filled, 6), votes(filled, 5)]);
+  await Promise.all([cluster.votes(6), cluster.votes(5)]);
   await write(filled, 100);
   await expectRecords(filled, { recovered: 6, down: [0, 1] });
 });
 
 test("one lying donor: the state that is fetched is right, and the liar is named", async () => {
   const filled = await filledCluster({
+    records: 2_400,
+    together: 8,
     start: async (cluster) => {
       await Promise.all([0, 2, 3].map((replica) => cluster.startOne(replica)));
       await cluster.startOne(1, { program: LIAR, args: ["--lies", "donor", "--donor-way", "state"] });
@@ -109,9 +109,9 @@ test("one lying donor: the state that is fetched is right, and the liar is named
   // Another checkpoint may be completed after the look at them, and somebody else be asked first.
   for (let attempts = 0; attempts < 5 && warnings().length === 0; attempts++) {
     await untilAskedFirst(filled, 1);
-    await rob(filled, 3);
+    await cluster.wipe(3);
     await cluster.startOne(3);
-    await votes(filled, 3);
+    await cluster.votes(3);
   }
   expect(warnings().map(({ peer }) => peer)).toContain(1);
   expect(warnings().filter(({ peer }) => peer !== 1)).toEqual([]);

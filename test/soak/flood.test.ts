@@ -3,17 +3,17 @@
  * every write and read of the others succeeds, what waits stays within its bounds at every replica, and no leader is blamed.
  */
 import { expect, test } from "vitest";
-import { newIdentity } from "../../../client/index.ts";
+import { newIdentity } from "../../client/index.ts";
 import {
   PENDING_BYTES_MAX,
   PENDING_PER_CLIENT_MAX,
   QUEUE_COST_START,
   WAITING_MAX,
-} from "../../../protocol/base/limits.ts";
-import type { StatusDocument } from "../../../protocol/status.ts";
-import { wireLoad } from "../../bench/load/wire-load-process.ts";
-import { TestCluster } from "../../support/cluster.ts";
-import { Load } from "../../support/load.ts";
+} from "../../protocol/base/limits.ts";
+import type { StatusDocument } from "../../protocol/status.ts";
+import { wireLoad } from "../bench/load/wire-load-process.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { Load } from "../support/load.ts";
 
 const FLOODS = [
   { perSecond: 6_000, valueBytes: 100 },

@@ -1,10 +1,9 @@
 /** Administrators are replaced on real processes (protocol section 7): the old key opens nothing, the new ones everything. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
-import { TestCluster } from "../../support/cluster.ts";
-import { freeBasePort } from "../../support/ports.ts";
-import { compiled, Program } from "../../support/programs.ts";
+import { expect, test } from "vitest";
+import { FAILOVER, TestCluster } from "../support/cluster.ts";
+import { freeBasePort } from "../support/ports.ts";
 
 /** A new administrator's key file, and what its owner hands to the others. */
 async function administrator(cluster: TestCluster, name: string): Promise<{ key: string; pub: string }> {
@@ -16,7 +15,7 @@ async function administrator(cluster: TestCluster, name: string): Promise<{ key:
 }
 
 test("a stolen key is replaced: it has no say from then on, after restarts and for clients of the first view alike", async () => {
-  const cluster = await TestCluster.start({ clients: "listed" });
+  const cluster = await TestCluster.start({ ...FAILOVER, clients: "listed" });
   const stolen = join(cluster.directory, "admin.key");
   const [alice, bob, carol] = await Promise.all(["alice", "bob", "carol"].map((name) => administrator(cluster, name)));
   if (!alice || !bob || !carol) throw new Error("three administrators");
@@ -64,12 +63,7 @@ test("a stolen key is replaced: it has no say from then on, after restarts and f
   const folder = join(cluster.folder, "joining");
   const init = ["init", "--join", "--dir", folder, "--base-port", `${await freeBasePort(1)}`];
   expect(await cluster.kv(init)).toMatchObject({ code: 0 });
-  const env = { QUORATE_STOP_ON_STDIN_END: "1" };
-  const joining = new Program(compiled("server/main"), ["--config", join(folder, "node.yaml")], { env });
-  onTestFinished(async () => {
-    await joining.kill("SIGKILL");
-  });
-  await joining.line((line) => line.startsWith("ready replica=4 "), 30_000);
+  await cluster.startOne(4, { home: folder });
   await accepted([alice.key, bob.key], "view", "add", join(folder, "join.json"), "--yes");
   await cluster.kill(0, "SIGKILL");
   await checked();

@@ -1,13 +1,13 @@
 /** Disk space comes back (protocol section 6, "Reclaiming space"). */
-import { randomBytes } from "node:crypto";
-import { rmSync } from "node:fs";
-import { join } from "node:path";
+
 import { expect, test } from "vitest";
-import { bytes, type Kv } from "../../../client/index.ts";
-import { TestCluster } from "../../support/cluster.ts";
+import { bytes, type Kv } from "../../client/index.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { eventually } from "../support/eventually.ts";
+import { randomBytes } from "../support/random.ts";
 
 const MIB = 1024 * 1024;
-const SOON = { timeout: 150_000, interval: 1_000 };
+const SOON = { timeoutMs: 150_000, everyMs: 1_000 };
 
 async function write(kv: Kv<Uint8Array>, keyOf: (at: number) => string, count: number, size: number): Promise<void> {
   const value = randomBytes(size);
@@ -28,25 +28,27 @@ test("disks shrink without further writes, and replicas that were away or lost t
   await write(kv, (at) => `gone/small/${at}`, 3_000, 8_000);
   await write(kv, (at) => `${at % 10 === 0 ? "kept" : "gone"}/${at}`, 400, 64 * 1024);
   await kv.deletePrefix("gone/");
-  await expect.poll(async () => (await diskOf(0)).freeableBytes, SOON).toBeGreaterThan(80 * MIB);
+  await eventually(async () => expect((await diskOf(0)).freeableBytes).toBeGreaterThan(80 * MIB), SOON);
   expect((await cluster.kv(["status"])).stdout).toMatch(/^disk: up to .*; about .* MiB can be freed with kv compact$/m);
   expect(await cluster.kv(["compact"])).toMatchObject({ code: 0 });
   for (const replica of [0, 1, 2])
-    await expect.poll(async () => (await diskOf(replica)).used, SOON).toBeLessThan(9 * MIB);
+    await eventually(async () => expect((await diskOf(replica)).used).toBeLessThan(9 * MIB), SOON);
   expect((await diskOf(0)).freeableBytes).toBe(0);
 
   const { revision } = await cluster.status(0);
   const recovers = async (replica: number) => {
     await cluster.startOne(replica);
-    await expect.poll(() => cluster.status(replica), SOON).toMatchObject({ state: "voting", revision });
+    await eventually(
+      async () => expect(await cluster.status(replica)).toMatchObject({ state: "voting", revision }),
+      SOON,
+    );
   };
   await recovers(3);
-  await cluster.kill(1, "SIGKILL");
-  rmSync(join(cluster.home(1), "data"), { recursive: true });
+  await cluster.wipe(1);
   await recovers(1);
   await cluster.kill(0, "SIGKILL");
   await recovers(0);
   await cluster.kill(2, "SIGKILL");
   expect(await kv.count()).toBe(41);
   expect((await kv.get("kept/390"))?.value).toHaveLength(64 * 1024);
-});
+}, 300_000);

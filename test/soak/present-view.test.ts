@@ -1,20 +1,13 @@
 /** A cluster that grew or shrank is treated as what it is now, not as what it was founded as (protocol section 7). */
 import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
-import { expect, onTestFinished, test } from "vitest";
-import { TestCluster } from "../../support/cluster.ts";
-import { eventually } from "../../support/eventually.ts";
-import { change, prepared } from "../../support/joining.ts";
-import { compiled, Program, run } from "../../support/programs.ts";
+import { expect, test } from "vitest";
+import { FAILOVER, TestCluster } from "../support/cluster.ts";
+import { eventually } from "../support/eventually.ts";
+import { change, prepared } from "../support/joining.ts";
+import { compiled, run } from "../support/programs.ts";
 
 const TIMEOUT_MS = 400_000;
-
-function started(folder: string): Program {
-  const env = { QUORATE_STOP_ON_STDIN_END: "1" };
-  const program = new Program(compiled("server/main"), ["--config", join(folder, "node.yaml")], { env });
-  onTestFinished(async () => void (await program.kill("SIGKILL")));
-  return program;
-}
 
 async function votes(cluster: TestCluster, id: number): Promise<void> {
   let shown = "";
@@ -28,7 +21,7 @@ async function votes(cluster: TestCluster, id: number): Promise<void> {
 test(
   "a cluster that began with one replica recovers every disk, also that of its founder",
   async () => {
-    const cluster = await TestCluster.start({ replicas: 1 });
+    const cluster = await TestCluster.start({ ...FAILOVER, replicas: 1 });
     const members = [{ folder: cluster.home(0), program: cluster.server(0) }];
     for (const id of [1, 2, 3]) {
       const member = await prepared(cluster, id);
@@ -51,7 +44,7 @@ test(
         const recovered = await cluster.kv(["recover", "--replica", `${id}`, "--config", config, "--yes"]);
         expect(recovered, recovered.stderr).toMatchObject({ code: 0 });
       }
-      started(folder);
+      cluster.launch(id, { home: folder });
       await votes(cluster, id);
       await kv.put(`after/${id}`, "written");
     }
@@ -70,7 +63,7 @@ test(
 test(
   "the last member of a cluster that shrank does not start without its journal",
   async () => {
-    const cluster = await TestCluster.start({ replicas: 2 });
+    const cluster = await TestCluster.start({ ...FAILOVER, replicas: 2 });
     await change(cluster, ["remove", "1"]);
     expect(await cluster.kv(["put", "acknowledged", "by one replica"])).toMatchObject({ code: 0 });
     await cluster.kill(0, "SIGKILL");
