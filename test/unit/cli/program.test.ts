@@ -1,20 +1,16 @@
 /** Usage, exit codes and help of the whole program, without a cluster. */
 import { mkdirSync, readFileSync, statSync, writeFileSync } from "node:fs";
 import { CommanderError } from "commander";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { readValue } from "../../../cli/input/value-input.ts";
 import { buildProgram } from "../../../cli/program.ts";
 import { endingOf } from "../../../cli/terminal/exit.ts";
 import { ASK_OUTCOME, UnknownOutcomeError } from "../../../client/base/errors.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../../protocol/base/errors.ts";
-import { kv, temporaryFolder, testIo } from "./streams.ts";
+import { folderPerTest, kv, testIo } from "./streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
-afterEach(() => folder.remove());
+const folder = folderPerTest();
 
 describe("usage errors end in 2 with one line and a hint", () => {
   test.each([

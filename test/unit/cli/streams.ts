@@ -3,6 +3,7 @@ import { mkdtempSync, rmSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
 import { Readable, Writable } from "node:stream";
+import { beforeEach } from "vitest";
 import { run } from "../../../cli/program.ts";
 import type { Io } from "../../../cli/terminal/io.ts";
 import type { Network } from "../../../client/admin/network.ts";
@@ -78,4 +79,11 @@ export function temporaryFolder(): { path: string; in: (name: string) => string;
     in: (name) => join(path, name),
     remove: () => rmSync(path, { recursive: true, force: true }),
   };
+}
+
+/** Refers to a new temporary folder in each test of the file. */
+export function folderPerTest(): ReturnType<typeof temporaryFolder> {
+  const folder = {} as ReturnType<typeof temporaryFolder>;
+  beforeEach(() => Object.assign(folder, temporaryFolder()).remove);
+  return folder;
 }

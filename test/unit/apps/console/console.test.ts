@@ -1,6 +1,6 @@
 /** What `kv ui` gives away, and to whom: the page, its policy, the client's keys, and the files that lead to them. */
 import { readFileSync, statSync } from "node:fs";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import type { ClusterAnswer } from "../../../../apps/console/api.ts";
 import type { Condition, LocalReplica } from "../../../../apps/console/conditions.ts";
 import { contentPolicy, openConsole } from "../../../../apps/console/console-server.ts";
@@ -11,13 +11,9 @@ import { chooseCluster } from "../../../../cli/input/globals.ts";
 import { writeCluster } from "../../../../cli/local/write-cluster.ts";
 import { openerOf, writeRedirect } from "../../../../cli/terminal/open-browser.ts";
 import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
-import { temporaryFolder } from "../../cli/streams.ts";
+import { folderPerTest } from "../../cli/streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
-afterEach(() => folder.remove());
+const folder = folderPerTest();
 
 const modeOf = (path: string): number => statSync(path).mode & 0o777;
 

@@ -1,19 +1,15 @@
 /** An administrator's key never enters the browser, whatever its file is called and says. */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import type { ClusterAnswer } from "../../../../apps/console/api.ts";
 import { openConsole } from "../../../../apps/console/console-server.ts";
 import { chooseCluster } from "../../../../cli/input/globals.ts";
 import { writeCluster } from "../../../../cli/local/write-cluster.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
-import { temporaryFolder } from "../../cli/streams.ts";
+import { folderPerTest } from "../../cli/streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
-afterEach(() => folder.remove());
+const folder = folderPerTest();
 
 const read = (name: string): string => readFileSync(folder.in(`c/${name}`), "utf8");
 const write = (name: string, text: string): void => writeFileSync(folder.in(`c/${name}`), text, { mode: 0o600 });

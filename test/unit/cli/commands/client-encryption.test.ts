@@ -1,18 +1,18 @@
 /** `kv client encryption`, and the clients that `kv view show` names, on fake replicas and fake admin ports. */
 import { writeFileSync } from "node:fs";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, test } from "vitest";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { ENCRYPTION_LEVEL } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
-import { kv as run, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv as run } from "../streams.ts";
 
 const [OLD, OLDER] = ["a1".repeat(32), "b2".repeat(32)];
 const DAY_MS = 86_400_000;
 
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let cluster: FakeCluster;
 /** What the replicas report. */
 let reports: object[];
@@ -27,7 +27,6 @@ function found(level: number): void {
 }
 
 beforeEach(() => {
-  folder = temporaryFolder();
   path = folder.in("cluster.json");
   found(ENCRYPTION_LEVEL);
   writeFileSync(folder.in("client.key"), keyFileText("client", newIdentity(crypto)), { mode: 0o600 });
@@ -39,7 +38,6 @@ beforeEach(() => {
     {},
   ];
 });
-afterEach(() => folder.remove());
 
 const network: Network = {
   transport: { open: (member, events) => cluster.open(member, events) },

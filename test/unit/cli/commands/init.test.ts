@@ -1,7 +1,7 @@
 /** `kv init`: the layout, the modes, and that a failure leaves nothing behind. */
 import { existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { clientIdOf, parseKeyFile } from "../../../../protocol/crypto/identity.ts";
@@ -10,13 +10,9 @@ import { type ClusterFile, clusterOf, parseClusterFile } from "../../../../proto
 import { ROTATION_DEFAULT } from "../../../../protocol/ordering/view.ts";
 import { loadServerConfig } from "../../../../server/config.ts";
 import { readFoundingUpgrades } from "../../../../server/process/founding-upgrades.ts";
-import { kv, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv } from "../streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
-afterEach(() => folder.remove());
+const folder = folderPerTest();
 
 const mode = (path: string): string => (statSync(path).mode & 0o777).toString(8);
 

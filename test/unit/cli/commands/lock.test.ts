@@ -1,6 +1,6 @@
 /** `kv lock`: its command runs only while the lock is held, in real processes. */
 import { existsSync, readFileSync } from "node:fs";
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { afterEach, describe, expect, test, vi } from "vitest";
 import type { BytesKv } from "../../../../cli/cluster/session.ts";
 import { type LockTask, runHolding } from "../../../../cli/commands/lock.ts";
 import { readTxn } from "../../../../cli/commands/txn.ts";
@@ -10,15 +10,11 @@ import { Lock } from "../../../../client/locking/lock.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { isRunning } from "../../../support/programs.ts";
-import { temporaryFolder, testIo } from "../streams.ts";
+import { folderPerTest, testIo } from "../streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
+const folder = folderPerTest();
 afterEach(() => {
   vi.restoreAllMocks();
-  folder.remove();
 });
 
 const ABORTED = new QuorateError("ABORTED", "aborted by the caller's signal");

@@ -1,7 +1,7 @@
 /** What `kv` does about proposals without a connection: the options, and `kv sign` for an exported file. */
 import { readFileSync, truncateSync, writeFileSync } from "node:fs";
 import type { Command } from "commander";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import { buildProgram } from "../../../../cli/program.ts";
 import { keyMeant } from "../../../../cli/proposal/keys.ts";
 import { shortId } from "../../../../cli/proposal/text.ts";
@@ -15,7 +15,7 @@ import { type Proposal, proposalId } from "../../../../protocol/governance/propo
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
-import { kv as run, temporaryFolder, testIo } from "../streams.ts";
+import { folderPerTest, kv as run, testIo } from "../streams.ts";
 
 const cluster = new FakeCluster({ clock: systemClock(), administrators: 3, threshold: 2 });
 const [alice, bob] = cluster.world.administrators as [Identity, Identity];
@@ -23,16 +23,14 @@ const connects = (): never => {
   throw new Error("a connection was opened");
 };
 const network: Network = { transport: { open: connects }, fetch: connects };
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let file: string;
 
 beforeEach(() => {
-  folder = temporaryFolder();
   file = folder.in("p.json");
   writeFileSync(folder.in("cluster.json"), clusterFileText(cluster.file));
   writeFileSync(folder.in("admin.key"), keyFileText("admin", bob), { mode: 0o600 });
 });
-afterEach(() => folder.remove());
 
 const kv = (...argv: string[]) => run(["--cluster", folder.in("cluster.json"), ...argv], { network });
 

@@ -9,20 +9,16 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { verifyReceipt } from "../../../../client/proofs/verify-receipt-node.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { crypto } from "../../client/fake-replicas.ts";
 import { declining, hidingKeys, SigningCluster, saying } from "../../client/proofs/signing-cluster.ts";
-import { kv as run, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv as run } from "../streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
-afterEach(() => folder.remove());
+const folder = folderPerTest();
 
 function commands(options: { level?: number; mode?: "cft"; n?: number } = {}) {
   const cluster = new SigningCluster({ clock: systemClock(), ...options });

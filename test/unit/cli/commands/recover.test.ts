@@ -8,14 +8,13 @@ import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { clusterFileText, parseClusterFile } from "../../../../protocol/membership/cluster.ts";
 import { loadServerConfig, NOT_REPORTED } from "../../../../server/config.ts";
 import { openStorage } from "../../../../storage/directory/on-disk.ts";
-import { kv, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv } from "../streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let servers: Map<number, Server>;
 const data = (name = ""): string => folder.in(`c/replica-1/data/${name}`);
 
 beforeEach(async () => {
-  folder = temporaryFolder();
   servers = new Map();
   await kv(["init", "--dir", folder.in("c"), "--base-port", "47100"]);
   for (const store of ["journal", "state"]) {
@@ -26,7 +25,6 @@ beforeEach(async () => {
 });
 afterEach(async () => {
   for (const id of [...servers.keys()]) await silence(id);
-  folder.remove();
 });
 
 const recover = (...flags: string[]) =>

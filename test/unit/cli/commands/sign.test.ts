@@ -1,6 +1,6 @@
 /** Administrators who sign together, each on a machine of its own: `--sign-only` and `kv sign`, on fake replicas that order. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, test } from "vitest";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { knownMembers } from "../../../../client/files/known-cluster.ts";
@@ -12,21 +12,19 @@ import { decodeSignedStatement } from "../../../../protocol/ordering/administrat
 import { decodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { STORE_LEVEL } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
-import { kv as run, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv as run } from "../streams.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let cluster: FakeCluster;
 let path: string;
 let order: string;
 
 beforeEach(() => {
-  folder = temporaryFolder();
   path = folder.in("cluster.json");
   order = folder.in("order.json");
   found(FOUNDING_LEVEL);
 });
-afterEach(() => folder.remove());
 
 /** Founds a cluster of three administrators, two of whom must sign. */
 function found(level: number): void {

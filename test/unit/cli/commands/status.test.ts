@@ -11,13 +11,13 @@ import { adminUrl } from "../../../../client/admin/admin-port.ts";
 import { askReplicas } from "../../../../client/admin/replica-status.ts";
 import { type ClusterFile, clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { freeBasePort } from "../../../support/ports.ts";
-import { kv, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv } from "../streams.ts";
 
 const MIB = 1024 * 1024;
 
 type Answer = (replica: number) => { code?: number; body: string } | "silence";
 
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let servers: Server[];
 let file: ClusterFile;
 let answer: Answer;
@@ -41,7 +41,6 @@ const good = (replica: number, extra: object = {}): { body: string } => ({
 });
 
 beforeEach(async () => {
-  folder = temporaryFolder();
   servers = [];
   answer = (replica) => good(replica);
   const directory = folder.in("c");
@@ -72,7 +71,6 @@ afterEach(async () => {
     server.closeAllConnections();
     await new Promise((resolve) => server.close(resolve));
   }
-  folder.remove();
 });
 
 /** With time for every answer that comes. */

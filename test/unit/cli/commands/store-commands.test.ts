@@ -1,6 +1,6 @@
 /** The commands that need level 2, from their arguments to replicas, which are fake ones with the real service. */
 import { readFileSync, writeFileSync } from "node:fs";
-import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
+import { describe, expect, test, vi } from "vitest";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { Kv } from "../../../../client/kv/kv.ts";
@@ -12,13 +12,9 @@ import type { StoreHistory } from "../../../../server/service/store/contract.ts"
 import { STORE_LEVEL } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { serveWatches } from "../../client/fake-watches.ts";
-import { kv as run, temporaryFolder, type testIo } from "../streams.ts";
+import { folderPerTest, kv as run, type testIo } from "../streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
-afterEach(() => folder.remove());
+const folder = folderPerTest();
 
 /** The service at level 2. */
 class RaisedService extends KvService {

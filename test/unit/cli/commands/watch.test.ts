@@ -1,19 +1,15 @@
 /** `kv watch`: what it prints of each change, and the commands that it runs, which are real processes. */
 import { readFileSync } from "node:fs";
 import { resolve } from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { handleChanges as handleUntil, runFor, type Watcher } from "../../../../cli/commands/watch.ts";
 import { changeJson, changeLine, type ShownChange } from "../../../../cli/terminal/change-text.ts";
 import { interruptible } from "../../../../cli/terminal/interrupt.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
-import { temporaryFolder, testIo } from "../streams.ts";
+import { folderPerTest, testIo } from "../streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
-afterEach(() => folder.remove());
+const folder = folderPerTest();
 
 const put = (key: string | Uint8Array, value: string | Uint8Array, revision = 15n): ShownChange => ({
   type: "put",

@@ -2,12 +2,12 @@
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import fc from "fast-check";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { describe, expect, test } from "vitest";
 import { chooseCluster } from "../../../../cli/input/globals.ts";
 import { stepsText } from "../../../../cli/view/set-addresses.ts";
 import { knownAddresses } from "../../../../client/files/known-cluster.ts";
 import { shellPath, shellWord } from "../../../../protocol/config/shell-words.ts";
-import { kv, temporaryFolder, testIo } from "../streams.ts";
+import { folderPerTest, kv, testIo } from "../streams.ts";
 
 /** What the programs named in these commands are called with, in a shell that has pasted them. */
 function pasted(commands: string): string[][] {
@@ -23,11 +23,7 @@ function pasted(commands: string): string[][] {
 /** The indented lines. */
 const commandsIn = (out: string): string => (out.match(/^ {2}\S.*$/gm) ?? []).join("\n");
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
-afterEach(() => folder.remove());
+const folder = folderPerTest();
 
 describe("a word", () => {
   test("is plain where it can be", () => {

@@ -1,15 +1,11 @@
 /** A kv-server child process: what it says on stdout is heard, whatever it says first. */
 import { writeFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { startReplica } from "../../../../cli/local/replica-process.ts";
-import { temporaryFolder } from "../streams.ts";
+import { folderPerTest } from "../streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
-afterEach(() => folder.remove());
+const folder = folderPerTest();
 
 test.each([
   ["ready replica=0 clients=a:1\\nretired replica=0: no member any more\\n", true],

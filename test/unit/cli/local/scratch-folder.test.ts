@@ -2,15 +2,11 @@
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { existsSync, readdirSync } from "node:fs";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { expect, test } from "vitest";
 import { inScratchFolder } from "../../../../cli/local/scratch-folder.ts";
-import { temporaryFolder } from "../streams.ts";
+import { folderPerTest } from "../streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
-beforeEach(() => {
-  folder = temporaryFolder();
-});
-afterEach(() => folder.remove());
+const folder = folderPerTest();
 
 test("the folder is removed when the task has ended or failed", async () => {
   const during = await inScratchFolder(folder.path, ".s-", async (path) => [path, existsSync(path)] as const);

@@ -1,6 +1,6 @@
 /** `kv snapshot dump`: everything that a new cluster could take over, in lines that two parties can compare. */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, test } from "vitest";
 import { bytesOf, hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -9,19 +9,17 @@ import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { encodeClientEncryption, encodeClientLimit } from "../../../../protocol/ordering/settings.ts";
 import { foundingEntries } from "../../../../server/service/founding-entries.ts";
 import { HARDENING_LEVEL } from "../../../support/levels.ts";
-import { kv, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv } from "../streams.ts";
 import { History, Keys, START_MS } from "./histories.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let keys: Keys;
 let start: History;
 
 beforeEach(async () => {
-  folder = temporaryFolder();
   keys = await Keys.create(folder.in("c"));
   start = History.of(keys, foundingEntries(nodeCrypto, { level: HARDENING_LEVEL }));
 });
-afterEach(() => folder.remove());
 
 /** With the log from `checkpoint` on. */
 async function dump(history: History, checkpoint = history.last, options: Parameters<typeof kv>[1] = {}) {

@@ -1,7 +1,7 @@
 /** Snapshots from one replica's data: what is proven, and what a lying survivor achieves (docs/internals/snapshot-format.md, "Salvage"). */
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
+import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
 import { decode, encode } from "../../../../protocol/base/codec.ts";
 import { Writer } from "../../../../protocol/base/layout.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
@@ -22,10 +22,10 @@ import {
 } from "../../../../server/snapshot/file.ts";
 import type { InstanceRecord } from "../../../../storage/base/contract.ts";
 import { HARDENING_LEVEL } from "../../../support/levels.ts";
-import { kv, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv } from "../streams.ts";
 import { dumpedValues, History, Keys } from "./histories.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let path: string;
 let base: string;
 let keys: Keys;
@@ -35,7 +35,6 @@ let early: History;
 let truth: History;
 
 beforeEach(async () => {
-  folder = temporaryFolder();
   path = folder.in("s.qsnap");
   base = folder.in("base.qsnap");
   keys = await Keys.create(folder.in("c"));
@@ -43,7 +42,6 @@ beforeEach(async () => {
   truth = early.put("a", "3").put("b", "4").put("c", "5");
   await truth.writeSnapshot(base, { checkpoint: 1, end: 2, roots: { 0: 1, 1: 2 } });
 });
-afterEach(() => folder.remove());
 
 const salvage = (...options: string[]) => kv(["snapshot", "salvage", keys.of(3, "node.yaml"), path, ...options]);
 const verify = (...options: string[]) => kv(["snapshot", "verify", path, "--cluster", keys.clusterPath, ...options]);

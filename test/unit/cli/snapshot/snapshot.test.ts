@@ -37,23 +37,21 @@ import { type RootOfMember, SnapshotWriter } from "../../../../server/snapshot/f
 import { foundFromSnapshot, foundOrigin, needsFounding } from "../../../../server/snapshot/founding.ts";
 import { verifySnapshot } from "../../../../server/snapshot/verify.ts";
 import type { StagedChunk, StagedState, StateStore, Storage } from "../../../../storage/base/contract.ts";
-import { kv, temporaryFolder, testIo } from "../streams.ts";
+import { folderPerTest, kv, testIo } from "../streams.ts";
 import { cluster, clusterFile, digestOf, FakeHistory, LAST } from "./snapshot-fixture.ts";
 
 const A = 4;
 const END = 9;
 let truth: FakeHistory;
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let path: string;
 
 beforeAll(() => {
   truth = new FakeHistory();
 });
 beforeEach(() => {
-  folder = temporaryFolder();
   path = folder.in("s.qsnap");
 });
-afterEach(() => folder.remove());
 
 interface Contents {
   clusterFile: ClusterFile;

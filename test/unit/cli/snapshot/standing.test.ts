@@ -1,14 +1,14 @@
 /** What replaced keys can prove, and what `kv snapshot verify` says about it (docs/internals/snapshot-format.md, "Standing"). */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { foundingEntries } from "../../../../server/service/founding-entries.ts";
 import { HARDENING_LEVEL } from "../../../support/levels.ts";
-import { kv, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv } from "../streams.ts";
 import { History, Keys, START_MS } from "./histories.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let path: string;
 let keys: Keys;
 /** Instance 1, in view 0. */
@@ -17,14 +17,12 @@ let early: History;
 let truth: History;
 
 beforeEach(async () => {
-  folder = temporaryFolder();
   path = folder.in("s.qsnap");
   keys = await Keys.create(folder.in("c"));
   early = History.of(keys).put("owner", "alice");
   truth = early.put("a", "2").put("a", "3").put("a", "4").rotate(0, 1, 2, 3).put("a", "9").put("a", "10");
   truth.publishViews();
 });
-afterEach(() => folder.remove());
 
 const verify = (...options: string[]) => kv(["snapshot", "verify", path, "--cluster", keys.clusterPath, ...options]);
 const standing = async () => (JSON.parse((await verify("-o", "json")).out) as { standing: string }).standing;

@@ -1,23 +1,22 @@
 /** `kv view upgrade`, and what `kv status` and `kv view add` say of levels, on fake replicas and fake admin ports. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
-import { afterEach, beforeEach, expect, test } from "vitest";
+import { beforeEach, expect, test } from "vitest";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
-import { kv as run, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv as run } from "../streams.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let cluster: FakeCluster;
 /** The newest level that the replica behind an admin port knows: null, it says nothing of levels. Missing: nobody answers. */
 let newest: Map<number, number | null>;
 let path: string;
 
 beforeEach(() => {
-  folder = temporaryFolder();
   cluster = new FakeCluster({ clock: systemClock(), n: 4 });
   newest = new Map([7002, 7012, 7022, 7032].map((port) => [port, LEVEL_NEWEST]));
   path = folder.in("cluster.json");
@@ -27,7 +26,6 @@ beforeEach(() => {
   writeFileSync(folder.in("admin.key"), keyFileText("admin", administrator), { mode: 0o600 });
   writeFileSync(folder.in("client.key"), keyFileText("client", newIdentity(crypto)), { mode: 0o600 });
 });
-afterEach(() => folder.remove());
 
 const network: Network = {
   transport: { open: (member, events) => cluster.open(member, events) },

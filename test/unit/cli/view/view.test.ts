@@ -1,7 +1,7 @@
 /** `kv view` and what `kv init` prepares for it, on fake replicas that order, and fake admin ports. */
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
-import { afterEach, beforeEach, describe, expect, test } from "vitest";
+import { beforeEach, describe, expect, test } from "vitest";
 import { membersIn } from "../../../../cli/commands/dev.ts";
 import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
@@ -15,10 +15,10 @@ import { decodeSignedStatement } from "../../../../protocol/ordering/administrat
 import { type Member, memberOf } from "../../../../protocol/ordering/view.ts";
 import { parseNodeFile } from "../../../../server/config.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
-import { kv as run, temporaryFolder } from "../streams.ts";
+import { folderPerTest, kv as run } from "../streams.ts";
 import { inVirtualTime } from "../virtual-time.ts";
 
-let folder: ReturnType<typeof temporaryFolder>;
+const folder = folderPerTest();
 let cluster: FakeCluster;
 /** Invitations by the admin port they came to. */
 let invitations: Map<number, Member[]>;
@@ -29,7 +29,6 @@ let statuses: Map<number, object>;
 let path: string;
 
 beforeEach(() => {
-  folder = temporaryFolder();
   cluster = new FakeCluster({ clock: systemClock(), n: 4 });
   invitations = new Map();
   readies = new Map();
@@ -41,7 +40,6 @@ beforeEach(() => {
   writeFileSync(folder.in("admin.key"), keyFileText("admin", administrator), { mode: 0o600 });
   writeFileSync(folder.in("client.key"), keyFileText("client", newIdentity(crypto)), { mode: 0o600 });
 });
-afterEach(() => folder.remove());
 
 const network: Network = {
   transport: { open: (member, events) => cluster.open(member, events) },
