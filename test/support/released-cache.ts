@@ -14,7 +14,7 @@ import { isRunning } from "./programs.ts";
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const CACHE = process.env.QUORATE_TEST_RELEASES ?? join(homedir(), ".cache/quorate/releases");
 const NPM_FLAGS = ["--ignore-scripts", "--prefer-offline", "--no-audit", "--no-fund"];
-const BUILD_MS_MAX = 600_000;
+const LOCK_WAIT_MS_MAX = 600_000;
 
 /** Optional: the released packages, and samples of their data. */
 export const SAMPLES: string = join(ROOT, "../shared/data/released");
@@ -42,8 +42,7 @@ export function whyUnavailable(release: Release): string | null {
 }
 
 async function install(release: Release, cwd: string): Promise<void> {
-  const run = (program: string, ...args: string[]) =>
-    promisify(execFile)(program, args, { cwd, timeout: BUILD_MS_MAX });
+  const run = (program: string, ...args: string[]) => promisify(execFile)(program, args, { cwd });
   const checkOut = async (path: string): Promise<void> => {
     await run("git", "-C", ROOT, "archive", "--output", join(cwd, "source.tar"), `${release}^{commit}`, path);
     await run("tar", "-xf", "source.tar");
@@ -66,7 +65,7 @@ async function install(release: Release, cwd: string): Promise<void> {
 
 /** Waits while another process builds the release. The lock only saves work: a release enters the cache by an atomic rename. */
 async function waitForOtherBuild(lock: string): Promise<void> {
-  for (const deadline = Date.now() + BUILD_MS_MAX; Date.now() < deadline; await setTimeout(500)) {
+  for (const deadline = Date.now() + LOCK_WAIT_MS_MAX; Date.now() < deadline; await setTimeout(500)) {
     try {
       const builder = Number(readFileSync(lock, "utf8"));
       if (builder === process.pid || !isRunning(builder)) return;

@@ -1,11 +1,15 @@
 /** Data that each old release writes during the test. */
+import { existsSync } from "node:fs";
 import { test } from "vitest";
+import { SAMPLES } from "../../support/released-cache.ts";
 import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
-import { variants } from "../../support/soak.ts";
+import { SOAK, variants } from "../../support/soak.ts";
 import { writtenCluster } from "./old-data.ts";
 import { checkOldData } from "./old-data-checks.ts";
 
-const CASES = RELEASES.flatMap((release) => variants(["cft"], ["bft"]).map((mode) => ({ release, mode })));
+/** Where stored-data.test.ts covers every release, one is enough for the gate. */
+const WRITERS = SOAK || !existsSync(SAMPLES) ? RELEASES : RELEASES.slice(0, 1);
+const CASES = WRITERS.flatMap((release) => variants(["cft"], ["bft"]).map((mode) => ({ release, mode })));
 
 test.skipIf(MISSING).for(CASES)(
   `$mode data that $release writes opens whole${SKIPPED}`,

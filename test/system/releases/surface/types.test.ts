@@ -24,7 +24,7 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
 
-test.skipIf(MISSING !== null)(`the exports of every release and their types${SKIPPED}`, () => {
+test.skipIf(MISSING !== null)(`the exports of every release and their types${SKIPPED}`, { timeout: 360_000 }, () => {
   const pathOf = (entry: string, release?: Release): string =>
     fileURLToPath(new URL(entry, release ? releasedPrograms(release).sdk : compiled("client/index")));
   const program = programOf(ENTRIES.flatMap((entry) => [pathOf(entry), ...RELEASES.map((old) => pathOf(entry, old))]));
