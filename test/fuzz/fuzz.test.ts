@@ -9,7 +9,7 @@ const seeds = (count: number): number[] => Array.from({ length: count }, (_, at)
 
 test("executors take inputs at their boundaries", () => {
   let executed = 0;
-  for (const seed of seeds(30)) {
+  for (const seed of seeds(searched(30, 16))) {
     try {
       executed += fuzzExecutors(seed);
     } catch (cause) {

@@ -7,7 +7,7 @@ import { rights } from "../targeted/rights.ts";
 
 test("no command runs without the right to its keys, whatever breaks meanwhile", async () => {
   const counts: Record<string, number> = {};
-  for (let seed = 1; seed <= searched(12, 2); seed++) {
+  for (let seed = 1; seed <= searched(12, 4); seed++) {
     const plan = { ...drawOddPlan(seed), mallory: true, rights: true };
     const report = await runSeed({ seed, plan });
     expect(report.failure, `seed ${seed}`).toBeNull();

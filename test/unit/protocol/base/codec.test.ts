@@ -33,6 +33,7 @@ import {
 } from "../../../../protocol/ordering/request.ts";
 import { decodeResult, encodeCommand, encodeResult } from "../../../../protocol/store/commands.ts";
 import { decodeCommand } from "../../service/fixtures.ts";
+import { searched } from "../../../support/soak.ts";
 
 const bytes = (max: number) => fc.uint8Array({ maxLength: max });
 const digest = fc.uint8Array({ minLength: 32, maxLength: 32 }).map(latin1);
@@ -137,22 +138,22 @@ describe("messages between replicas", () => {
         const decoded = decodeMessage(input);
         if (!isRejection(decoded)) expect(plain(encodeMessage(decoded))).toEqual(plain(input));
       }),
-      { numRuns: 2_000 },
+      { numRuns: searched(2_000) },
     );
   });
 
   it("random bytes are a Rejection, never an exception", () => {
     fc.assert(
       fc.property(bytes(300), (input) => void decodeMessage(input)),
-      { numRuns: 5_000 },
+      { numRuns: searched(5_000) },
     );
     fc.assert(
       fc.property(bytes(300), (input) => void decodeClientFrame(input)),
-      { numRuns: 2_000 },
+      { numRuns: searched(2_000) },
     );
     fc.assert(
       fc.property(bytes(300), (input) => void decodeGatewayFrame(input)),
-      { numRuns: 2_000 },
+      { numRuns: searched(2_000) },
     );
   });
 });
@@ -195,7 +196,7 @@ describe("messages without text", () => {
         expect(plain(decode(short, bytes))).toEqual(plain(decode(general, bytes)));
         expect(plain(decode(short, bytes))).toEqual(plain(value));
       }),
-      { numRuns: 1_000 },
+      { numRuns: searched(1_000) },
     );
   });
 
@@ -218,7 +219,7 @@ describe("messages without text", () => {
         bytes[place] = byte;
         expect(verdict(short, bytes)).toEqual(verdict(general, bytes));
       }),
-      { numRuns: 5_000 },
+      { numRuns: searched(5_000) },
     );
   });
 
@@ -343,7 +344,7 @@ describe("fixed layouts", () => {
           expect(error).toBeInstanceOf(Malformed);
         }
       }),
-      { numRuns: 500 },
+      { numRuns: searched(500) },
     );
   });
 

@@ -12,6 +12,7 @@ import {
 import { jsonFaults } from "../../../../protocol/config/json-text.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { searched } from "../../../support/soak.ts";
 
 const text = '{\n  "name": "Zoë 世界 \u{1f600}",\n\n  "n": 1\n}\n';
 const utf16 = (of: string, order: "le" | "be"): Buffer => {
@@ -129,7 +130,7 @@ describe("what is no JSON", () => {
         const made = parts.join("");
         expect(jsonFaults(made).syntax === null, made).toBe(isJson(made));
       }),
-      { numRuns: 3_000 },
+      { numRuns: searched(3_000) },
     );
     fc.assert(
       fc.property(fc.json(), (json) => {

@@ -21,6 +21,7 @@ import {
   rootStatement,
 } from "../../../../protocol/ordering/image.ts";
 import { CLUSTER, someEntries, viewOfSize } from "../../archive/fixture.ts";
+import { searched } from "../../../support/soak.ts";
 
 const view = viewOfSize(4);
 const place = { instance: 9, digest: nodeCrypto.sha256(utf8("h(9)")), timestampMs: 17 };
@@ -72,7 +73,7 @@ describe("chunks", () => {
         const entries = malformedOr(() => decodeChunk(input));
         if (entries !== "malformed") expect(chunksOf(entries)).toEqual([Uint8Array.from(input)]);
       }),
-      { numRuns: 2_000 },
+      { numRuns: searched(2_000) },
     );
   });
 
@@ -84,7 +85,7 @@ describe("chunks", () => {
         if (damaged.length > 0) damaged[at % damaged.length] = byte;
         malformedOr(() => decodeChunk(damaged));
       }),
-      { numRuns: 1_000 },
+      { numRuns: searched(1_000) },
     );
   });
 

@@ -9,6 +9,7 @@ import { evidenceText, noteEvidence, parseEvidence } from "../../../../protocol/
 import { parseReceipt, receiptText } from "../../../../protocol/proofs/receipt.ts";
 import { EVERY_KEY } from "../../../../protocol/store/key-ranges.ts";
 import { Notary, outcomeOf, put, WRITER } from "./notary.ts";
+import { searched } from "../../../support/soak.ts";
 
 const seed = Number(process.env.QUORATE_FUZZ_SEED ?? 1);
 const scale = Number(process.env.QUORATE_FUZZ_SCALE ?? 1);
@@ -79,7 +80,7 @@ describe("parsers", () => {
     const property = fc.property(mutated(texts), (text) => {
       seen.add(outcomeOf(() => expect(again(text)).toBe(text)) === "accepted");
     });
-    fc.assert(property, { seed, numRuns: 2_000 * scale });
+    fc.assert(property, { seed, numRuns: searched(2_000) * scale });
     expect(seen.size).toBe(2);
   });
 
@@ -96,7 +97,7 @@ describe("parsers", () => {
       const text = receiptText({ text: noteText(note), signatures, values });
       expect(withRepaired(text, (found) => found)).toBe(text);
     });
-    fc.assert(property, { seed, numRuns: 200 * scale });
+    fc.assert(property, { seed, numRuns: searched(200) * scale });
   });
 
   it("let no changed file prove anything else, and no message has a byte of it that is not printable", () => {
@@ -113,7 +114,7 @@ describe("parsers", () => {
       expect(verdict.receipt).toMatchObject({ revision: 5n, timeMs: notary.keys().timeMs, signers: [0, 1, 2] });
       expect([[entry], [{ ...entry, value: null, valueBytes: null }]]).toContainEqual(verdict.receipt.entries);
     });
-    fc.assert(property, { seed, numRuns: 600 * scale });
+    fc.assert(property, { seed, numRuns: searched(600) * scale });
   });
 
   // With quadratic time in any of them, the test would run for hours.

@@ -7,6 +7,7 @@ import { SimulatedDisk } from "../../../simulation/disk.ts";
 import { storageContract } from "../contract.ts";
 import { appendAll, asAppend, at, codeOf, FOUNDING, historyOf } from "../history.ts";
 import { appliedAt, chunk, stateOf } from "../state-contract.ts";
+import { searched } from "../../../support/soak.ts";
 
 storageContract("simulated disk", async () => {
   const disk = new SimulatedDisk();
@@ -482,7 +483,7 @@ describe("a write lost in the middle (section 6)", () => {
         if (lost.damaged) found++;
         else if (!given.includes("reopen")) expect(lost.summary).toEqual(sound.summary);
       }),
-      { numRuns: 400 },
+      { numRuns: searched(400) },
     );
     expect(found).toBeGreaterThan(100);
   });
