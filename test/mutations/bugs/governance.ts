@@ -517,7 +517,7 @@ export const BUGS: readonly Mutation[] = [
     name: "console-trusts-the-role-in-a-key-file",
     breaks: "authorization",
     rule: "11: an administrator's key never enters the browser",
-    foundBy: "test/unit/apps/console/page-key.test.ts",
+    foundBy: "test/component/apps/console/page-key.test.ts",
     file: "apps/console/page-key.ts",
     find: '=== "client" && !administers',
     replace: '=== "client" || !administers',

@@ -9,10 +9,10 @@ import { connect as dialTls } from "node:tls";
 import { fileURLToPath } from "node:url";
 import { build } from "esbuild";
 import { expect, onTestFinished, test } from "vitest";
+import { type MadeCertificate, madeCertificate } from "../../component/network/certificates.ts";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { Program } from "../../support/programs.ts";
-import { type MadeCertificate, madeCertificate } from "../../unit/network/certificates.ts";
 
 const CHROMIUM = "/usr/bin/chromium";
 const SDK = fileURLToPath(new URL("../../../client/browser.ts", import.meta.url));

@@ -8,11 +8,11 @@ import { pathToFileURL } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import { connectAdministration } from "../../../client/index.ts";
 import { clusterFileText } from "../../../protocol/membership/cluster.ts";
+import { madeCertificate } from "../../component/network/certificates.ts";
 import { PROXY_WORKS, TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
-import { madeCertificate } from "../../unit/network/certificates.ts";
 
 function succeeding(options: Parameters<typeof run>[2], ...first: string[]) {
   return async (...args: string[]): Promise<string> => {

@@ -13,7 +13,7 @@ import {
 } from "../../../../server/network/links/handshake.ts";
 import { say } from "../../../../server/network/links/say.ts";
 import { FIRST_VOCABULARY, nonceOf, VOCABULARY, type Vocabulary } from "../../../../server/network/links/vocabulary.ts";
-import { CLUSTER, TcpHarness } from "./tcp-harness.ts";
+import { CLUSTER, TcpHarness } from "../../../component/network/links/tcp-harness.ts";
 
 const LENGTH_BYTES = 4;
 /** The nonce ends a HELLO. */

@@ -1,0 +1,112 @@
+/** What `kv ui` gives away, and to whom: the page, its policy, the client's keys, and the files that lead to them. */
+import { readFileSync, statSync } from "node:fs";
+import { expect, test } from "vitest";
+import type { ClusterAnswer } from "../../../../apps/console/api.ts";
+import type { Condition, LocalReplica } from "../../../../apps/console/conditions.ts";
+import { contentPolicy, openConsole } from "../../../../apps/console/console-server.ts";
+import { answerChange, findDevControl, openDevControl } from "../../../../apps/console/dev-control.ts";
+import { json } from "../../../../apps/console/guarded-server.ts";
+import { withoutWaiting } from "../../../../apps/console/status-reports.ts";
+import { chooseCluster } from "../../../../cli/input/globals.ts";
+import { writeCluster } from "../../../../cli/local/write-cluster.ts";
+import { openerOf, writeRedirect } from "../../../../cli/terminal/open-browser.ts";
+import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
+import { folderPerTest } from "../../../unit/cli/streams.ts";
+
+const folder = folderPerTest();
+
+const modeOf = (path: string): number => statSync(path).mode & 0o777;
+
+test("the policy lets the page connect to the replicas and to its own server only, and never make HTML from text", () => {
+  const policy = contentPolicy([{ host: "10.0.0.1", clientPort: 7000 }]);
+  const rules = policy.split("; ");
+  expect(rules).toContain("default-src 'none'");
+  expect(rules).toContain("script-src 'self'");
+  expect(rules).toContain("connect-src 'self' ws://10.0.0.1:7000");
+  expect(rules).toContain("frame-ancestors 'none'");
+  expect(rules).toContain("require-trusted-types-for 'script'");
+  expect(policy).not.toMatch(/unsafe|\*/);
+  // A policy cannot name an IPv6 address.
+  expect(contentPolicy([{ host: "fd00::1", clientPort: 7000 }])).toContain("connect-src 'self' ws:;");
+});
+
+test("the client's keys are only in the answer that needs the token", async () => {
+  const directory = folder.in("c");
+  const clients = "listed";
+  await writeCluster({ directory, replicas: 4, hosts: ["127.0.0.1"], basePort: 7_000, clients, signedRequests: false });
+  const identity = `${directory}/client.key`;
+  const cluster = chooseCluster({ cluster: `${directory}/cluster.json` });
+  const server = await openConsole({ cluster, identity, port: 0, follow: async () => {} });
+  try {
+    // The part after # is never sent, so it is in no log.
+    const [address = "", token = ""] = server.url.split("#");
+    expect(token).toBe(server.token);
+    expect((await fetch(`${address}api/cluster`)).status).toBe(401);
+    const answer = await fetch(`${address}api/cluster`, { headers: { Authorization: `Bearer ${token}` } });
+    const { keyFile } = (await answer.json()) as ClusterAnswer;
+    expect(keyFile).toBe(readFileSync(identity, "utf8"));
+    expect(answer.headers.get("content-security-policy")).toContain("ws://127.0.0.1:7000 ");
+  } finally {
+    await server.close();
+  }
+});
+
+test("a distant replica's report is not given up, and does not delay those of the others", async () => {
+  const asked: ((answer: StatusAnswer) => void)[] = [];
+  const ask = withoutWaiting(() => new Promise((resolve) => asked.push(resolve)), 1);
+  const address = { host: "far.example", adminPort: 7_002 };
+  const look = async () => (await ask({ id: 1, ...address }, { clusterId: "", timeoutMs: 5_000, asker: null })).problem;
+  expect([await look(), await look(), asked.length]).toEqual(["no answer in time", "no answer in time", 1]);
+  asked[0]?.({ replica: 1, ...address, status: null, problem: "the late answer" });
+  expect([await look(), await look(), await look()]).toEqual([
+    "the late answer",
+    "the late answer",
+    "no answer in time",
+  ]);
+  expect(asked).toHaveLength(2);
+});
+
+test("the browser gets the token through a file that only the user can read, not through an argument", () => {
+  const path = writeRedirect(folder.path, "http://127.0.0.1:7999/#secret");
+  expect(modeOf(path)).toBe(0o600);
+  expect(readFileSync(path, "utf8")).toContain("url=http://127.0.0.1:7999/#secret");
+  expect(openerOf({ env: {} }, "linux")).toBe(null);
+  expect(openerOf({ env: { DISPLAY: ":0" } }, "linux")).toBe("xdg-open");
+  expect(openerOf({ env: {} }, "darwin")).toBe("open");
+});
+
+test("kv ui finds the kv dev of its cluster by a file that only the user can read, and changes replicas through it", async () => {
+  const replicas: LocalReplica[] = [{ replica: 3, condition: "running", changing: false }];
+  const changed: [number, Condition][] = [];
+  const clusterPath = folder.in("cluster.json");
+  expect(findDevControl(clusterPath)).toBe(null);
+  const control = await openDevControl(folder.path, {
+    replicas,
+    change: async (replica, condition) => {
+      if (replica !== 3) throw new Error(`kv dev does not run replica ${replica}`);
+      changed.push([replica, condition]);
+    },
+  });
+  try {
+    expect(modeOf(folder.in("dev.json"))).toBe(0o600);
+    const found = findDevControl(clusterPath);
+    expect(await found?.replicas()).toEqual(replicas);
+    expect(await found?.change(3, "lying")).toMatchObject({ status: 200 });
+    expect(changed).toEqual([[3, "lying"]]);
+    expect(await found?.change(7, "lying")).toMatchObject({ status: 500, body: "kv dev does not run replica 7\n" });
+  } finally {
+    await control.close();
+  }
+  expect(findDevControl(clusterPath)).toBe(null);
+});
+
+test("a change of a replica needs its id and a known condition", async () => {
+  const change = async (replica: number, condition: Condition) => json({ replica, condition });
+  const ask = (body: string, { method = "POST", path = "/api/replicas/3" } = {}) =>
+    answerChange({ method, path, body: Buffer.from(body) }, change);
+  expect(await ask('{"condition":"cut off"}')).toEqual(json({ replica: 3, condition: "cut off" }));
+  expect(await ask('{"condition":"happy"}')).toMatchObject({ status: 400 });
+  expect(await ask("not JSON")).toMatchObject({ status: 400 });
+  expect(await ask('{"condition":"running"}', { method: "PUT" })).toMatchObject({ status: 404 });
+  expect(await ask('{"condition":"running"}', { path: "/api/replicas/x" })).toMatchObject({ status: 404 });
+});

@@ -1,0 +1,241 @@
+/** The routes of a mirror, its HTTP server, and the commands that read from it. */
+import { once } from "node:events";
+import { existsSync, readFileSync, writeFileSync } from "node:fs";
+import { connect, type Socket } from "node:net";
+import { text } from "node:stream/consumers";
+import { describe, expect, onTestFinished, test } from "vitest";
+import { type PublicOptions, servePublic, TEXT } from "../../../../apps/mirror/public-server.ts";
+import { answerOf } from "../../../../apps/mirror/routes.ts";
+import { hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
+import { parseReceipt, receiptText } from "../../../../protocol/proofs/receipt.ts";
+import { SignedStore, site } from "../../../unit/apps/mirror/signed-store.ts";
+import { kv, temporaryFolder } from "../../../unit/cli/streams.ts";
+import { Notary, WRITER } from "../../../unit/protocol/proofs/notary.ts";
+
+const SOON = { timeout: 60_000 };
+const ENTRIES = { "pub/a": "1", "pub/a b": "<script>", "pub/\xff": "3" };
+
+describe("routes", () => {
+  const store = new SignedStore(ENTRIES);
+  const answer = store.mirror();
+
+  test.each([
+    ["/get?key=pub/none", 200],
+    ["/any/base/get?key=pub%2Fa&other=1", 200],
+    ["/range", 200],
+    ["/range?from=pub/b&limit=99999", 200],
+    ["/value?key=pub/none", 404],
+    ["/", 404],
+    ["/get/", 404],
+    ["/get", 400],
+    ["/get?key", 400],
+    ["/get?key=pub/%f", 400],
+    ["/get?key=pub/a&key=pub/b", 400],
+    ["/get?key=pub/a&min=-1", 400],
+    ["/range?limit=0", 400],
+    ["/range?from=pub/b&to=pub/a", 400],
+    ["/get?key=private", 422],
+    ["/value?key=pub", 422],
+    ["/range?from=", 422],
+    ["/range?from=q", 422],
+    ["/range?to=q", 422],
+  ])("%s has status %i", (target, status) => {
+    expect(answer(target).status).toBe(status);
+  });
+
+  test("keys and bounds have at most 4 KiB", () => {
+    for (const route of ["/get?key=", "/range?from="])
+      expect(answer(`${route}pub/${"a".repeat(4_093)}`).status).toBe(400);
+  });
+
+  test("a plain value is never a page", () => {
+    expect(answer("/value?key=pub/a+b")).toMatchObject({
+      type: "application/octet-stream",
+      body: Buffer.from("<script>"),
+    });
+    expect(latin1(answer("/value?key=pub/%Ff").body)).toBe("3");
+  });
+
+  test("an answer is spelled like every receipt, also with an empty proof", () => {
+    for (const mirror of [answer, new SignedStore().mirror()]) {
+      const receipt = new TextDecoder().decode(mirror("/range").body);
+      expect(receiptText(parseReceipt(receipt))).toBe(receipt);
+    }
+  });
+
+  test("caches keep an answer until the next head is due, and none that is below min or a failure", () => {
+    const served = { ...store.served({ timeMs: 0 }), everyMs: 3_600_000 };
+    const kept = (target: string, everyMs = served.everyMs) => answerOf({ ...served, everyMs }, target).keepSeconds;
+    for (const target of ["/get?key=pub/a&min=1", "/range", "/value?key=pub/none", "/views?min=0"]) {
+      expect(Math.abs(kept(target) - 3_300), target).toBeLessThanOrEqual(300);
+    }
+    expect(kept("/range", 1)).toBe(1);
+    const never = ["/get?key=pub/a&min=2", "/value?key=pub/none&min=2", "/views?min=1", "/health", "/get", "/"];
+    expect(never.filter((target) => kept(target) > 0)).toEqual([]);
+  });
+});
+
+describe("the server", () => {
+  async function serving(options: Pick<PublicOptions, "answer"> & Partial<PublicOptions>) {
+    const server = await servePublic({ host: "127.0.0.1", port: 0, onError: () => {}, ...options });
+    onTestFinished(() => server.close());
+    const send = (requests: string): Socket => {
+      const socket = connect(Number(new URL(server.url).port), "127.0.0.1").on("error", () => {});
+      onTestFinished(() => void socket.destroy());
+      socket.write(requests);
+      return socket;
+    };
+    return { url: server.url, send };
+  }
+  const request = (path: string, more = ""): string => `GET ${path} HTTP/1.1\r\nHost: a\r\n${more}\r\n`;
+  const echo = (target: string) => ({ status: 200, type: TEXT, keepSeconds: 3, body: utf8(`<${target}>`) });
+
+  test("answers GET, HEAD and OPTIONS for any origin, and nothing else", async () => {
+    const { url } = await serving({ answer: echo });
+    const ask = async (method: string) => {
+      const response = await fetch(`${url}x`, { method });
+      return { status: response.status, ...Object.fromEntries(response.headers), body: await response.text() };
+    };
+    const always = { "access-control-allow-origin": "*", "x-content-type-options": "nosniff" };
+    const found = { status: 200, ...always, "cache-control": "public, max-age=3", "content-length": "4" };
+    expect(await ask("GET")).toMatchObject({ ...found, body: "</x>" });
+    expect(await ask("HEAD")).toMatchObject({ ...found, body: "" });
+    expect(await ask("OPTIONS")).toMatchObject({ status: 204, ...always, "access-control-allow-headers": "*" });
+    expect(await ask("PUT")).toMatchObject({ status: 405, allow: "GET, HEAD, OPTIONS", "cache-control": "no-store" });
+  });
+
+  test("outlives a defect, bytes that are no request, and takes the longest question", async () => {
+    const errors: unknown[] = [];
+    const answer = (target: string) => (target === "/bad" ? JSON.parse("") : echo(target));
+    const { url, send } = await serving({ answer, onError: (error) => errors.push(error) });
+    expect([(await fetch(`${url}bad`)).status, errors.length]).toEqual([500, 1]);
+    expect(await text(send("\x00\x01\r\n\r\n"))).toContain("400 Bad Request");
+    expect((await fetch(`${url}range?from=${"%FF".repeat(4_096)}&to=${"%FF".repeat(4_096)}`)).status).toBe(200);
+  });
+
+  test("answers pipelined requests in order, and drops a flood of them unanswered", async () => {
+    let answers = 0;
+    const { send } = await serving({ answer: (target) => ({ ...echo(target), keepSeconds: ++answers }) });
+    const few = await text(send(request("/1") + request("/2") + request("/3", "Connection: close\r\n")));
+    expect(few.match(/<.*?>/g)).toEqual(["</1>", "</2>", "</3>"]);
+    await new Promise((resolve) => send(request("/").repeat(500)).resume().on("close", resolve));
+    expect(answers).toBeLessThan(100);
+  });
+
+  test("drops the oldest reader that does not take its answer, when memory is short", async () => {
+    const body = Buffer.alloc(48 * 1024 * 1024);
+    const { send } = await serving({
+      answer: (target) => ({ ...echo(target), body }),
+      unsentBytesMax: body.length + 999,
+    });
+    const received = async (socket: Socket): Promise<number> => {
+      await new Promise((resolve) => socket.resume().on("close", resolve));
+      return socket.bytesRead;
+    };
+    const sockets: Socket[] = [];
+    for (const path of ["/old", "/new"]) {
+      const socket = send(request(path, "Connection: close\r\n"));
+      await once(socket, "readable");
+      sockets.push(socket);
+    }
+    const [old = 0, young = 0] = await Promise.all(sockets.map(received));
+    expect([old < body.length, young > body.length]).toEqual([true, true]);
+  });
+
+  test("lets timers run between costly answers", async () => {
+    const events: string[] = [];
+    const { send } = await serving({
+      answer(target) {
+        events.push("answer");
+        setTimeout(() => events.push("timer"));
+        Atomics.wait(new Int32Array(new SharedArrayBuffer(4)), 0, 0, 12);
+        return echo(target);
+      },
+    });
+    for (let reader = 0; reader < 5; reader++) send(request("/"));
+    await expect.poll(() => events, SOON).toHaveLength(10);
+    expect(events.join(" ")).not.toContain("answer answer");
+  });
+});
+
+describe("the commands", () => {
+  /** A folder with nothing but the cluster file. */
+  function reader({ file }: Notary) {
+    const folder = temporaryFolder();
+    onTestFinished(folder.remove);
+    const path = folder.in("cluster.json");
+    writeFileSync(path, JSON.stringify(file));
+    return { views: `${path}.views`, run: (...args: string[]) => kv([...args, "--cluster", path, "--timeout", "1h"]) };
+  }
+
+  test("kv get and kv range need only the cluster file", async () => {
+    const store = new SignedStore(ENTRIES);
+    const { run, views } = reader(store.notary);
+    const from = ["--mirror", (await site(store.mirror())).url, "--max-age", "1h"];
+    expect(await run("get", "pub/a", ...from)).toEqual({ code: 0, out: "1\n", err: "" });
+    expect(JSON.parse((await run("get", "pub/a", "-o", "json", ...from)).out)).toMatchObject({ writer: hex(WRITER) });
+    expect(await run("get", "pub/b", ...from)).toEqual({ code: 1, out: "", err: "kv: not found: pub/b\n" });
+    expect((await run("range", "--prefix", "pub/", "--limit", "2", ...from)).out).toBe("pub/a\t1\npub/a b\t<script>\n");
+    expect((await run("range", "--prefix", "pub/a ", "--keys-only", ...from)).out).toBe("pub/a b\n");
+    expect(await run("range", ...from)).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_MIRRORED]") });
+    expect(existsSync(views)).toBe(false);
+  });
+
+  test("a false answer has exit code 4 and an old one 3, unless another mirror answers", async () => {
+    const store = new SignedStore(ENTRIES);
+    const { run } = reader(store.notary);
+    const honest = store.mirror();
+    const [liar, old, good] = [
+      await site(() => honest("/get?key=pub/z")),
+      await site(store.mirror({ timeMs: 1 })),
+      await site(honest),
+    ];
+    const get = (...sites: { url: string }[]) =>
+      run("get", "pub/a", "--max-age", "1h", ...sites.flatMap(({ url }) => ["--mirror", url]));
+    expect(await get(liar)).toMatchObject({ code: 4, out: "", err: expect.stringContaining("[RECEIPT_INVALID]") });
+    expect(await get(old)).toMatchObject({ code: 3, out: "", err: expect.stringContaining("[STALE]") });
+    expect(await get(liar, good)).toMatchObject({
+      code: 0,
+      out: "1\n",
+      err: expect.stringContaining(`warning: mirror ${liar.url}`),
+    });
+  });
+
+  test("views are kept beside the cluster file, so later commands refuse old keys", async () => {
+    const store = new SignedStore(ENTRIES);
+    const { notary } = store;
+    const { run, views } = reader(notary);
+    const thief = await site(store.mirror());
+    notary.change((view) => notary.world.rotating(view, 0), Date.now() - 3_600_000);
+    const get = ({ url }: { url: string }) => run("get", "pub/a", "--max-age", "1h", "--mirror", url);
+    expect((await get(await site(store.mirror()))).code).toBe(0);
+    expect(hex(readFileSync(views))).toBe(hex(notary.views));
+    expect(await get(thief)).toMatchObject({ code: 4, err: expect.stringContaining("after the end of view 0") });
+    writeFileSync(views, "cut");
+    expect(await get(thief)).toMatchObject({ code: 2, err: expect.stringContaining("damaged") });
+  });
+
+  test.each([
+    ["get a --max-age 5s", "need --mirror"],
+    ["get a --mirror http://127.0.0.1/ --revision 3", "cannot be used with"],
+    ["range --mirror http://127.0.0.1/ --reverse", "cannot be used with"],
+    ["get a --mirror localhost:7300", "begins with http://"],
+    ["mirror", "--prefix"],
+    ["mirror --prefix pub/ --every 1500ms", "whole seconds"],
+    ["mirror --prefix pub/ --listen 7300", "127.0.0.1:7300"],
+    ["mirror --prefix pub/ --listen 127.0.0.1:0", "client.key does not exist"],
+  ])("kv %s is bad usage", async (line, message) => {
+    const ran = await reader(new Notary()).run(...line.split(" "));
+    expect(ran).toMatchObject({ code: 2, err: expect.stringContaining(message) });
+  });
+
+  test("kv mirror names a port in use, and crash mode", async () => {
+    const listen = ["mirror", "--prefix", "pub/", "--listen", new URL((await site(() => undefined)).url).host];
+    expect(await reader(new Notary()).run(...listen)).toMatchObject({
+      code: 2,
+      err: expect.stringContaining("[PORT_IN_USE]"),
+    });
+    const crash = await reader(new Notary({ n: 3, mode: "cft" })).run(...listen);
+    expect(crash).toMatchObject({ code: 4, err: expect.stringContaining("crash mode has no mirrors") });
+  });
+});

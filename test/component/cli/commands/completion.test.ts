@@ -1,0 +1,46 @@
+/** Completion, asked of real shells; a shell that is not installed is skipped. */
+import { execFileSync, spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { afterAll, beforeAll, expect, test } from "vitest";
+import { kv, temporaryFolder } from "../../../unit/cli/streams.ts";
+
+let folder: ReturnType<typeof temporaryFolder>;
+beforeAll(async () => {
+  folder = temporaryFolder();
+  for (const shell of ["bash", "zsh", "fish"]) {
+    writeFileSync(folder.in(shell), (await kv(["completion", shell])).out);
+  }
+});
+afterAll(() => folder.remove());
+
+const isHere = (shell: string): boolean => spawnSync(shell, ["-c", "true"]).status === 0;
+
+const CASES = [
+  ["kv cl", ["client", "client-key"]],
+  ["kv client gr", ["grant"]],
+  ["kv lease gr", ["grant"]],
+  ["kv watch --from", ["--from-revision"]],
+  ["kv client grant --read-", ["--read-hex"]],
+  ["kv get k --cons", ["--consistency"]],
+  ["kv --timeout 3s range --consistency l", ["linearizable", "local"]],
+  ["kv -o ra", ["raw"]],
+  ["kv put --if-", ["--if-absent", "--if-revision"]],
+] as const;
+
+test.each(CASES)("bash: %s", (line, expected) => {
+  const words = line.split(" ");
+  const script = `source ${folder.in("bash")}; COMP_WORDS=(${line}); COMP_CWORD=${words.length - 1}; _kv; echo "\${COMPREPLY[@]}"`;
+  const found = execFileSync("bash", ["-c", script], { encoding: "utf8" }).trim().split(/\s+/);
+  expect(found.sort()).toEqual([...expected].sort());
+});
+
+test.skipIf(!isHere("fish")).each(CASES)("fish: %s", (line, expected) => {
+  const script = `source ${folder.in("fish")}; complete -C '${line}'`;
+  const found = execFileSync("fish", ["--no-config", "-c", script], { encoding: "utf8" }).trim().split("\n");
+  expect(found.map((each) => each.split("\t")[0]).sort()).toEqual([...expected].sort());
+});
+
+test.skipIf(!isHere("zsh"))("zsh takes the script", () => {
+  const script = `source ${folder.in("zsh")}; print $_comps[kv]`;
+  expect(execFileSync("zsh", ["-f", "-c", script], { encoding: "utf8" })).toContain("_kv");
+});

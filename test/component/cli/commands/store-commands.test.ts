@@ -1,0 +1,218 @@
+/** The commands that need level 2, from their arguments to replicas, which are fake ones with the real service. */
+import { readFileSync, writeFileSync } from "node:fs";
+import { describe, expect, test, vi } from "vitest";
+import type { Network } from "../../../../client/admin/network.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { Kv } from "../../../../client/kv/kv.ts";
+import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
+import type { Service, ServiceState } from "../../../../server/service/contract.ts";
+import { KvService } from "../../../../server/service/kv-service.ts";
+import type { StoreHistory } from "../../../../server/service/store/contract.ts";
+import { STORE_LEVEL } from "../../../support/levels.ts";
+import { folderPerTest, kv as run, type testIo } from "../../../unit/cli/streams.ts";
+import { crypto, FakeCluster } from "../../../unit/client/fake-replicas.ts";
+import { serveWatches } from "../../../unit/client/fake-watches.ts";
+
+const folder = folderPerTest();
+
+/** The service at level 2. */
+class RaisedService extends KvService {
+  onBatch: () => void = () => undefined;
+
+  constructor(state: ServiceState) {
+    super(state, () => STORE_LEVEL);
+  }
+
+  override endBatch(): void {
+    super.endBatch();
+    this.onBatch();
+  }
+}
+
+/** Runs commands on a new cluster: at level 2, or at level 0. */
+function commandsOn(level: 0 | 2) {
+  const clock = systemClock();
+  if (level === 0) return commandsFor(new FakeCluster({ clock, n: 4 }));
+  const services: RaisedService[] = [];
+  const service = (state: ServiceState): Service => {
+    const raised = new RaisedService(state);
+    services.push(raised);
+    return raised;
+  };
+  const cluster = new FakeCluster({ clock, n: 4, service });
+  const [only] = services;
+  if (!only) throw new Error("the cluster has no service");
+  only.onBatch = serveWatches(cluster, () => only.history as StoreHistory);
+  return commandsFor(cluster);
+}
+
+function commandsFor(cluster: FakeCluster) {
+  writeFileSync(folder.in("cluster.json"), clusterFileText(cluster.file));
+  writeFileSync(folder.in("client.key"), keyFileText("client", newIdentity(crypto)), { mode: 0o600 });
+  const network: Network = { transport: cluster, fetch };
+  return (argv: readonly string[], options: Parameters<typeof testIo>[0] = {}) =>
+    run(["--cluster", folder.in("cluster.json"), "--timeout", "20s", ...argv], { ...options, network });
+}
+
+const LEASE = "00000000075bcd15";
+
+test.each([
+  [["get", "k", "--revision", "1"]],
+  [["range", "--revision", "1"]],
+  [["put", "k", "v", "--lease", LEASE]],
+  [["delete", "--prefix", "k"]],
+  [["history", "k"]],
+  [["count"]],
+  [["compact", "1"]],
+  [["retention", "show"]],
+  [["txn"]],
+  [["lease", "grant", "60"]],
+  [["lease", "keep", LEASE]],
+  [["lease", "revoke", LEASE]],
+  [["lease", "list"]],
+  [["lock", "name", "--", "no-such-program"]],
+  [["watch"]],
+  [["watch", "--", "no-such-program"]],
+])("below level 2, kv %j says so", async (argv) => {
+  const kv = commandsOn(0);
+  expect(await kv(argv, { stdin: "put k v" })).toEqual({
+    code: 4,
+    out: "",
+    err: "kv: the cluster is below level 2, which this call needs; raise it with kv view upgrade [LEVEL_TOO_LOW]\n",
+  });
+});
+
+describe("at level 2", () => {
+  test("the past can be read, counted and forgotten", async () => {
+    const kv = commandsOn(2);
+    for (const value of ["1", "2"]) await kv(["put", "a", value]);
+    await kv(["put", "b", "3"]);
+    expect(await kv(["get", "a", "--revision", "1"])).toEqual({ code: 0, out: "1\n", err: "" });
+    expect(await kv(["get", "b", "--revision", "2"])).toMatchObject({ code: 1, err: "kv: not found: b\n" });
+    expect((await kv(["range", "--revision", "2"])).out).toBe("a\t2\n");
+    expect((await kv(["count"])).out).toBe("2\n");
+    expect((await kv(["count", "--prefix", "b", "--revision", "2", "-o", "raw"])).out).toBe("0");
+    expect((await kv(["history", "a"])).out).toBe("2\tput\ta\t2\n1\tput\ta\t1\n");
+    expect((await kv(["history", "a", "--limit", "1", "--keys-only"])).out).toBe("2\tput\ta\n");
+    expect(await kv(["history", "none"])).toEqual({
+      code: 1,
+      out: "",
+      err: "kv: not found: no version of none is kept\n",
+    });
+    for (const _ of ["first", "again"]) {
+      expect((await kv(["compact", "2", "-o", "json"])).out).toBe('{"oldest":"2"}\n');
+    }
+    expect(await kv(["compact", "1"])).toEqual({
+      code: 4,
+      out: "",
+      err: "kv: the history before revision 2 is forgotten already, so revision 1 has none left [COMPACTED]\n",
+    });
+    expect(await kv(["retention", "show"])).toEqual({
+      code: 0,
+      out: "revisions 0 to 3 can be read\nkeep at most 3600 seconds of history, 1000000 changes, 1073741824 bytes\n",
+      err: "",
+    });
+    expect((await kv(["retention", "show", "-o", "json"])).out).toBe(
+      '{"oldest":"0","revision":"3","seconds":3600,"changes":1000000,"bytes":1073741824}\n',
+    );
+  });
+
+  test("keys are deleted by prefix", async () => {
+    const kv = commandsOn(2);
+    for (const key of ["a/1", "a/2", "b"]) await kv(["put", key, "x"]);
+    expect((await kv(["delete", "--prefix", "YS8=", "--base64"])).out).toBe("deleted 2 revision 4\n");
+    expect(await kv(["delete", "--prefix", "a/"])).toEqual({
+      code: 1,
+      out: "deleted 0 revision 4\n",
+      err: "kv: not found: no key begins with a/\n",
+    });
+    expect((await kv(["range", "--keys-only"])).out).toBe("b\n");
+  });
+
+  test("a transaction is executed, and its exit code tells whether the conditions held", async () => {
+    const kv = commandsOn(2);
+    const stdin = "if seat missing\nput seat Ada\nelse\nget seat";
+    expect(await kv(["txn"], { stdin })).toEqual({ code: 0, out: "succeeded revision 1\nput\tseat\t1\n", err: "" });
+    const second = await kv(["txn", "-o", "json"], { stdin });
+    expect({ ...second, out: JSON.parse(second.out) }).toEqual({
+      code: 4,
+      out: {
+        succeeded: false,
+        revision: "1",
+        results: [{ key: "seat", value: "Ada", createRevision: "1", modRevision: "1", version: 1 }],
+      },
+      err: "kv: a condition of the transaction did not hold\n",
+    });
+  });
+
+  test("a key lives as long as its lease", async () => {
+    const kv = commandsOn(2);
+    const { out: id } = await kv(["lease", "grant", "60", "-o", "raw"]);
+    expect(id).toMatch(/^[0-9a-f]{16}$/);
+    await kv(["put", "worker", "ready", "--lease", id]);
+    expect((await kv(["lease", "keep", id, "--once"])).out).toBe(`lease ${id} seconds 60\n`);
+    expect((await kv(["lease", "list", "-o", "json"])).out).toContain(`{"id":"${id}","seconds":60,"leftMs":`);
+    expect((await kv(["lease", "revoke", id])).out).toBe("deleted 1 revision 2\n");
+    expect((await kv(["get", "worker"])).code).toBe(1);
+    expect(await kv(["lease", "keep", id])).toEqual({
+      code: 4,
+      out: "",
+      err: `kv: there is no lease ${id}; if there was one, it is over [LEASE_NOT_FOUND]\n`,
+    });
+  });
+
+  test("a lease is kept until Ctrl-C, which ends the command with 0", async () => {
+    const kv = commandsOn(2);
+    const { out: id } = await kv(["lease", "grant", "3600", "-o", "raw"]);
+    const renewed = vi.spyOn(Kv.prototype, "renewLease");
+    const kept = kv(["lease", "keep", id]);
+    await vi.waitFor(() => expect(renewed).toHaveResolved(), { timeout: 20_000 });
+    renewed.mockRestore();
+    process.emit("SIGINT");
+    expect(await kept).toEqual({ code: 0, out: `lease ${id} seconds 3600\n`, err: "" });
+  });
+
+  test("a command runs with the lock, which is free afterwards", async () => {
+    const kv = commandsOn(2);
+    for (const code of [3, 0]) {
+      const script = `test "$KV_FENCING_NUMBER" -gt 0 && test "$KV_CLUSTER" = "$1" && exit ${code}`;
+      const argv = ["lock", "name", "--wait", "20s", "--", "sh", "-c", script, "sh", folder.in("cluster.json")];
+      expect(await kv(argv, { env: process.env })).toEqual({ code, out: "", err: "" });
+      expect((await kv(["count"])).out).toBe("0\n");
+    }
+  });
+
+  test("two commands that want the same lock run one after the other", async () => {
+    const kv = commandsOn(2);
+    const script = `echo begin >>"$1"; sleep 0.05; echo end >>"$1"`;
+    const argv = ["lock", "name", "--", "sh", "-c", script, "sh", folder.in("out")];
+    const ran = await Promise.all([kv(argv, { env: process.env }), kv(argv, { env: process.env })]);
+    expect(ran.map(({ code, err }) => ({ code, err }))).toEqual(Array(2).fill({ code: 0, err: "" }));
+    expect(readFileSync(folder.in("out"), "utf8")).toBe("begin\nend\nbegin\nend\n");
+  });
+
+  test("a watch with nothing after -- does not begin", async () => {
+    for (const argv of [["--"], ["--prefix", "a/", "--"], ["key", "--"]]) {
+      expect(await commandsOn(2)(["watch", ...argv])).toEqual({
+        code: 2,
+        out: "",
+        err: "kv: the command to run is missing; write it after --\n",
+      });
+    }
+  });
+
+  test("changes are handed over one after the other, from a revision on", async () => {
+    const kv = commandsOn(2);
+    for (const argv of ["put a/1 x", "put b x", "put a/2 y", "delete a/1"]) await kv(argv.split(" "));
+    // The command fails at the deletion, which ends the watch.
+    const script = `echo "$KV_REVISION $KV_CHANGE $KV_KEY $(cat)" >>"$1"; test "$KV_CHANGE" = put`;
+    const argv = ["watch", "--prefix", "a/", "--from-revision", "1", "--", "sh", "-c", script, "sh", folder.in("out")];
+    expect(await kv(argv, { env: process.env })).toEqual({
+      code: 1,
+      out: "",
+      err: "kv: the command ended with exit code 1 for a change of revision 4\n",
+    });
+    expect(readFileSync(folder.in("out"), "utf8")).toBe("1 put a/1 x\n3 put a/2 y\n4 delete a/1 \n");
+  });
+});

@@ -1,0 +1,172 @@
+/** `kv watch`: what it prints of each change, and the commands that it runs, which are real processes. */
+import { readFileSync } from "node:fs";
+import { resolve } from "node:path";
+import { describe, expect, test } from "vitest";
+import { handleChanges as handleUntil, runFor, type Watcher } from "../../../../cli/commands/watch.ts";
+import { changeJson, changeLine, type ShownChange } from "../../../../cli/terminal/change-text.ts";
+import { interruptible } from "../../../../cli/terminal/interrupt.ts";
+import { utf8 } from "../../../../protocol/base/bytes.ts";
+import { QuorateError } from "../../../../protocol/base/errors.ts";
+import { folderPerTest, testIo } from "../../../unit/cli/streams.ts";
+
+const folder = folderPerTest();
+
+const put = (key: string | Uint8Array, value: string | Uint8Array, revision = 15n): ShownChange => ({
+  type: "put",
+  keyBytes: typeof key === "string" ? utf8(key) : key,
+  value: typeof value === "string" ? utf8(value) : value,
+  revision,
+  createRevision: 12n,
+  version: 3n,
+});
+const quiet = { io: testIo(), wanted: {} };
+/** As the command runs it. */
+const handleChanges = async (kv: Watcher, options: Omit<Parameters<typeof handleUntil>[1], "asked">) =>
+  (await interruptible(({ asked }) => handleUntil(kv, { ...options, asked }))) ?? 0;
+const deletion = (key: string): ShownChange => ({ type: "delete", keyBytes: utf8(key), revision: 16n });
+
+/** Tells these changes, and then nothing until it is aborted. */
+function watcher(changes: readonly ShownChange[], onIdle: () => void = () => {}): Watcher & { asked: object[] } {
+  const asked: object[] = [];
+  return {
+    asked,
+    async *watch({ signal, ...wanted }) {
+      asked.push(wanted);
+      yield* changes;
+      const aborted = new Promise((_, reject) => {
+        const abort = () => reject(new QuorateError("ABORTED", "aborted by the caller's signal"));
+        if (signal.aborted) abort();
+        else signal.addEventListener("abort", abort);
+      });
+      onIdle();
+      await aborted;
+    },
+  };
+}
+
+describe("a change", () => {
+  test("is one line that cannot control a terminal", () => {
+    expect(changeLine(put("a", "x\ty\n\u001b[2J"))).toBe("15\tput\ta\tx\\ty\\n\\x1b[2J");
+    expect(changeLine(deletion("a\nb"))).toBe("16\tdelete\ta\\nb");
+  });
+
+  test("loses nothing in JSON", () => {
+    expect(JSON.parse(changeJson(put("a", "x")))).toEqual({
+      type: "put",
+      key: "a",
+      value: "x",
+      revision: "15",
+      createRevision: "12",
+      version: 3,
+    });
+    const odd = put(Uint8Array.of(0xff), Uint8Array.of(0, 0xfe));
+    expect(JSON.parse(changeJson(odd))).toMatchObject({ keyBase64: "/w==", valueBase64: "AP4=" });
+    expect(changeJson(deletion("a"))).toBe('{"type":"delete","key":"a","revision":"16"}');
+  });
+});
+
+describe("the watch", () => {
+  test("ends with 0 on Ctrl-C, and leaves no listener", async () => {
+    const before = process.listenerCount("SIGINT");
+    const seen: bigint[] = [];
+    const kv = watcher([put("a", "1", 3n), put("b", "2", 4n)], () => process.emit("SIGINT"));
+    const wanted = { prefix: utf8("p/"), fromRevision: 3n };
+    const code = await handleChanges(kv, {
+      ...quiet,
+      wanted,
+      handle: async ({ revision }) => {
+        seen.push(revision);
+        return 0;
+      },
+    });
+    expect({ code, seen, asked: kv.asked }).toEqual({ code: 0, seen: [3n, 4n], asked: [wanted] });
+    expect(process.listenerCount("SIGINT")).toBe(before);
+  });
+
+  test("ends with the exit code of a command that fails, before the next change", async () => {
+    const io = testIo();
+    const seen: bigint[] = [];
+    const handle = async ({ revision }: ShownChange): Promise<number> => {
+      seen.push(revision);
+      return 7;
+    };
+    const code = await handleChanges(watcher([put("a", "1", 3n), put("b", "2", 4n)]), { ...quiet, io, handle });
+    expect({ code, seen }).toEqual({ code: 7, seen: [3n] });
+    expect(io.err()).toBe("kv: the command ended with exit code 7 for a change of revision 3\n");
+  });
+
+  test("ends with 0 and without a word when Ctrl-C also ended the command", async () => {
+    const io = testIo();
+    const handle = async (): Promise<number> => {
+      process.emit("SIGINT");
+      return 130;
+    };
+    expect(await handleChanges(watcher([put("a", "1"), put("b", "2")]), { ...quiet, io, handle })).toBe(0);
+    expect(io.err()).toBe("");
+  });
+
+  test("ends with every other error", async () => {
+    const compacted = new QuorateError("COMPACTED", "gone");
+    const kv: Watcher = {
+      // biome-ignore lint/correctness/useYield: it fails at once
+      async *watch() {
+        throw compacted;
+      },
+    };
+    await expect(handleChanges(kv, { ...quiet, handle: async () => 0 })).rejects.toBe(compacted);
+  });
+});
+
+describe("a command for a change", () => {
+  const run = async (change: ShownChange, script: string, terminal = false) => {
+    const io = testIo({ terminal, env: { ...process.env, OUT: folder.in("out"), KV_VERSION: "inherited" } });
+    const words = ["sh", "-c", script];
+    const code = await runFor(change, { words, io, globals: { cluster: "other/cluster.json" } });
+    return { code, io };
+  };
+  const written = (): string => readFileSync(folder.in("out"), "utf8");
+
+  test("gets the change in its environment, and the value on standard input", async () => {
+    const script = `{ echo "$KV_CHANGE $KV_KEY $KV_REVISION $KV_CREATE_REVISION \${KV_VERSION-none} $KV_CLUSTER"; cat; } >"$OUT"`;
+    expect((await run(put("a b", "x\0y"), script)).code).toBe(0);
+    expect(written()).toBe(`put a b 15 12 3 ${resolve("other/cluster.json")}\nx\0y`);
+    expect((await run(deletion("$(id)"), script)).code).toBe(0);
+    expect(written()).toBe(`delete $(id) 16  none ${resolve("other/cluster.json")}\n`);
+  });
+
+  test("gets a key that no variable can hold with escapes, and exactly as base64", async () => {
+    const script = `printf '%s %s' "$KV_KEY" "$KV_KEY_BASE64" >"$OUT"`;
+    for (const [key, shown] of [
+      [Uint8Array.of(0x61, 0xff), "a\\xff"],
+      [utf8("a\0b"), "a\\x00b"],
+      [utf8("-é\n"), "-é\n"],
+    ] as const) {
+      await run(put(key, ""), script);
+      expect(written()).toBe(`${shown} ${Buffer.from(key).toString("base64")}`);
+    }
+  });
+
+  test("may end without reading a large value", async () => {
+    expect((await run(put("a", "x".repeat(1024 * 1024)), "exec true")).code).toBe(0);
+  });
+
+  test("cannot control a terminal with what it copies from the store", async () => {
+    const { io } = await run(put("a", "é\u001b[2J\n"), "cat; cat >&2 </dev/null; printf 'e\\033c\\303' >&2", true);
+    expect({ out: io.out(), err: io.err() }).toEqual({ out: "é\\x1b[2J\n", err: "e\\x1bc\ufffd" });
+  });
+
+  test("tells with its exit code how it ended", async () => {
+    expect((await run(put("a", ""), "exit 3")).code).toBe(3);
+    expect((await run(put("a", ""), "kill -TERM $$")).code).toBe(143);
+  });
+
+  test.each([
+    [false, "no-such-program\u001b", 127, /^kv: the command no-such-program\\x1b was not found\n/],
+    [true, "no-such-program", 127, /was not found/],
+    [false, "/", 126, /^kv: the command \/ cannot be started \(EACCES\)\n/],
+  ])("that cannot be started ends the watch (terminal: %s, %s)", async (terminal, word, code, line) => {
+    const io = testIo({ terminal, env: process.env });
+    expect(await runFor(put("a", "x"), { words: [word], io, globals: {} })).toBe(code);
+    expect(io.err()).toMatch(line);
+  });
+});

@@ -1,0 +1,254 @@
+/**
+ * Somebody on the way tries to make two ends that can encrypt talk in plain (protocol section 2, "Encryption", rules 4 and 5). Real
+ * links, gateways and clients, with a program between them on loopback.
+ */
+import { connect, createServer, type Socket } from "node:net";
+import { describe, expect, onTestFinished, test } from "vitest";
+import WebSocket, { WebSocketServer } from "ws";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { Connection } from "../../../../client/connections/connection.ts";
+import { Credentials } from "../../../../client/connections/credentials.ts";
+import { wsTransport } from "../../../../client/transports/transport-ws.ts";
+import { EMPTY } from "../../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../../protocol/base/errors.ts";
+import { newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import {
+  decodeClientFrame,
+  decodeGatewayFrame,
+  encodeHello,
+  encodeReply,
+  encodeRequestFrame,
+  encodeWelcome,
+  type Hello,
+} from "../../../../protocol/gateway/client-frames.ts";
+import { decodeRequest } from "../../../../protocol/ordering/request.ts";
+import { openGateway } from "../../../../server/network/gateway/gateway.ts";
+import { FakeClock, FakeCluster } from "../../../unit/client/fake-replicas.ts";
+import { Recorder } from "../../../unit/network/links/links-contract.ts";
+import { TcpHarness, until } from "./tcp-harness.ts";
+
+/** A HELLO of a link: its length, and its body. The nonce is at the end. */
+const LINK_HELLO_BYTES = 4 + 78;
+const NONCE_BYTES = 32;
+
+/** Replaces the nonce of the HELLO at the beginning of a stream by one of the first release, which cannot encrypt. */
+function aging(ages: boolean, pass: (chunk: Uint8Array) => void): (chunk: Uint8Array) => void {
+  let held: Buffer | null = ages ? Buffer.alloc(0) : null;
+  return (chunk) => {
+    if (held === null) return pass(chunk);
+    held = Buffer.concat([held, chunk]);
+    if (held.length < LINK_HELLO_BYTES) return;
+    const nonce = held.subarray(LINK_HELLO_BYTES - NONCE_BYTES, LINK_HELLO_BYTES);
+    nonce.set(nodeCrypto.random(NONCE_BYTES));
+    const all = held;
+    held = null;
+    pass(all);
+  };
+}
+
+interface Changes {
+  /** Of the replica that dials, and of the one that is dialled. */
+  readonly dialler: boolean;
+  readonly listener: boolean;
+}
+
+/** Sits on the way to this port. Returns its own port, and everything that it has seen. */
+async function betweenLinks(target: number, changes: Changes) {
+  const seen: Uint8Array[] = [];
+  const sockets: Socket[] = [];
+  const server = createServer((inbound) => {
+    const outbound = connect({ host: "127.0.0.1", port: target });
+    sockets.push(inbound, outbound);
+    for (const [from, to, ages] of [
+      [inbound, outbound, changes.dialler],
+      [outbound, inbound, changes.listener],
+    ] as const) {
+      const pass = aging(ages, (chunk) => to.write(chunk));
+      from.on("data", (chunk: Buffer) => {
+        seen.push(chunk);
+        pass(chunk);
+      });
+      from.on("error", () => to.destroy());
+      from.on("close", () => to.destroy());
+    }
+  });
+  await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
+  onTestFinished(() => {
+    for (const socket of sockets) socket.destroy();
+    server.close();
+  });
+  const address = server.address();
+  return { port: typeof address === "object" && address ? address.port : 0, seen };
+}
+
+describe("between two replicas", () => {
+  test.each<[string, Changes, boolean]>([
+    ["nothing is changed", { dialler: false, listener: false }, false],
+    ["the dialler looks old", { dialler: true, listener: false }, false],
+    ["the replica that is dialled looks old", { dialler: false, listener: true }, false],
+    ["both look old", { dialler: true, listener: true }, false],
+    ["both look old, and links must be encrypted", { dialler: true, listener: true }, true],
+  ])("%s: nothing is sent in plain", async (_name, changes, required) => {
+    const harness = new TcpHarness([0, 1]);
+    onTestFinished(() => harness.stop());
+    const [dialler, listener] = [new Recorder(), new Recorder()];
+    const dialled = await harness.start(1, listener);
+    const middle = await betweenLinks(harness.member(1).peerPort, changes);
+    const members = harness.members.map((one) => (one.id === 1 ? { ...one, peerPort: middle.port } : one));
+    const dials = await harness.start(0, dialler, { members });
+    if (required) for (const links of [dials, dialled]) links.requireEncryption();
+    const attacked = changes.dialler || changes.listener;
+    if (attacked) await until(() => dialler.faults.length + listener.faults.length >= 6, "several attempts");
+    else await until(() => dials.connected().length + dialled.connected().length === 2, "linked");
+    for (const links of [dials, dialled]) {
+      links.send(links === dials ? 1 : 0, Buffer.from("secret"));
+      links.flush();
+    }
+    if (!attacked) await until(() => dialler.messages.length + listener.messages.length === 2, "messages");
+    expect([...dialler.events, ...listener.events]).toEqual(attacked ? [] : ["+1", "+0"]);
+    expect(Buffer.concat(middle.seen).includes("secret")).toBe(false);
+    const codes = new Set([...dialler.codes(), ...listener.codes()]);
+    expect([...codes]).toEqual(attacked ? [required ? expect.stringMatching(/^LINK_(PLAIN|MAC)$/) : "LINK_MAC"] : []);
+  });
+});
+
+/** What somebody between a client and a gateway does with a frame of either: passes it on, changed or not, or drops it. */
+interface Attack {
+  fromGateway?(frame: Uint8Array): Uint8Array | null;
+  /** `answer` sends a frame to the client. */
+  fromClient?(frame: Uint8Array, answer: (frame: Uint8Array) => void): Uint8Array | null;
+}
+
+function changedHello(frame: Uint8Array, change: (hello: Hello) => Partial<Hello>): Uint8Array {
+  const hello = decodeGatewayFrame(frame);
+  return isRejection(hello) || hello.type !== "HELLO" ? frame : encodeHello({ ...hello, ...change(hello) });
+}
+
+const aged = (frame: Uint8Array): Uint8Array => changedHello(frame, () => ({ nonce: nodeCrypto.random(NONCE_BYTES) }));
+
+/** Answers like a gateway of the first release, without the keys of the replica. */
+function pretend(frame: Uint8Array, answer: (frame: Uint8Array) => void): null {
+  const decoded = decodeClientFrame(frame);
+  if (isRejection(decoded) || decoded.type === "AUTH") answer(encodeWelcome());
+  else if (decoded.type === "REQUEST") {
+    const { cluster, client, session, sequence, kind, digest } = decodeRequest(nodeCrypto, decoded.request);
+    const fields = { replica: 0, view: 0, session, sequence, kind, requestDigest: digest, status: "OK" } as const;
+    const result = { position: 0, resultDigest: nodeCrypto.sha256(EMPTY), body: "full", result: EMPTY } as const;
+    const key = nodeCrypto.macKey(new Uint8Array(32));
+    answer(encodeReply(nodeCrypto, key, { cluster, client }, { ...fields, ...result }));
+  }
+  return null;
+}
+
+async function betweenClient(target: number, attack: Attack) {
+  const seen: Uint8Array[] = [];
+  const server = new WebSocketServer({ port: 0, host: "127.0.0.1" });
+  const sockets: WebSocket[] = [];
+  server.on("connection", (client) => {
+    const gateway = new WebSocket(`ws://127.0.0.1:${target}/`);
+    sockets.push(client, gateway);
+    const early: Uint8Array[] = [];
+    gateway.on("message", (data: Buffer) => {
+      seen.push(data);
+      const passed = attack.fromGateway ? attack.fromGateway(Uint8Array.from(data)) : data;
+      if (passed) client.send(passed);
+    });
+    gateway.on("open", () => {
+      for (const frame of early.splice(0)) gateway.send(frame);
+    });
+    client.on("message", (data: Buffer) => {
+      seen.push(data);
+      const passed = attack.fromClient ? attack.fromClient(Uint8Array.from(data), (frame) => client.send(frame)) : data;
+      if (passed && gateway.readyState === WebSocket.OPEN) gateway.send(passed);
+      else if (passed) early.push(passed);
+    });
+    for (const [one, other] of [
+      [client, gateway],
+      [gateway, client],
+    ] as const) {
+      one.on("error", () => other.terminate());
+      one.on("close", () => other.terminate());
+    }
+  });
+  await new Promise((resolve) => server.once("listening", resolve));
+  onTestFinished(() => {
+    for (const socket of sockets) socket.terminate();
+    server.close();
+  });
+  return { port: (server.address() as { port: number }).port, seen };
+}
+
+describe("between a client that connects for the first time and a replica", () => {
+  test.each<[string, Attack, boolean]>([
+    ["everything is passed on", {}, true],
+    ["the gateway looks old", { fromGateway: aged }, false],
+    ["the gateway looks old, and its part is played", { fromGateway: aged, fromClient: pretend }, false],
+    ["the gateway's part is played", { fromClient: pretend }, false],
+    [
+      "the gateway seems to belong to another cluster",
+      { fromGateway: (frame) => changedHello(frame, () => ({ cluster: "c".repeat(32) as Hello["cluster"] })) },
+      false,
+    ],
+    [
+      "the gateway seems to be another replica",
+      { fromGateway: (frame) => changedHello(frame, ({ replica }) => ({ replica: replica + 1 })) },
+      false,
+    ],
+  ])("%s: the client sends no request in plain", async (_name, attack, succeeds) => {
+    const { cluster, replicas } = new FakeCluster({ clock: new FakeClock() });
+    const [replica] = replicas;
+    if (!replica) throw new Error("no replica");
+    const requests: string[] = [];
+    const gateway = await openGateway({
+      crypto: nodeCrypto,
+      cluster: cluster.id,
+      view: 0,
+      replica: 0,
+      identity: replica.identity,
+      listen: { host: "127.0.0.1", port: 0 },
+      events: {
+        admit: () => true,
+        timeMs: () => Date.now(),
+        onRequest: (_connection, _envelope, request) => requests.push(Buffer.from(request).toString()),
+        onClosed: () => undefined,
+        onFault: () => undefined,
+      },
+    });
+    onTestFinished(() => gateway.close());
+    const middle = await betweenClient(gateway.port, attack);
+    let ready = false;
+    let faults = 0;
+    const send = (): boolean => connection.send(encodeRequestFrame(Buffer.from("e"), Buffer.from("secret")));
+    const connection = new Connection({
+      place: { position: 0, view: 0, credentials: new Credentials(nodeCrypto, cluster, newIdentity(nodeCrypto)) },
+      member: { ...replica.member, clientPort: middle.port },
+      cluster: cluster.id,
+      crypto: nodeCrypto,
+      transport: wsTransport,
+      clock: systemClock(),
+      events: {
+        onReady: () => {
+          ready = true;
+        },
+        onReply: () => undefined,
+        onCollected: () => undefined,
+        onLeaderTold: () => undefined,
+        onLinks: () => "invalid",
+        onAddresses: () => undefined,
+        onFault: () => {
+          faults++;
+        },
+      },
+    });
+    onTestFinished(() => connection.close());
+    connection.open(1);
+    await until(() => ready || faults > 0, "the client connects, or gives up");
+    // The client may send a request only when it is ready.
+    expect([ready, send()]).toEqual([succeeds, succeeds]);
+    if (succeeds) await until(() => requests.length > 0, "the request");
+    expect(requests).toEqual(succeeds ? ["secret"] : []);
+    expect(connection.encrypted).toBe(succeeds);
+    expect(Buffer.concat(middle.seen).includes("secret")).toBe(false);
+  });
+});

@@ -1,0 +1,144 @@
+/** docs/monitoring/alerts.yml under promtool: which alerts fire in each situation, and that no others do. */
+import { spawnSync } from "node:child_process";
+import { writeFileSync } from "node:fs";
+import { fileURLToPath } from "node:url";
+import { expect, onTestFinished, test } from "vitest";
+import { temporaryFolder } from "../../unit/cli/streams.ts";
+
+const RULES = fileURLToPath(new URL("../../../docs/monitoring/alerts.yml", import.meta.url));
+const MISSING = spawnSync("promtool", ["--version"]).status === 0 ? null : "promtool is not installed";
+
+/** Series in the notation of promtool, one value a minute. A name without `quorate_`, and its labels, lead to its values. */
+type Replica = Readonly<Record<string, string>>;
+
+/** One value for five minutes, then another. */
+const turns = (before: number, after: number | "stale"): string =>
+  `${before}x4 ${after === "stale" ? after : `${after}x30`}`;
+const always = (value: number): string => `${value}x35`;
+const RISES = "0+2000x35";
+const STANDS = "0+2000x4 8000x30";
+
+function healthy(id: number): Replica {
+  const links = [0, 1, 2, 3]
+    .filter((peer) => peer !== id)
+    .map((peer) => [`replica_connected replica="${peer}"`, always(1)]);
+  return {
+    up: always(1),
+    ready: always(1),
+    quorum: always(3),
+    weak_quorum: always(2),
+    refuses_puts: always(0),
+    is_leader: always(id === 0 ? 1 : 0),
+    pending_requests: always(3),
+    instances_decided: RISES,
+    instances_executed: RISES,
+    ...Object.fromEntries(links),
+  };
+}
+
+function down(id: number): Replica {
+  const ended = Object.entries(healthy(id)).map(([name, values]) => [name, `${values.replace("x35", "x4")} stale`]);
+  return { ...Object.fromEntries(ended), up: turns(1, 0) };
+}
+
+const without = (...peers: number[]): Replica =>
+  Object.fromEntries(peers.map((peer) => [`replica_connected replica="${peer}"`, turns(1, 0)]));
+const IDLE: Replica = { pending_requests: always(0), instances_decided: STANDS, instances_executed: STANDS };
+const UNREADY: Replica = { ...IDLE, ready: turns(1, 0) };
+const fault = (code: string, values: string): Replica => ({
+  [`rejected_total source="message",from="2",code="${code}"`]: values,
+});
+const atFirst = (series: Replica) => (id: number) => (id === 0 ? series : {});
+
+/** What differs from a healthy replica, and all alerts that fire within twenty minutes. */
+const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, string]>> = {
+  "busy and healthy": [() => ({}), ""],
+  "idle and healthy": [() => IDLE, ""],
+  "a follower is down": [(id) => (id === 3 ? down(id) : without(3)), "ReplicaDown ReplicaDisconnected"],
+  "the leader of an idle cluster is down": [
+    (id) => (id === 0 ? down(id) : { ...IDLE, ...without(0) }),
+    "ReplicaDown ReplicaDisconnected",
+  ],
+  "Prometheus reaches only one replica": [(id) => (id < 3 ? down(id) : {}), "ReplicaDown"],
+  "two are down": [
+    (id) => (id > 1 ? down(id) : { ...UNREADY, ...without(2, 3) }),
+    "NoQuorum ReplicaDown ReplicaDisconnected ReplicaNotReady",
+  ],
+  "all are down": [down, "NoQuorum ReplicaDown"],
+  "all have left the discovery": [(id) => ({ ...down(id), up: turns(1, "stale") }), "TargetsGone"],
+  "two disks are lost": [() => UNREADY, "NoQuorum ReplicaNotReady"],
+  "one liar says that it is ready": [(id) => (id === 3 ? IDLE : UNREADY), "NoQuorum ReplicaNotReady"],
+  "an earlier release is split in halves": [
+    (id) => ({ ...IDLE, ready: "_", ...(id < 2 ? without(2, 3) : without(0, 1)) }),
+    "NoQuorum ReplicaDisconnected",
+  ],
+  "nobody leads": [() => ({ ...UNREADY, is_leader: always(0) }), "NoLeader NoQuorum ReplicaNotReady"],
+  "requests wait in vain": [() => ({ ...IDLE, pending_requests: always(3) }), "WritesStopped"],
+  "the former leader is cut off": [
+    (id) =>
+      id === 0
+        ? { ...UNREADY, ...without(1, 2, 3), pending_requests: always(3) }
+        : { ...without(0), is_leader: turns(0, id === 1 ? 1 : 0) },
+    "ReplicaBehind ReplicaDisconnected ReplicaNotReady",
+  ],
+  "a member is removed": [() => ({ 'replica_connected replica="4"': turns(1, "stale") }), ""],
+  "one replica claims to be far ahead": [atFirst({ instances_executed: always(1e9) }), ""],
+  "one disk is low": [atFirst({ refuses_puts: turns(0, 1), alarms: turns(0, 1) }), "Alarm"],
+  "all disks are low": [() => ({ refuses_puts: turns(0, 1) }), "PutsRefused"],
+  "the first false signature": [atFirst(fault("WRITE_SIGNATURE", "_x4 1x30")), "ReplicaMisbehaves"],
+  "a leader has crashed once": [() => fault("REQUEST_OVERDUE", "_x4 1x30"), ""],
+  "a leader is late again and again": [() => fault("SLOW_LEADER", "0+2x35"), "ReplicaMisbehaves"],
+  "a replica has signed two votes": [atFirst({ 'contradiction replica="2"': "_x4 1x30" }), "Contradiction"],
+  "states differ": [atFirst({ root_mismatches_total: turns(0, 1) }), "StatesDiffer"],
+  "leaders change often": [() => ({ regency_changes_total: "0+1x35" }), "LeaderChangesOften"],
+  "administrators move the leader often": [
+    () => ({ regency_changes_total: "0+1x35", leader_moves_total: "0+1x35" }),
+    "",
+  ],
+  "requests are refused": [atFirst({ 'requests_total result="busy"': RISES }), "TooManyRequests"],
+  "a disk is slow": [
+    atFirst({
+      'phase_seconds_bucket phase="journal",le="0.05"': always(0),
+      'phase_seconds_bucket phase="journal",le="1"': RISES,
+      'phase_seconds_bucket phase="journal",le="+Inf"': RISES,
+    }),
+    "DiskSlow",
+  ],
+  "a CPU is slow": [atFirst({ nodejs_eventloop_lag_p99_seconds: always(0.5) }), "CpuSlow"],
+  "a clock is behind": [atFirst({ clock_error_seconds: turns(0, -9) }), "ClockWrong"],
+  "lines of a log are lost": [atFirst({ log_lines_lost_total: turns(0, 9) }), "LogLinesLost"],
+};
+
+function seriesOf(id: number, replica: Replica): object[] {
+  return Object.entries(replica).flatMap(([key, values]) => {
+    const [name, labels = ""] = key.split(" ");
+    const series = `${name === "up" ? name : `quorate_${name}`}{job="quorate",instance="${id}",${labels}}`;
+    return labels === `replica="${id}"` ? [] : [{ series, values }];
+  });
+}
+
+test("each situation raises its alerts, and no others", ({ skip }) => {
+  skip(MISSING !== null, MISSING ?? "");
+  const tests = Object.entries(SITUATIONS).map(([name, [changes, alerts]]) => ({
+    name,
+    interval: "1m",
+    input_series: [0, 1, 2, 3].flatMap((id) => seriesOf(id, { ...healthy(id), ...changes(id) })),
+    promql_expr_test: [
+      {
+        expr: 'group by (alertname) (count_over_time(ALERTS{alertstate="firing"}[20m]))',
+        eval_time: "20m",
+        exp_samples: (alerts.match(/\w+/g) ?? []).map((alert) => ({
+          labels: `{alertname="Quorate${alert}"}`,
+          value: 1,
+        })),
+      },
+    ],
+  }));
+  const folder = temporaryFolder();
+  onTestFinished(folder.remove);
+  writeFileSync(folder.in("tests.json"), JSON.stringify({ rule_files: [RULES], evaluation_interval: "15s", tests }));
+  const { status, stdout, stderr } = spawnSync("promtool", ["test", "rules", folder.in("tests.json")], {
+    encoding: "utf8",
+  });
+  expect(status, stdout + stderr).toBe(0);
+});
