@@ -76,7 +76,10 @@ describe("writes", () => {
       for await (const { key } of kv.range(options)) keys.push(key);
       return keys;
     };
-    expect(await answerOf(clock, all({ limit: Number.POSITIVE_INFINITY, ...forEver }))).toEqual(["a", "b"]);
+    expect(await answerOf(clock, all({ limit: Number.POSITIVE_INFINITY, timeoutMs: forEver.timeoutMs }))).toEqual([
+      "a",
+      "b",
+    ]);
     const sent = cluster.replica(0).received.length;
     const text = "5000" as unknown as number;
     const wrong = [

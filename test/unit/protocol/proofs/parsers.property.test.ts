@@ -1,4 +1,4 @@
-/** Whatever a parser of proofs gets, it refuses it, or it accepts exactly what its writer writes. The seed is fixed. */
+/** Whatever a parser of proofs gets, it refuses it, or it accepts exactly what its writer writes. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { judgeFiles } from "../../../../client/proofs/judge-files.ts";
@@ -8,11 +8,8 @@ import { type Note, noteText, parseNote } from "../../../../protocol/proofs/note
 import { evidenceText, noteEvidence, parseEvidence } from "../../../../protocol/proofs/note-evidence.ts";
 import { parseReceipt, receiptText } from "../../../../protocol/proofs/receipt.ts";
 import { EVERY_KEY } from "../../../../protocol/store/key-ranges.ts";
-import { Notary, outcomeOf, put, WRITER } from "./notary.ts";
 import { searched } from "../../../support/soak.ts";
-
-const seed = Number(process.env.QUORATE_FUZZ_SEED ?? 1);
-const scale = Number(process.env.QUORATE_FUZZ_SCALE ?? 1);
+import { Notary, outcomeOf, put, WRITER } from "./notary.ts";
 
 const notary = new Notary();
 notary.change((view) => notary.world.rotating(view, 0));
@@ -80,7 +77,7 @@ describe("parsers", () => {
     const property = fc.property(mutated(texts), (text) => {
       seen.add(outcomeOf(() => expect(again(text)).toBe(text)) === "accepted");
     });
-    fc.assert(property, { seed, numRuns: searched(2_000) * scale });
+    fc.assert(property, { numRuns: searched(2_000) });
     expect(seen.size).toBe(2);
   });
 
@@ -97,7 +94,7 @@ describe("parsers", () => {
       const text = receiptText({ text: noteText(note), signatures, values });
       expect(withRepaired(text, (found) => found)).toBe(text);
     });
-    fc.assert(property, { seed, numRuns: searched(200) * scale });
+    fc.assert(property, { numRuns: searched(200) });
   });
 
   it("let no changed file prove anything else, and no message has a byte of it that is not printable", () => {
@@ -114,7 +111,7 @@ describe("parsers", () => {
       expect(verdict.receipt).toMatchObject({ revision: 5n, timeMs: notary.keys().timeMs, signers: [0, 1, 2] });
       expect([[entry], [{ ...entry, value: null, valueBytes: null }]]).toContainEqual(verdict.receipt.entries);
     });
-    fc.assert(property, { seed, numRuns: searched(600) * scale });
+    fc.assert(property, { numRuns: searched(600) });
   });
 
   // With quadratic time in any of them, the test would run for hours.
