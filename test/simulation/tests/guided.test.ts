@@ -1,9 +1,8 @@
 import { expect, it } from "vitest";
-import { searched } from "../../support/soak.ts";
 import { scoreOf } from "../danger.ts";
 import { GuidedSearch } from "../guided.ts";
 
-const RUNS = searched(60, 30);
+const RUNS = 60;
 
 it("a guided search keeps what leads into danger, and does the same again from the same seed", () => {
   const searches = [new GuidedSearch(7), new GuidedSearch(7)];

@@ -1,5 +1,5 @@
 /**
- * What only the gateway on a thread has to do (server/network/gateway/thread/). gateway-thread.long.test.ts checks that it follows the
+ * What only the gateway on a thread has to do (server/network/gateway/thread/). gateway-thread-contract.test.ts checks that it follows the
  * contract of all gateways.
  */
 
