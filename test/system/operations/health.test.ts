@@ -51,8 +51,8 @@ test.each(variants(["bft"], ["cft"]))(
 test("frozen replicas and lost disks are no quorum, and the last replica still gives its data", async () => {
   const cluster = await TestCluster.start(FAILOVER);
   const kv = await cluster.connect();
+  // The client stays open: closing it sends a request, and a replica whose requests wait for 10 s no longer counts as voting.
   await kv.put("kept", "1");
-  await kv.close();
   await allReady(cluster);
 
   for (const replica of [2, 3]) cluster.signal(replica, "SIGSTOP");

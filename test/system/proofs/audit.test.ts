@@ -40,80 +40,91 @@ function follower(cluster: TestCluster, archive: string): Program {
   return program;
 }
 
-test("an archive outlasts kills, a full disk and changes of members; older disks do not pass it", LONG, async () => {
-  const cluster = await TestCluster.start(FAILOVER);
-  const kv = commands(cluster);
-  const file = (name: string): string => join(cluster.folder, name);
-  const archive = file("archive");
-  const client = await cluster.connect({ timeoutMs: WAIT_MS });
-  const written: string[] = [];
-  const write = async (value = "v"): Promise<void> => {
-    const key = `key/${written.length}`;
-    await client.put(key, value);
-    written.push(key);
-  };
-  const logged = async (): Promise<unknown[]> =>
-    (await kv("audit", "log", archive, "--prefix", "key/", "--keys-only")).map(({ key }) => key);
+if (SOAK)
+  test("an archive outlasts kills, a full disk and changes of members; older disks do not pass it", LONG, async () => {
+    const cluster = await TestCluster.start(FAILOVER);
+    const kv = commands(cluster);
+    const file = (name: string): string => join(cluster.folder, name);
+    const archive = file("archive");
+    const client = await cluster.connect({ timeoutMs: WAIT_MS });
+    const written: string[] = [];
+    const write = async (value = "v"): Promise<void> => {
+      const key = `key/${written.length}`;
+      await client.put(key, value);
+      written.push(key);
+    };
+    const logged = async (): Promise<unknown[]> =>
+      (await kv("audit", "log", archive, "--prefix", "key/", "--keys-only")).map(({ key }) => key);
 
-  for (const replica of [0, 1]) {
+    for (const replica of [0, 1]) {
+      const running = follower(cluster, archive);
+      await running.line((line) => line.startsWith("following"), WAIT_MS);
+      const second = await cluster.kv(["audit", "follow", archive]);
+      expect(second).toMatchObject({ code: 2, stderr: expect.stringContaining("STORAGE_LOCKED") });
+      await cluster.kill(replica, "SIGKILL");
+      for (let count = 0; count < 5; count++) await write(randomBytes(100_000).toString("hex"));
+      await running.kill("SIGKILL");
+      await cluster.startOne(replica);
+      await cluster.agreement();
+    }
+
+    // A limit on the size of files cuts a write off, as a full disk does.
+    await write("x".repeat(900_000));
+    const once = [
+      process.execPath,
+      KV,
+      "--cluster",
+      cluster.clusterPath,
+      "audit",
+      "follow",
+      archive,
+      "--once",
+      ...WAIT,
+    ];
+    const full = spawnSync("bash", ["-c", 'trap "" XFSZ; ulimit -f 2500; exec "$@"', "bash", ...once], {
+      encoding: "utf8",
+    });
+    expect(full).toMatchObject({ status: 2, stderr: expect.stringContaining("cannot be written") });
+
     const running = follower(cluster, archive);
     await running.line((line) => line.startsWith("following"), WAIT_MS);
-    const second = await cluster.kv(["audit", "follow", archive]);
-    expect(second).toMatchObject({ code: 2, stderr: expect.stringContaining("STORAGE_LOCKED") });
-    await cluster.kill(replica, "SIGKILL");
-    for (let count = 0; count < 5; count++) await write(randomBytes(100_000).toString("hex"));
-    await running.kill("SIGKILL");
-    await cluster.startOne(replica);
+    await kv("init", "--rotate-key", join(cluster.home(2), "node.yaml"));
+    await kv("view", "rotate-key", join(cluster.home(2), "rotate.json"), "--yes");
+    await write();
+    await running.line((line) => line === "the cluster is in view 1", WAIT_MS);
+    expect(await running.kill("SIGTERM")).toMatchObject({ code: 0 });
+
+    await kv("put", "greeting", "hello", "--receipt", file("changes.receipt"));
+    await kv("receipt", "greeting", "--file", file("keys.receipt"));
+    await kv("audit", "follow", archive, "--once");
+    expect(await logged()).toEqual(written);
+    expect(await kv("audit", "check", archive, file("changes.receipt"), file("keys.receipt"))).toMatchObject([
+      { whole: true, view: 1, receipts: [{ verdict: "true" }, { verdict: "true" }] },
+    ]);
+    const log = [process.execPath, KV, "audit", "log", archive, "-o", "json", "--prefix", "key/"];
+    const cut = spawnSync("bash", ["-c", 'set -o pipefail; "$@" | head -c 8', "bash", ...log], { encoding: "utf8" });
+    expect(cut).toMatchObject({ status: 0, stdout: '{"type":', stderr: "" });
+    expect(readdirSync(archive).sort()).toEqual([".lock", "00000001.qlog"]);
+
+    const stopAll = () => cluster.killAll("SIGKILL");
     await cluster.agreement();
-  }
-
-  // A limit on the size of files cuts a write off, as a full disk does.
-  await write("x".repeat(900_000));
-  const once = [process.execPath, KV, "--cluster", cluster.clusterPath, "audit", "follow", archive, "--once", ...WAIT];
-  const full = spawnSync("bash", ["-c", 'trap "" XFSZ; ulimit -f 2500; exec "$@"', "bash", ...once], {
-    encoding: "utf8",
+    await stopAll();
+    for (const id of cluster.ids) cpSync(join(cluster.home(id), "data"), file(`older-${id}`), { recursive: true });
+    await cluster.startAll();
+    for (let count = 0; count < 5; count++) await write("lost");
+    await kv("audit", "follow", archive, "--once");
+    await client.close();
+    await stopAll();
+    for (const id of cluster.ids) {
+      rmSync(join(cluster.home(id), "data"), { recursive: true });
+      cpSync(file(`older-${id}`), join(cluster.home(id), "data"), { recursive: true });
+    }
+    await cluster.startAll();
+    const stopped = await cluster.kv(["audit", "follow", archive, "--once", ...WAIT], { timeoutMs: 2 * WAIT_MS });
+    expect(stopped).toMatchObject({ code: 4, stderr: expect.stringContaining("OTHER_HISTORY") });
+    const found = await cluster.kv(["audit", "log", archive, "--prefix", "key/", "--keys-only"]);
+    expect(found).toMatchObject({ code: 4, stdout: expect.stringContaining(`\t${written.at(-1)}\n`) });
   });
-  expect(full).toMatchObject({ status: 2, stderr: expect.stringContaining("cannot be written") });
-
-  const running = follower(cluster, archive);
-  await running.line((line) => line.startsWith("following"), WAIT_MS);
-  await kv("init", "--rotate-key", join(cluster.home(2), "node.yaml"));
-  await kv("view", "rotate-key", join(cluster.home(2), "rotate.json"), "--yes");
-  await write();
-  await running.line((line) => line === "the cluster is in view 1", WAIT_MS);
-  expect(await running.kill("SIGTERM")).toMatchObject({ code: 0 });
-
-  await kv("put", "greeting", "hello", "--receipt", file("changes.receipt"));
-  await kv("receipt", "greeting", "--file", file("keys.receipt"));
-  await kv("audit", "follow", archive, "--once");
-  expect(await logged()).toEqual(written);
-  expect(await kv("audit", "check", archive, file("changes.receipt"), file("keys.receipt"))).toMatchObject([
-    { whole: true, view: 1, receipts: [{ verdict: "true" }, { verdict: "true" }] },
-  ]);
-  const log = [process.execPath, KV, "audit", "log", archive, "-o", "json", "--prefix", "key/"];
-  const cut = spawnSync("bash", ["-c", 'set -o pipefail; "$@" | head -c 8', "bash", ...log], { encoding: "utf8" });
-  expect(cut).toMatchObject({ status: 0, stdout: '{"type":', stderr: "" });
-  expect(readdirSync(archive).sort()).toEqual([".lock", "00000001.qlog"]);
-
-  const stopAll = () => cluster.killAll("SIGKILL");
-  await cluster.agreement();
-  await stopAll();
-  for (const id of cluster.ids) cpSync(join(cluster.home(id), "data"), file(`older-${id}`), { recursive: true });
-  await cluster.startAll();
-  for (let count = 0; count < 5; count++) await write("lost");
-  await kv("audit", "follow", archive, "--once");
-  await client.close();
-  await stopAll();
-  for (const id of cluster.ids) {
-    rmSync(join(cluster.home(id), "data"), { recursive: true });
-    cpSync(file(`older-${id}`), join(cluster.home(id), "data"), { recursive: true });
-  }
-  await cluster.startAll();
-  const stopped = await cluster.kv(["audit", "follow", archive, "--once", ...WAIT], { timeoutMs: 2 * WAIT_MS });
-  expect(stopped).toMatchObject({ code: 4, stderr: expect.stringContaining("OTHER_HISTORY") });
-  const found = await cluster.kv(["audit", "log", archive, "--prefix", "key/", "--keys-only"]);
-  expect(found).toMatchObject({ code: 4, stdout: expect.stringContaining(`\t${written.at(-1)}\n`) });
-});
 
 if (SOAK)
   test("a log that is cut gives a gap; a restored cluster is audited from its founding", LONG, async () => {

@@ -2,18 +2,18 @@
 import { readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
-import { readIdentityFile } from "../../../client/files/identity-file.ts";
-import { knownChain } from "../../../client/files/known-cluster.ts";
-import { proposalFileText, withApproval } from "../../../client/governance/proposal-file.ts";
-import type { ProposalInfo } from "../../../client/index.ts";
-import { hex } from "../../../protocol/base/bytes.ts";
-import { nodeCrypto } from "../../../protocol/crypto/node.ts";
-import { type Proposal, proposalId } from "../../../protocol/governance/proposal.ts";
-import { encodeClientLimit } from "../../../protocol/ordering/settings.ts";
-import { TestCluster } from "../../support/cluster.ts";
-import { prepared } from "../../support/joining.ts";
-import { freeBasePort } from "../../support/ports.ts";
-import { type Ran, kv as run } from "../../unit/cli/streams.ts";
+import { readIdentityFile } from "../../client/files/identity-file.ts";
+import { knownChain } from "../../client/files/known-cluster.ts";
+import { proposalFileText, withApproval } from "../../client/governance/proposal-file.ts";
+import type { ProposalInfo } from "../../client/index.ts";
+import { hex } from "../../protocol/base/bytes.ts";
+import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { type Proposal, proposalId } from "../../protocol/governance/proposal.ts";
+import { encodeClientLimit } from "../../protocol/ordering/settings.ts";
+import { TestCluster } from "../support/cluster.ts";
+import { prepared } from "../support/joining.ts";
+import { freeBasePort } from "../support/ports.ts";
+import { type Ran, kv as run } from "../unit/cli/streams.ts";
 
 /** Two proposals whose ids begin with the same 4 digits, as a liar finds them. */
 function twins(cluster: string): Proposal[] {
