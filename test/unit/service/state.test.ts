@@ -103,7 +103,8 @@ describe("ValueCache", () => {
 test("an arena's copies do not overlap, whatever their sizes", () => {
   const arena = new Arena();
   const copies = Array.from({ length: 300 }, (_, index) => arena.copy(new Uint8Array((index * 37) % 5000).fill(index)));
-  for (const [index, copy] of copies.entries()) expect(Buffer.alloc((index * 37) % 5000, index).equals(copy)).toBe(true);
+  for (const [index, copy] of copies.entries())
+    expect(Buffer.alloc((index * 37) % 5000, index).equals(copy)).toBe(true);
 });
 
 test("one read command caches only its first values, so a large range does not displace the others", () => {

@@ -32,8 +32,8 @@ import {
   REQUEST_KINDS,
 } from "../../../../protocol/ordering/request.ts";
 import { decodeResult, encodeCommand, encodeResult } from "../../../../protocol/store/commands.ts";
-import { decodeCommand } from "../../service/fixtures.ts";
 import { searched } from "../../../support/soak.ts";
+import { decodeCommand } from "../../service/fixtures.ts";
 
 const bytes = (max: number) => fc.uint8Array({ maxLength: max });
 const digest = fc.uint8Array({ minLength: 32, maxLength: 32 }).map(latin1);

@@ -20,8 +20,8 @@ import {
   rootOf,
   rootStatement,
 } from "../../../../protocol/ordering/image.ts";
-import { CLUSTER, someEntries, viewOfSize } from "../../archive/fixture.ts";
 import { searched } from "../../../support/soak.ts";
+import { CLUSTER, someEntries, viewOfSize } from "../../archive/fixture.ts";
 
 const view = viewOfSize(4);
 const place = { instance: 9, digest: nodeCrypto.sha256(utf8("h(9)")), timestampMs: 17 };

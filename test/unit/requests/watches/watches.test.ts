@@ -3,8 +3,8 @@ import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { WATCH_CHANGES_MAX, WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../../protocol/base/limits.ts";
 import type { Rights } from "../../../../protocol/ordering/grants.ts";
-import { clientNamed, prefix, Reader, resultIn, told, type Wanted, WatchedStore, watchOf } from "./watching.ts";
 import { searched } from "../../../support/soak.ts";
+import { clientNamed, prefix, Reader, resultIn, told, type Wanted, WatchedStore, watchOf } from "./watching.ts";
 
 let replica: WatchedStore;
 let reader: Reader;

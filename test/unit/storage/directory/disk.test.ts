@@ -4,10 +4,10 @@ import { describe, expect, it } from "vitest";
 import type { QuorateError } from "../../../../protocol/base/errors.ts";
 import type { JournalRecord, Storage } from "../../../../storage/base/contract.ts";
 import { SimulatedDisk } from "../../../simulation/disk.ts";
+import { searched } from "../../../support/soak.ts";
 import { storageContract } from "../contract.ts";
 import { appendAll, asAppend, at, codeOf, FOUNDING, historyOf } from "../history.ts";
 import { appliedAt, chunk, stateOf } from "../state-contract.ts";
-import { searched } from "../../../support/soak.ts";
 
 storageContract("simulated disk", async () => {
   const disk = new SimulatedDisk();
