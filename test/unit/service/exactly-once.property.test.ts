@@ -175,7 +175,7 @@ test.each(LEVELS)("every answer, lookup and restart as the model has it, at leve
         expect([bench.executor.revision, bench.executor.clients]).toEqual([model.revision, model.clients.length]);
       }
     }),
-    { numRuns: searched(300) },
+    { numRuns: 300 },
   );
   // The stream met every rule; else the property says less than it seems to.
   const rules =

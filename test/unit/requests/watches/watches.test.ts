@@ -3,7 +3,6 @@ import fc from "fast-check";
 import { beforeEach, describe, expect, test } from "vitest";
 import { WATCH_CHANGES_MAX, WATCH_RANGES_MAX, WATCH_RANGES_TOTAL_MAX } from "../../../../protocol/base/limits.ts";
 import type { Rights } from "../../../../protocol/ordering/grants.ts";
-import { searched } from "../../../support/soak.ts";
 import { clientNamed, prefix, Reader, resultIn, told, type Wanted, WatchedStore, watchOf } from "./watching.ts";
 
 let replica: WatchedStore;
@@ -204,7 +203,7 @@ describe("what a watch is told", () => {
           else if (!connection.gone) expect(upTo).toBe(Math.max(revision, asked.after ?? 0));
         }
       }),
-      { numRuns: searched(300) },
+      { numRuns: 300 },
     );
     expect(answers).toBeGreaterThan(1_000);
     expect(ends).toBeGreaterThan(10);

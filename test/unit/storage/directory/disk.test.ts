@@ -4,7 +4,6 @@ import { describe, expect, it } from "vitest";
 import type { QuorateError } from "../../../../protocol/base/errors.ts";
 import type { JournalRecord, Storage } from "../../../../storage/base/contract.ts";
 import { SimulatedDisk } from "../../../simulation/disk.ts";
-import { searched } from "../../../support/soak.ts";
 import { storageContract } from "../contract.ts";
 import { appendAll, asAppend, at, codeOf, FOUNDING, historyOf } from "../history.ts";
 import { appliedAt, chunk, stateOf } from "../state-contract.ts";
@@ -483,7 +482,7 @@ describe("a write lost in the middle (section 6)", () => {
         if (lost.damaged) found++;
         else if (!given.includes("reopen")) expect(lost.summary).toEqual(sound.summary);
       }),
-      { numRuns: searched(400) },
+      { numRuns: 400 },
     );
     expect(found).toBeGreaterThan(100);
   });
