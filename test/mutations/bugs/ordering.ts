@@ -42,7 +42,7 @@ export const BUGS: readonly Mutation[] = [
     name: "sender-counted-twice",
     breaks: "safety",
     rule: "4.6: one vote per sender and kind",
-    foundBy: { suite: "core", seed: 59 },
+    foundBy: { suite: "core", seed: 221 },
     file: "server/consensus/state/votes.ts",
     find: "if (this.#votes.has(vote.sender)) return false;",
     replace: "",

@@ -195,7 +195,7 @@ export const BUGS: readonly Mutation[] = [
     name: "ordered-work-is-free",
     breaks: "availability",
     rule: "8: the work of ordered commands causes debts",
-    foundBy: { suite: "world", seed: 1235 },
+    foundBy: "test/unit/consensus/queue/debts.test.ts",
     file: "server/consensus/queue/debts.ts",
     find: "work && new Map(work)",
     replace: "work && new Map<Digest, number>()",

@@ -124,6 +124,7 @@ describe("debts for results", () => {
       [GREEDY, 20_000],
       [OTHER, 2_000],
     ]);
+    expect([...resultCosts([reply(0, 40_000)], EXECUTED, new Map([[GREEDY, 7]]))]).toEqual([[GREEDY, 10_007]]);
   });
 });
 
