@@ -174,7 +174,7 @@ export const BUGS: readonly Mutation[] = [
     name: "execution-before-durable",
     breaks: "durability",
     rule: "4.5: execution and replies wait for the own journal",
-    foundBy: { suite: "world", seed: 21 },
+    foundBy: { suite: "world", seed: 8 },
     file: "server/replica/execution.ts",
     find: "undefined && next.instance <= this.#durableUpTo",
     replace: "undefined",

@@ -69,7 +69,7 @@ export const BUGS: readonly Mutation[] = [
     name: "pointer-before-the-value-is-synced",
     breaks: "durability",
     rule: "6: a large value is synced before LevelDB points to it",
-    foundBy: { suite: "world", seed: 10 },
+    foundBy: "test/unit/storage/leveldb/split-store.test.ts",
     file: "storage/leveldb/value-files.ts",
     find: "await handle.sync();",
     replace: "",
