@@ -1,5 +1,4 @@
 /** TCP links for tests: members with fresh keys on loopback, started from the highest id down so that ports are known. */
-import { setTimeout as sleep } from "node:timers/promises";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -7,16 +6,13 @@ import type { Member, ReplicaId } from "../../../../protocol/ordering/view.ts";
 import type { LinkEvents, Links } from "../../../../server/network/base/contract.ts";
 import type { ChainPort } from "../../../../server/network/links/presentation.ts";
 import { type LinkLimits, openTcpLinks } from "../../../../server/network/links/tcp-links.ts";
+import { eventually } from "../../../support/eventually.ts";
 import type { LinksHarness } from "../../../unit/network/links/links-contract.ts";
 
 export const CLUSTER = latin1(new Uint8Array(32).fill(7)) as Digest;
 
 export async function until(condition: () => boolean, what: string): Promise<void> {
-  const giveUp = performance.now() + 20_000;
-  while (!condition()) {
-    if (performance.now() > giveUp) throw new Error(`never happened: ${what}`);
-    await sleep(5);
-  }
+  await eventually(() => Boolean(condition()), { what, timeoutMs: 20_000, everyMs: 5 });
 }
 
 export class TcpHarness implements LinksHarness {
