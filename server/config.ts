@@ -39,6 +39,7 @@ import {
 } from "../protocol/membership/address-list.ts";
 import { type Cluster, type ClusterFile, clusterOf, firstIssue } from "../protocol/membership/cluster.ts";
 import { decodeChain, VIEWS_SUFFIX } from "../protocol/membership/view-chain.ts";
+import { BANDWIDTH_MBIT_MIN } from "../protocol/ordering/progress.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../protocol/ordering/view.ts";
 import { areErased } from "./ports/erase-keys.ts";
 
@@ -106,6 +107,8 @@ export const nodeFileSchema = z.strictObject({
   workers: z.int().min(0).max(WORKERS_MAX).default(0),
   /** T. A request that has waited for T is forwarded to all replicas. After 2 T the replica asks for another leader. */
   requestTimeoutMs: z.int().min(50).max(600_000).default(1_000),
+  /** The lowest bandwidth of a site for which timeouts allow. A faulty leader can slow the cluster down to this. */
+  bandwidthMbitMin: z.number().min(0.1).max(100_000).default(BANDWIDTH_MBIT_MIN),
   /** With less free disk, commands that add to the state are refused with STORAGE_FULL. 0 disables the check. */
   diskReserveBytes: z.int().min(0).max(Number.MAX_SAFE_INTEGER).default(DISK_RESERVE_BYTES),
   /** P, the instances between two checkpoints. All replicas must have the same value. */
@@ -170,6 +173,7 @@ export interface ServerConfig {
   readonly logLevel: LogLevel;
   readonly workers: number;
   readonly requestTimeoutMs: number;
+  readonly bandwidthMbitMin?: number;
   readonly diskReserveBytes: number;
   readonly checkpointPeriod: number;
   readonly batch: { readonly requestsMax: number; readonly bytesMax: number };
@@ -241,6 +245,7 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
     logLevel: node.logLevel,
     workers: node.workers,
     requestTimeoutMs: node.requestTimeoutMs,
+    bandwidthMbitMin: node.bandwidthMbitMin,
     diskReserveBytes: node.diskReserveBytes,
     checkpointPeriod: node.checkpointPeriod,
     batch: node.batch,

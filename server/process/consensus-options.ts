@@ -11,7 +11,9 @@ const EXECUTION_LAG_MAX = 16;
 /** An empty replica that is further behind fetches a checkpoint instead of the whole log. */
 const EMPTY_LAG_MAX = 64;
 
-export function consensusOptions(config: Pick<ServerConfig, "batch" | "requestTimeoutMs">): ConsensusOptions {
+export function consensusOptions(
+  config: Pick<ServerConfig, "batch" | "requestTimeoutMs" | "bandwidthMbitMin">,
+): ConsensusOptions {
   return {
     batchRequestsMax: config.batch.requestsMax,
     batchBytesMax: Math.min(config.batch.bytesMax, BATCH_BYTES_MAX - 1024),
@@ -19,6 +21,7 @@ export function consensusOptions(config: Pick<ServerConfig, "batch" | "requestTi
     farUs: FAR_US,
     clockDriftMs: CLOCK_DRIFT_MS,
     requestTimeoutMs: config.requestTimeoutMs,
+    bandwidthMbitMin: config.bandwidthMbitMin,
     statusIntervalMs: STATUS_INTERVAL_MS,
     executionLagMax: EXECUTION_LAG_MAX,
     emptyLagMax: EMPTY_LAG_MAX,

@@ -6,6 +6,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
+import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { Request } from "../../protocol/ordering/request.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OpenStorage, Storage } from "../../storage/base/contract.ts";
@@ -33,6 +34,7 @@ export interface Peers {
 
 export interface LinkListener {
   onMessage(from: ReplicaId, message: Message | Rejection, bytes: number): void;
+  onProgress?(from: ReplicaId, progress: Progress): void;
   onConnected(peer: ReplicaId): void;
   onDisconnected(peer: ReplicaId): void;
 }

@@ -74,6 +74,7 @@ export function linksOptions(
         }
         listener.onMessage(from, message, payload.length);
       },
+      onProgress: (from, progress) => listener.onProgress?.(from, progress),
       onConnected: (peer) => {
         connected(peer, true);
         listener.onConnected(peer);

@@ -80,6 +80,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
           if (replica.core.behind) garbage?.passed(bytes);
           replica.onMessage(from, message);
         },
+        onProgress: (from, progress) => replica.input({ type: "progress", from, progress }),
         onConnected: (peer) => replica.onConnected(peer),
         onDisconnected: () => undefined,
       },

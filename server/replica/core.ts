@@ -267,6 +267,9 @@ export class Core {
         if (rejection) this.#context.emit({ type: "misbehaved", replica: input.from, code: rejection.code });
         return;
       }
+      case "progress":
+        this.#context.tell((part) => part.onProgress?.(input.from, input.progress));
+        return;
       case "request":
         this.#forwarding.add(input.request, input.envelope, input.replier);
         this.#relay.arrived(input.request);

@@ -291,7 +291,7 @@ export class Driver {
     this.guard(() => {
       // After an idle time the core would otherwise use the time of its last tick.
       const timed = !this.#timeKnown && this.#giveTime("time");
-      if (this.#step(input) || timed || !isVote(input)) {
+      if (this.#step(input) || timed || !(isVote(input) || input.type === "progress")) {
         if (advancesBallot(input) && this.core.voting && !this.#execution.due) this.#links?.flush();
         else this.schedule();
       }

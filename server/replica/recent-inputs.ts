@@ -16,7 +16,7 @@ export class RecentInputs {
   #next = 0;
 
   add(input: Input): void {
-    if (input.type === "tick" || input.type === "time") return;
+    if (input.type === "tick" || input.type === "time" || input.type === "progress") return;
     this.#inputs[this.#next++ % KEPT] = input.type === "message" ? named(input.from, input.message) : input.type;
   }
 

@@ -3,8 +3,9 @@
  * machine plays one member of the view; two machines may play the same one (`twins`): then a peer has a link to each, and
  * blocked paths decide whom it reaches.
  */
-import type { MessageType } from "../../protocol/ordering/messages.ts";
+
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import type { LinkFeature } from "../../server/network/base/contract.ts";
 import type { Vocabulary } from "../../server/network/links/vocabulary.ts";
 import { type Network, type Side, Stream } from "./network.ts";
 
@@ -97,7 +98,7 @@ export class LinkHub {
   }
 
   /** Do both ends of a standing link to this peer know this message? Where two machines play it, both of them must. */
-  knows(machine: number, peer: ReplicaId, type: MessageType): boolean {
+  knows(machine: number, peer: ReplicaId, type: LinkFeature): boolean {
     const standing = this.#pairsOf(machine).filter((pair) => {
       const side = sideOf(pair, machine);
       return pair.told[side] && pair.identities[1 - side] === peer;

@@ -1,6 +1,5 @@
 /** Real links with somebody in between who decides what leaves; all else goes through. */
-import type { MessageType } from "../../protocol/ordering/messages.ts";
-import type { Links } from "../../server/network/base/contract.ts";
+import type { LinkFeature, Links } from "../../server/network/base/contract.ts";
 
 export abstract class WrappedLinks implements Links {
   readonly port: number;
@@ -25,7 +24,7 @@ export abstract class WrappedLinks implements Links {
     return this.inner.connected();
   }
 
-  knows(peer: number, type: MessageType): boolean {
+  knows(peer: number, type: LinkFeature): boolean {
     return this.inner.knows(peer, type);
   }
 

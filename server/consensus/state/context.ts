@@ -8,6 +8,7 @@ import { assert } from "../../../protocol/base/errors.ts";
 import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Crypto, Signer } from "../../../protocol/crypto/contract.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
+import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../../protocol/ordering/view.ts";
 import { Clocks } from "./clocks.ts";
@@ -68,6 +69,7 @@ export class CoreContext {
   readonly wantsFirstBatch: boolean;
   readonly executedMs: () => number;
   readonly foundingUpgrades: readonly Request[];
+  readonly linkBytesPerSMin: number;
   #observes: boolean;
   readonly clocks: Clocks;
   listeners: readonly Listener[] = [];
@@ -98,6 +100,7 @@ export class CoreContext {
     this.wantsFirstBatch = options.wantsFirstBatch ?? false;
     this.executedMs = options.executedMs ?? (() => 0);
     this.foundingUpgrades = options.foundingUpgrades ?? [];
+    this.linkBytesPerSMin = linkBytesPerSMin(options.options, options.view);
     this.#observes = !memberOf(options.view, options.self);
     this.clocks = new Clocks({ view: options.view, toleranceMs: options.options.clockDriftMs / 2 });
   }

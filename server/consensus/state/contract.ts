@@ -10,6 +10,7 @@ import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import type { MessageFor } from "../../../protocol/ordering/message-routes.ts";
 import type { Certificate, Equivocation, Message, MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
@@ -47,6 +48,7 @@ export type ResultCosts = ReadonlyMap<Digest, number>;
 
 export type Input =
   | { readonly type: "message"; readonly from: ReplicaId; readonly message: MessageFor<"core"> }
+  | { readonly type: "progress"; readonly from: ReplicaId; readonly progress: Progress }
   /** Directly from its client, and authenticated (server/requests/intake.ts). */
   | { readonly type: "request"; readonly request: Request; readonly envelope: Uint8Array; readonly replier: number }
   /** `nowUs` is monotonic. */
@@ -172,6 +174,8 @@ export interface ConsensusOptions {
   readonly clockDriftMs: number;
   /** T: a pending request is forwarded after T, and its leader suspected after 2 T. */
   readonly requestTimeoutMs: number;
+  /** Timeouts allow for sites with this bandwidth. */
+  readonly bandwidthMbitMin?: number | undefined;
   readonly statusIntervalMs: number;
   /** Backpressure: no votes while more decided batches wait for execution. */
   readonly executionLagMax: number;

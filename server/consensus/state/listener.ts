@@ -2,6 +2,8 @@
  * The events that the parts of the core tell each other (`CoreContext.tell`). Each part takes those that concern it.
  * server/replica/core.ts lists the parts in the order in which they hear an event.
  */
+
+import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Proposal } from "./running-instance.ts";
 
@@ -17,6 +19,8 @@ export interface LedInstance {
 export interface Listener {
   /** Every 50 ms while anything is unfinished. */
   onTimers?(): void;
+  /** Part of a large message has arrived from a peer. */
+  onProgress?(from: ReplicaId, progress: Progress): void;
   /** A proposal was examined, or the signatures of its requests were verified. */
   onExamined?(proposal: Proposal): void;
   /** `led` is null if the batch came with a SYNC or from the log of others. */

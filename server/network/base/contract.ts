@@ -6,6 +6,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { CollectorHint } from "../../../protocol/gateway/capabilities.ts";
 import type { MessageType } from "../../../protocol/ordering/messages.ts";
+import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 
 /** Why bytes from a link were refused (fault-log.ts). */
@@ -18,6 +19,8 @@ export interface LinkFault {
 
 export interface LinkEvents {
   onMessage(from: ReplicaId, payload: Uint8Array): void;
+  /** Not called for a message's last piece, nor for peers of earlier releases. */
+  onProgress?(from: ReplicaId, progress: Progress): void;
   /** Messages that were queued before are lost, and must be sent again. */
   onConnected(peer: ReplicaId): void;
   onDisconnected(peer: ReplicaId): void;
@@ -26,7 +29,21 @@ export interface LinkEvents {
   onFault(fault: LinkFault): void;
 }
 
-/** Authenticated, ordered links to every other member. Messages are lost only when a link reconnects. */
+/** A message type, or flow control (links/paced-links.ts). */
+export type LinkFeature = MessageType | "PIECES";
+
+/** The bytes of messages since the links were opened, without framing. */
+export interface Traffic {
+  readonly sentBytes: number;
+  readonly receivedBytes: number;
+  /** What the link has been seen to carry in a round trip plus about 100 ms. Null without flow control. */
+  readonly windowBytes: number | null;
+}
+
+/**
+ * Authenticated links to every other member. Small messages may overtake large ones. Messages are lost only when a link
+ * reconnects, apart from outdated proposals (links/bulk-queue.ts).
+ */
 export interface Links {
   /** Queues a message for the next `flush`, or drops it while there is no link. */
   send(peer: ReplicaId, payload: Uint8Array): void;
@@ -39,11 +56,12 @@ export interface Links {
   /** Closes the link to an admitted replica, and allows no new one. */
   dismiss?(replica: ReplicaId): void;
   connected(): readonly ReplicaId[];
-  /** Both ends of the link know this message type; other types must not be sent. False while there is no link. */
-  knows(peer: ReplicaId, type: MessageType): boolean;
+  /** Both ends of the link know this feature; others must not be used. False while there is no link. */
+  knows(peer: ReplicaId, feature: LinkFeature): boolean;
   /** Closes plain links, and refuses new ones. Only early releases cannot encrypt. */
   requireEncryption(): void;
   queuedBytes(peer: ReplicaId): number;
+  traffic?(peer: ReplicaId): Traffic;
   close(): Promise<void>;
 }
 

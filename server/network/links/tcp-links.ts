@@ -10,13 +10,14 @@ import { HANDSHAKE_MS_MAX, LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/l
 import { hostPort } from "../../../protocol/config/host-name.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";
-import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
-import type { LinkEvents, Links } from "../base/contract.ts";
+import { realClock } from "../../ports/clock.ts";
+import type { LinkEvents, LinkFeature, Links } from "../base/contract.ts";
 import { type ListenAddress, listening } from "../base/listening.ts";
 import { Strangers } from "../base/strangers.ts";
 import { type LinkFaultCode, MESSAGE_BYTES_MAX } from "./frames.ts";
 import { type HandshakeContext, type PeerSecret, peerSecret, roleTowards } from "./handshake.ts";
+import { PacedLinks } from "./paced-links.ts";
 import { type ChainPort, present } from "./presentation.ts";
 import { TcpLink } from "./tcp-link.ts";
 import { nonceOf, VOCABULARY } from "./vocabulary.ts";
@@ -222,8 +223,8 @@ class TcpLinks implements Links {
     return ids.sort((a, b) => a - b);
   }
 
-  knows(peer: ReplicaId, type: MessageType): boolean {
-    return this.#slots.get(peer)?.link?.vocabulary.has(type) ?? false;
+  knows(peer: ReplicaId, feature: LinkFeature): boolean {
+    return this.#slots.get(peer)?.link?.vocabulary.has(feature) ?? false;
   }
 
   requireEncryption(): void {
@@ -382,7 +383,9 @@ function isSame(one: Member, other: Member): boolean {
  * @throws QuorateError PORT_IN_USE, CONFIG_INVALID (address), KEY_FILE_INVALID (see `peerSecret`)
  */
 export async function openTcpLinks(options: TcpLinksOptions): Promise<Links & { readonly port: number }> {
-  const links = new TcpLinks(options);
+  const paced = new PacedLinks(options.events, realClock);
+  const links = new TcpLinks({ ...options, events: paced.events });
+  paced.over(links);
   await links.open(options.listen);
-  return links;
+  return Object.assign(paced, { port: links.port });
 }

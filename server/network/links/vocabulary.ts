@@ -1,7 +1,7 @@
 /**
  * The *vocabulary* of a link: the message types that both ends know (protocol section 2, "Links"). The nonce of each
  * HELLO has 16 random bytes, 64 bits, and 8 bytes of a hash over both. A bit stands for a message number, and the last
- * one for encryption.
+ * two for flow control and encryption.
  *
  * Invariants:
  * 1. The first release ignores the content of nonces, and sends random ones. These have the right hash with a
@@ -13,9 +13,10 @@ import { latin1, utf8, writeLatin1 } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
 import { Writer } from "../../../protocol/base/layout.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
-import { MESSAGE_NUMBERS, type MessageType } from "../../../protocol/ordering/messages.ts";
+import { MESSAGE_NUMBERS } from "../../../protocol/ordering/messages.ts";
+import type { LinkFeature } from "../base/contract.ts";
 
-export type Vocabulary = ReadonlySet<MessageType>;
+export type Vocabulary = ReadonlySet<LinkFeature>;
 
 export const NONCE_BYTES = 32;
 const RANDOM_BYTES = 16;
@@ -24,28 +25,28 @@ const CHECK_BYTES = 8;
 /** The highest message number of the first release, whose nonces name none. */
 const FIRST_RELEASE_LAST = 22;
 
-/** No message has this number. */
+/** No message has these numbers. */
+const PIECES = 62;
 const ENCRYPTS = 63;
 
-const TYPES = Object.keys(MESSAGE_NUMBERS) as MessageType[];
+const BITS: Readonly<Record<LinkFeature, number>> = { ...MESSAGE_NUMBERS, PIECES };
+const TYPES = Object.keys(BITS) as LinkFeature[];
 assert(RANDOM_BYTES + NUMBERS_BYTES + CHECK_BYTES === NONCE_BYTES, "a nonce has room for all of it");
 assert(
-  TYPES.every((type) => MESSAGE_NUMBERS[type] < ENCRYPTS),
+  Object.values(MESSAGE_NUMBERS).every((number) => number < PIECES),
   "there is a bit for each message number",
 );
 
 /** Of this release. */
 export const VOCABULARY: Vocabulary = new Set(TYPES);
 /** Of every release. */
-export const FIRST_VOCABULARY: Vocabulary = new Set(
-  TYPES.filter((type) => MESSAGE_NUMBERS[type] <= FIRST_RELEASE_LAST),
-);
+export const FIRST_VOCABULARY: Vocabulary = new Set(TYPES.filter((type) => BITS[type] <= FIRST_RELEASE_LAST));
 
 /** `encrypts` is false only in tests that imitate an earlier release. */
 export function nonceOf(crypto: Crypto, vocabulary: Vocabulary, { encrypts } = { encrypts: true }): Uint8Array {
   const nonce = new Uint8Array(NONCE_BYTES);
   nonce.set(crypto.random(RANDOM_BYTES));
-  const numbers = [...vocabulary].map((type) => MESSAGE_NUMBERS[type]);
+  const numbers = [...vocabulary].map((type) => BITS[type]);
   for (const number of encrypts ? [...numbers, ENCRYPTS] : numbers) {
     const at = RANDOM_BYTES + (number >> 3);
     nonce[at] = (nonce[at] as number) | (1 << (number & 7));
@@ -70,7 +71,7 @@ function isChecked(crypto: Crypto, nonce: Uint8Array): boolean {
 
 function named(crypto: Crypto, nonce: Uint8Array): Vocabulary {
   if (!isChecked(crypto, nonce)) return FIRST_VOCABULARY;
-  return new Set(TYPES.filter((type) => hasBit(nonce, MESSAGE_NUMBERS[type])));
+  return new Set(TYPES.filter((type) => hasBit(nonce, BITS[type])));
 }
 
 function hasBit(nonce: Uint8Array, number: number): boolean {

@@ -1,0 +1,21 @@
+/** What timeouts need in order to tell a slow link from a dead peer (protocol section 5, "Slow links and disks"). */
+
+/** The messages that can be large. */
+export type BulkType = "PROPOSE" | "SYNC" | "BATCH" | "FORWARD" | "HISTORY" | "MANIFEST" | "CHUNK";
+
+/** `bytes` more of an unfinished message have arrived. Its content may still turn out to be invalid. */
+export interface Progress {
+  readonly type: BulkType;
+  readonly bytes: number;
+}
+
+/** The default of the setting `bandwidthMbitMin`. */
+export const BANDWIDTH_MBIT_MIN = 4;
+
+/** The lowest rate of a link for which timeouts allow: the links of a site share its bandwidth. */
+export function linkBytesPerSMin(
+  { bandwidthMbitMin = BANDWIDTH_MBIT_MIN }: { readonly bandwidthMbitMin?: number | undefined },
+  { n }: { readonly n: number },
+): number {
+  return (bandwidthMbitMin * 125_000) / Math.max(1, n - 1);
+}

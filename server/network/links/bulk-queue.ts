@@ -1,0 +1,111 @@
+/**
+ * The large messages for one connection, until the peer has acknowledged them (protocol section 2, "Flow control").
+ *
+ * Invariants
+ * 1. No message is queued while an equal one is queued or in flight.
+ * 2. Each lane is first in, first out, and the lanes take turns piece by piece.
+ * 3. Only the PROPOSE of a decided instance is ever dropped. The peer gets that batch from a log.
+ */
+import { latin1, sameBytes } from "../../../protocol/base/bytes.ts";
+import { bulkTypeOf, type Lane } from "./pieces.ts";
+import { SendWindow } from "./send-window.ts";
+
+/** Enough to tell messages apart: their instance, index, or client and sequence. */
+const KEY_BYTES = 128;
+/** A peer for which a PROPOSE waits this long cannot keep up with the writes. */
+const STALE_US = 10_000_000;
+/** The running instance, and an early proposal. */
+const UNDECIDED_MAX = 2;
+
+interface Queued {
+  readonly key: string;
+  readonly payload: Uint8Array;
+  readonly proposes: boolean;
+  readonly queuedUs: number;
+  sentBytes: number;
+}
+
+export interface Piece {
+  readonly lane: Lane;
+  /** Of the whole message. */
+  readonly size: number;
+  readonly bytes: Uint8Array;
+}
+
+export class BulkQueue {
+  readonly #window = new SendWindow();
+  readonly #lanes: readonly [Queued[], Queued[]] = [[], []];
+  readonly #byKey = new Map<string, Queued>();
+  readonly #inFlight: { readonly bytes: number; readonly completes: Queued | null }[] = [];
+  #nextLane: Lane = 0;
+  #proposals = 0;
+  #bytes = 0;
+
+  /** Queued or in flight. */
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  get windowBytes(): number {
+    return this.#window.bytes;
+  }
+
+  add(lane: Lane, payload: Uint8Array, nowUs: number): void {
+    const key = latin1(payload.subarray(0, KEY_BYTES));
+    const known = this.#byKey.get(key);
+    if (known && sameBytes(known.payload, payload)) return;
+    const queued: Queued = { key, payload, proposes: bulkTypeOf(payload) === "PROPOSE", queuedUs: nowUs, sentBytes: 0 };
+    this.#byKey.set(key, queued);
+    this.#lanes[lane].push(queued);
+    this.#bytes += payload.length;
+    if (queued.proposes) this.#proposals++;
+  }
+
+  /** Null if nothing waits, or the window is full. */
+  next(nowUs: number): Piece | null {
+    const room = this.#window.room(nowUs);
+    if (room === 0) return null;
+    this.#dropStale(nowUs);
+    const lane = this.#lanes[this.#nextLane].length > 0 ? this.#nextLane : other(this.#nextLane);
+    const [queued] = this.#lanes[lane];
+    if (!queued) return null;
+    this.#nextLane = other(lane);
+    const { payload, sentBytes } = queued;
+    const bytes = payload.subarray(sentBytes, sentBytes + room);
+    queued.sentBytes += bytes.length;
+    const isLast = queued.sentBytes === payload.length;
+    if (isLast) this.#shift(lane);
+    this.#inFlight.push({ bytes: bytes.length, completes: isLast ? queued : null });
+    this.#window.sent(bytes.length, nowUs);
+    return { lane, size: payload.length, bytes };
+  }
+
+  /** False if fewer pieces are in flight. */
+  acknowledged(count: number, nowUs: number): boolean {
+    if (count > this.#inFlight.length) return false;
+    for (const { bytes, completes } of this.#inFlight.splice(0, count)) {
+      this.#window.acknowledged(nowUs);
+      this.#bytes -= bytes;
+      if (completes) this.#byKey.delete(completes.key);
+    }
+    return true;
+  }
+
+  #dropStale(nowUs: number): void {
+    while (this.#proposals > UNDECIDED_MAX) {
+      const [first] = this.#lanes[0];
+      if (!first?.proposes || first.sentBytes > 0 || nowUs - first.queuedUs < STALE_US) return;
+      this.#shift(0);
+      this.#bytes -= first.payload.length;
+      this.#byKey.delete(first.key);
+    }
+  }
+
+  #shift(lane: Lane): void {
+    if (this.#lanes[lane].shift()?.proposes) this.#proposals--;
+  }
+}
+
+function other(lane: Lane): Lane {
+  return lane === 0 ? 1 : 0;
+}

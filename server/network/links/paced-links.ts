@@ -1,0 +1,184 @@
+/**
+ * Adds flow control to real or simulated links (protocol section 2, "Flow control"). Large messages travel in
+ * acknowledged pieces, so that all other messages overtake them and the receiver sees their progress. A peer of an
+ * earlier release gets whole messages, in order.
+ */
+import { LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Clock } from "../../ports/clock.ts";
+import type { LinkEvents, LinkFeature, Links, Traffic } from "../base/contract.ts";
+import { BulkQueue } from "./bulk-queue.ts";
+import type { LinkFaultCode } from "./frames.ts";
+import { Assembly, decodeRecord, encodeRecord, isRecord, type Lane, laneOf } from "./pieces.ts";
+
+type Timing = Pick<Clock, "nowUs" | "defer">;
+
+/** The state of one connection. */
+class Flow {
+  readonly queue = new BulkQueue();
+  readonly assemblies = [new Assembly(), new Assembly()] as const;
+  /** The header of the piece that comes next. */
+  header: { readonly lane: Lane; readonly size: number } | null = null;
+  unacknowledged = 0;
+}
+
+export class PacedLinks implements Links {
+  /** For the inner links. */
+  readonly events: LinkEvents;
+  readonly #outer: LinkEvents;
+  readonly #clock: Timing;
+  readonly #flows = new Map<ReplicaId, Flow>();
+  readonly #traffic = new Map<ReplicaId, { sentBytes: number; receivedBytes: number }>();
+  #inner!: Links;
+  #flushDue = false;
+
+  constructor(events: LinkEvents, clock: Timing) {
+    this.#outer = events;
+    this.#clock = clock;
+    this.events = {
+      onMessage: (from, payload) => this.#receive(from, payload),
+      onConnected: (peer) => {
+        if (this.#inner.knows(peer, "PIECES")) this.#flows.set(peer, new Flow());
+        events.onConnected(peer);
+      },
+      onDisconnected: (peer) => {
+        this.#flows.delete(peer);
+        events.onDisconnected(peer);
+      },
+      onUnreachable: (peer, last) => events.onUnreachable?.(peer, last),
+      onFault: (fault) => events.onFault(fault),
+    };
+  }
+
+  /** `inner` was opened with `events`, and has no connection yet. */
+  over(inner: Links): this {
+    this.#inner = inner;
+    return this;
+  }
+
+  send(peer: ReplicaId, payload: Uint8Array): void {
+    const flow = this.#flows.get(peer);
+    const lane = laneOf(payload);
+    if (!flow || lane === null) {
+      this.#transmit(peer, payload);
+      return;
+    }
+    flow.queue.add(lane, payload, this.#clock.nowUs());
+    if (flow.queue.bytes > LINK_QUEUE_BYTES_MAX) this.#fail(peer, "LINK_QUEUE");
+    else this.#pump(peer, flow);
+  }
+
+  flush(): void {
+    if (this.#flushDue) for (const [peer, flow] of this.#flows) this.#acknowledge(peer, flow);
+    this.#inner.flush();
+  }
+
+  /** True if anything was sent. */
+  #pump(peer: ReplicaId, { queue }: Flow): boolean {
+    let sent = false;
+    for (let piece = queue.next(this.#clock.nowUs()); piece; piece = queue.next(this.#clock.nowUs())) {
+      // Pieces in one frame would arrive together.
+      if (sent) this.#inner.flush();
+      this.#transmit(peer, encodeRecord({ type: "piece", lane: piece.lane, size: piece.size }));
+      this.#transmit(peer, piece.bytes);
+      sent = true;
+    }
+    return sent;
+  }
+
+  #acknowledge(peer: ReplicaId, flow: Flow): void {
+    if (flow.unacknowledged === 0) return;
+    this.#transmit(peer, encodeRecord({ type: "acknowledgement", count: flow.unacknowledged }));
+    flow.unacknowledged = 0;
+  }
+
+  #transmit(peer: ReplicaId, payload: Uint8Array): void {
+    if (this.#flows.has(peer) || this.#inner.knows(peer, "STATUS")) this.#counters(peer).sentBytes += payload.length;
+    this.#inner.send(peer, payload);
+  }
+
+  #receive(from: ReplicaId, payload: Uint8Array): void {
+    this.#counters(from).receivedBytes += payload.length;
+    const flow = this.#flows.get(from);
+    if (flow?.header) this.#onPiece(from, flow, flow.assemblies[flow.header.lane].add(flow.header.size, payload));
+    else if (flow && isRecord(payload)) this.#onRecord(from, flow, payload);
+    else this.#outer.onMessage(from, payload);
+  }
+
+  #onRecord(from: ReplicaId, flow: Flow, payload: Uint8Array): void {
+    const record = decodeRecord(payload);
+    if (record?.type === "piece") flow.header = record;
+    else if (!record || !flow.queue.acknowledged(record.count, this.#clock.nowUs())) this.#fail(from, "LINK_LENGTH");
+    else if (this.#pump(from, flow)) this.#flushSoon();
+  }
+
+  #onPiece(from: ReplicaId, flow: Flow, result: ReturnType<Assembly["add"]>): void {
+    flow.header = null;
+    flow.unacknowledged++;
+    this.#flushSoon();
+    if (result === null) this.#fail(from, "LINK_LENGTH");
+    else if ("type" in result) this.#outer.onProgress?.(from, result);
+    else this.#outer.onMessage(from, result);
+  }
+
+  /** An earlier `flush` takes the acknowledgements along, usually in the frame of a vote. */
+  #flushSoon(): void {
+    if (this.#flushDue) return;
+    this.#flushDue = true;
+    this.#clock.defer(() => {
+      this.flush();
+      this.#flushDue = false;
+    });
+  }
+
+  #fail(peer: ReplicaId, code: LinkFaultCode): void {
+    this.#inner.punish(peer, code);
+  }
+
+  #counters(peer: ReplicaId): { sentBytes: number; receivedBytes: number } {
+    let counters = this.#traffic.get(peer);
+    if (!counters) {
+      counters = { sentBytes: 0, receivedBytes: 0 };
+      this.#traffic.set(peer, counters);
+    }
+    return counters;
+  }
+
+  traffic(peer: ReplicaId): Traffic {
+    return { ...this.#counters(peer), windowBytes: this.#flows.get(peer)?.queue.windowBytes ?? null };
+  }
+
+  /** Pieces in the socket's queue are in both numbers, so they are not added. */
+  queuedBytes(peer: ReplicaId): number {
+    return Math.max(this.#flows.get(peer)?.queue.bytes ?? 0, this.#inner.queuedBytes(peer));
+  }
+
+  punish(peer: ReplicaId, code: string): void {
+    this.#inner.punish(peer, code);
+  }
+
+  admit(member: Member): void {
+    this.#inner.admit?.(member);
+  }
+
+  dismiss(replica: ReplicaId): void {
+    this.#inner.dismiss?.(replica);
+  }
+
+  connected(): readonly ReplicaId[] {
+    return this.#inner.connected();
+  }
+
+  knows(peer: ReplicaId, feature: LinkFeature): boolean {
+    return this.#inner.knows(peer, feature);
+  }
+
+  requireEncryption(): void {
+    this.#inner.requireEncryption();
+  }
+
+  close(): Promise<void> {
+    this.#flows.clear();
+    return this.#inner.close();
+  }
+}

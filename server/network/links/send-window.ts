@@ -1,0 +1,71 @@
+/**
+ * A delay-based congestion window for the pieces on one link (protocol section 2, "Flow control"). It keeps the link
+ * busy, with about 100 ms of data in front of a vote. TCP alone would put megabytes there, and Node.js cannot limit a
+ * socket's send buffer. A peer that acknowledges early or late affects only its own link.
+ */
+const KIB = 1024;
+const QUEUE_US = 100_000;
+/** Above 1, so that the window grows about as fast as TCP's over a long distance. */
+const ROUND_TRIPS = 1.5;
+const START_BYTES = 64 * KIB;
+const BYTES_MIN = 16 * KIB;
+const BYTES_MAX = 32 * KIB * KIB;
+/** The additive increase, with which links that share an uplink converge to equal shares. */
+const INCREASE_BYTES = 4 * KIB;
+/** Bounds for one acknowledgement, since a token bucket or a pause of either process distorts a sample. */
+const GROWTH_MAX = 4;
+const DECREASE_MAX = 3 / 4;
+const PIECES_PER_WINDOW = 4;
+const PIECE_BYTES_MIN = 8 * KIB;
+/** The receiver sees progress only piece by piece, even if the link suddenly slows down. */
+const PIECE_BYTES_MAX = 128 * KIB;
+/** After this time, the round trip is measured again on an idle link. After twice the time, the link is drained for that. */
+const ROUND_TRIP_KEPT_US = 5_000_000;
+
+interface Sample {
+  readonly bytes: number;
+  /** Including this piece. */
+  readonly inFlightBytes: number;
+  readonly sentUs: number;
+  readonly probes: boolean;
+}
+
+export class SendWindow {
+  #bytes = START_BYTES;
+  readonly #inFlight: Sample[] = [];
+  #inFlightBytes = 0;
+  #roundTripUs = Number.POSITIVE_INFINITY;
+  #probedUs = Number.NEGATIVE_INFINITY;
+
+  get bytes(): number {
+    return this.#bytes;
+  }
+
+  /** The largest piece that may be sent now, or 0. */
+  room(nowUs: number): number {
+    const drains = this.#inFlightBytes > 0 && nowUs - this.#probedUs > 2 * ROUND_TRIP_KEPT_US;
+    if (drains || this.#inFlightBytes >= this.#bytes) return 0;
+    return Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES_MIN, Math.floor(this.#bytes / PIECES_PER_WINDOW)));
+  }
+
+  sent(bytes: number, nowUs: number): void {
+    const probes = this.#inFlightBytes === 0 && nowUs - this.#probedUs > ROUND_TRIP_KEPT_US;
+    if (probes) this.#probedUs = nowUs;
+    this.#inFlightBytes += bytes;
+    this.#inFlight.push({ bytes, inFlightBytes: this.#inFlightBytes, sentUs: nowUs, probes });
+  }
+
+  /** The oldest piece has arrived. */
+  acknowledged(nowUs: number): void {
+    const sample = this.#inFlight.shift();
+    if (!sample) return;
+    this.#inFlightBytes -= sample.bytes;
+    const tookUs = Math.max(1, nowUs - sample.sentUs);
+    this.#roundTripUs = sample.probes ? tookUs : Math.min(this.#roundTripUs, tookUs);
+    const factor = Math.min(GROWTH_MAX, (ROUND_TRIPS * this.#roundTripUs + QUEUE_US) / tookUs);
+    const fitting = sample.inFlightBytes * factor + INCREASE_BYTES;
+    // A quick sample is only a lower bound: there may have been little to send.
+    const least = factor < 1 ? this.#bytes * DECREASE_MAX : this.#bytes;
+    this.#bytes = Math.min(BYTES_MAX, Math.max(BYTES_MIN, least, fitting));
+  }
+}
