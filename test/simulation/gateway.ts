@@ -31,6 +31,10 @@ const GATEWAY = 1;
 /** How a client's stack names a connection that broke. */
 const BROKEN = { code: 1006, reason: "" };
 
+function bytesOf(packet: Packet): number {
+  return packet instanceof Uint8Array ? packet.length : 0;
+}
+
 export interface GatewayPort {
   readonly machine: number;
   /** The id of the view that its replica is in, and the links from a view on. */
@@ -56,6 +60,8 @@ export interface GatewayPort {
 
 /** The gateways that listen, by machine. */
 export class GatewayHub {
+  /** What all clients have sent and received. */
+  readonly bytes = { up: 0, down: 0 };
   readonly #network: Network;
   readonly #cluster: Cluster;
   readonly #crypto: Crypto;
@@ -126,6 +132,7 @@ export class GatewayHub {
       stream = gateway.accept(this.#network, client, {
         receive: (packet) => {
           if (closed) return;
+          this.bytes.down += bytesOf(packet);
           if (packet instanceof Uint8Array) events.onFrame(copyOf(packet));
           else {
             stream?.end(CLIENT, { linger: true });
@@ -136,10 +143,14 @@ export class GatewayHub {
       });
     });
     return {
-      send(frame) {
-        if (!closed) stream?.send(CLIENT, frame);
+      send: (frame) => {
+        if (closed) return;
+        this.bytes.up += frame.length;
+        stream?.send(CLIENT, frame);
       },
-      queuedBytes: 0,
+      get queuedBytes() {
+        return stream?.queuedBytes(CLIENT) ?? 0;
+      },
       encrypted: true,
       close() {
         if (closed) return;
@@ -212,6 +223,7 @@ export class SimulatedGateway implements Gateway {
     const stream: Stream<Packet> = new Stream<Packet>(network, {
       ends: [client, machine],
       lossy: false,
+      bytesOf,
       handlers: [
         theirs,
         {
@@ -228,7 +240,9 @@ export class SimulatedGateway implements Gateway {
     this.#streams.add(stream);
     const carrier: Carrier = {
       remote: `client ${client}`,
-      queuedBytes: 0,
+      get queuedBytes() {
+        return stream.queuedBytes(GATEWAY);
+      },
       together: null,
       send(frame) {
         stream.send(GATEWAY, frame);

@@ -41,6 +41,7 @@ const REDIAL_US = { min: 5_000, max: 300_000 };
 const ACCEPT_US_MAX = 2_000;
 
 export class LinkHub {
+  onSent: (machine: number, peer: ReplicaId, payload: Uint8Array) => void = () => undefined;
   readonly #network: Network;
   /** By machine. */
   readonly #pairs: Pair[][];
@@ -112,9 +113,20 @@ export class LinkHub {
     for (const pair of this.#pairsOf(machine)) {
       const side = sideOf(pair, machine);
       if (!pair.told[side] || pair.identities[1 - side] !== peer) continue;
-      if (this.#network.profile.lossChance > 0) for (const payload of payloads) pair.stream?.send(side, [payload]);
+      for (const payload of payloads) this.onSent(machine, peer, payload);
+      const singly = this.#network.profile.lossChance > 0 || this.#network.bandwidth.limits(...pair.machines);
+      if (singly) for (const payload of payloads) pair.stream?.send(side, [payload]);
       else pair.stream?.send(side, payloads);
     }
+  }
+
+  queuedBytes(machine: number, peer: ReplicaId): number {
+    let bytes = 0;
+    for (const pair of this.#pairsOf(machine)) {
+      const side = sideOf(pair, machine);
+      if (pair.identities[1 - side] === peer) bytes += pair.stream?.queuedBytes(side) ?? 0;
+    }
+    return bytes;
   }
 
   /** Ends the links of this machine that are not encrypted; `#dial` makes no new ones. */
@@ -179,6 +191,7 @@ export class LinkHub {
       ends: pair.machines,
       handlers: [endOf(0), endOf(1)],
       lossy: true,
+      bytesOf: (payloads) => payloads.reduce((sum, { length }) => sum + length, 0),
     });
     pair.stream = stream;
     const { scheduler, trace } = this.#network;

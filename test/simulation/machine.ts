@@ -527,7 +527,7 @@ export class Machine {
       connected: () => links.connected(this.number),
       knows: (peer, type) => links.knows(this.number, peer, type),
       requireEncryption: () => links.requireEncryption(this.number),
-      queuedBytes: () => 0,
+      queuedBytes: (peer) => links.queuedBytes(this.number, peer),
       close: async () => {
         if (alive()) links.detach(this.number, { linger: true });
         open = false;

@@ -4,6 +4,8 @@
  * at the end of the stream, what was sent into a blocked path arrives when it opens. A lossy profile goes beyond TCP: single
  * packets vanish, double and overtake each other on streams that allow it.
  */
+
+import { Bandwidth, Flow } from "./bandwidth.ts";
 import type { Scheduler } from "./scheduler.ts";
 import type { Trace } from "./trace.ts";
 
@@ -59,6 +61,8 @@ interface AnyStream {
 export class Network {
   readonly scheduler: Scheduler;
   readonly trace: Trace;
+  /** Unlimited by default. Healing does not change it. */
+  readonly bandwidth: Bandwidth;
   profile: Profile = CALM;
   /** One-way, beside what the profile draws. Healing does not change it. */
   distanceUs: (from: Endpoint, to: Endpoint) => number = () => 0;
@@ -74,6 +78,7 @@ export class Network {
   constructor(options: { scheduler: Scheduler; trace: Trace; endpoints: number }) {
     this.scheduler = options.scheduler;
     this.trace = options.trace;
+    this.bandwidth = new Bandwidth(options.scheduler);
     this.#size = options.endpoints;
     this.#blocks = new Uint8Array(this.#size * this.#size);
     this.#cloggedUntilUs = new Float64Array(this.#size * this.#size);
@@ -158,6 +163,8 @@ export class Stream<P> implements AnyStream {
   readonly #lastUs: [number, number] = [0, 0];
   readonly #held: [Parcel<P>[], Parcel<P>[]] = [[], []];
   readonly #ended: [boolean, boolean] = [false, false];
+  readonly #flows: readonly [Flow, Flow];
+  readonly #bytesOf: (packet: P) => number;
   #alive = true;
 
   constructor(
@@ -166,18 +173,26 @@ export class Stream<P> implements AnyStream {
       readonly ends: readonly [Endpoint, Endpoint];
       readonly handlers: readonly [StreamEnd<P>, StreamEnd<P>];
       readonly lossy: boolean;
+      readonly bytesOf: (packet: P) => number;
     },
   ) {
     this.#network = network;
     this.ends = options.ends;
     this.#handlers = options.handlers;
     this.#lossy = options.lossy;
+    this.#bytesOf = options.bytesOf;
+    const [a, b] = options.ends;
+    this.#flows = [new Flow(a, b), new Flow(b, a)];
     network.add(this);
   }
 
   /** It stands, and neither side has closed it. */
   get whole(): boolean {
     return this.#alive && !this.#ended[0] && !this.#ended[1];
+  }
+
+  queuedBytes(side: Side): number {
+    return this.#network.bandwidth.queuedBytes(this.#flows[side]);
   }
 
   /** Gone without a word to anybody: another stream took its place. */
@@ -251,6 +266,11 @@ export class Stream<P> implements AnyStream {
   }
 
   #post(side: Side, parcel: Parcel<P>, overtaking: boolean): void {
+    const bytes = parcel.packet === null ? 0 : this.#bytesOf(parcel.packet);
+    this.#network.bandwidth.send(this.#flows[side], bytes, () => this.#propagate(side, parcel, overtaking));
+  }
+
+  #propagate(side: Side, parcel: Parcel<P>, overtaking: boolean): void {
     const { scheduler } = this.#network;
     let atUs = this.#network.arrivalUs(this.ends[side], this.ends[(1 - side) as Side]);
     if (!overtaking) {
@@ -282,6 +302,7 @@ export class Stream<P> implements AnyStream {
 
   #die(): void {
     this.#alive = false;
+    for (const flow of this.#flows) this.#network.bandwidth.drop(flow);
     this.#network.remove(this);
   }
 }

@@ -97,6 +97,7 @@ export class World {
   readonly clients: readonly SimulatedClient[];
   /** What the programs of the clients do besides, where there is level 2. */
   readonly storeUsers: readonly StoreUser[];
+  readonly links: LinkHub;
   readonly gateways: GatewayHub;
   readonly calls: CallRecord[] = [];
   /** What correct clients report to. */
@@ -149,7 +150,7 @@ export class World {
       random: () => scheduler.random.next(),
     };
     this.network = new Network({ scheduler, trace, endpoints });
-    const links = new LinkHub(this.network, identities);
+    this.links = new LinkHub(this.network, identities);
     this.gateways = new GatewayHub({
       network: this.network,
       cluster,
@@ -158,7 +159,7 @@ export class World {
       encrypts: options.released === true,
     });
     const watcher = this.#watcher();
-    const { gateways } = this;
+    const { links, gateways } = this;
     const { consensus, checkpointPeriod, mirrored } = options;
     const parts = { cluster, crypto, scheduler, trace, links, gateways, watcher };
     const { clientLimits, entryNames } = options;

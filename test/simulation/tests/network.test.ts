@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { Flow } from "../bandwidth.ts";
 import { CALM, Network, type Profile, type Side, Stream } from "../network.ts";
 import { Scheduler } from "../scheduler.ts";
 import { Trace } from "../trace.ts";
@@ -19,6 +20,7 @@ function wires(options: { profile?: Partial<Profile>; lossy?: boolean } = {}) {
     ends: [0, 1],
     handlers: [end(0), end(1)],
     lossy: options.lossy ?? false,
+    bytesOf: (packet) => packet,
   });
   const run = (us = SECOND_US) => scheduler.run({ untilUs: scheduler.nowUs + us });
   return { scheduler, trace, network, stream, seen, run };
@@ -115,5 +117,36 @@ describe("streams of the simulator", () => {
     await run();
     expect(seen).toEqual(["1 got 1"]);
     expect(network.open(0, 1)).toBe(true);
+  });
+});
+
+describe("limited bandwidth", () => {
+  it("is shared fairly, and what a slow receiver leaves goes to the others", async () => {
+    const { network, scheduler, run } = wires();
+    const { bandwidth } = network;
+    bandwidth.limit(0, 40);
+    bandwidth.limit(1, 8);
+    const seconds: number[] = [];
+    const send = (to: number, bytes: number): void =>
+      bandwidth.send(new Flow(0, to), bytes, () => seconds.push(scheduler.nowUs / SECOND_US));
+    send(2, 2e6);
+    send(2, 6e6);
+    send(1, 3e6);
+    await run(5 * SECOND_US);
+    expect(seconds).toEqual([1, 2, 3]);
+  });
+
+  it("keeps a small packet behind a large one, in that direction only", async () => {
+    const { network, stream, seen, run } = wires();
+    network.bandwidth.limit(0, 8);
+    stream.send(0, 1_900_000);
+    stream.send(0, 1);
+    stream.send(1, 2);
+    await run();
+    expect(seen).toEqual(["0 got 2"]);
+    expect(stream.queuedBytes(0)).toBeGreaterThan(700_000);
+    await run();
+    expect(seen).toEqual(["0 got 2", "1 got 1900000", "1 got 1"]);
+    expect(stream.queuedBytes(0)).toBe(0);
   });
 });

@@ -1,0 +1,139 @@
+/**
+ * The bandwidth of simulated sites. A limited endpoint has an uplink and a downlink, which its busy connections share max-min fairly, as
+ * TCP does in the long run. There is no slow start, no header and no router queue. Nothing here draws a random number.
+ */
+import type { Scheduled, Scheduler } from "./scheduler.ts";
+
+export const BYTES_PER_MBIT = 125_000;
+/** A kernel accepts this much at once, so a sender does not see it as queued. */
+const SOCKET_BUFFER_BYTES = 128 * 1024;
+const ROUNDING_BYTES = 1e-3;
+
+/** One direction of a site's access link. */
+interface Link {
+  bytesPerUs: number;
+}
+
+/** One direction of a connection. */
+export class Flow {
+  readonly from: number;
+  readonly to: number;
+  /** `end` is the value of `sent` at which the packet is through. */
+  readonly packets: { readonly end: number; readonly through: () => void }[] = [];
+  written = 0;
+  sent = 0;
+  bytesPerUs = 0;
+
+  constructor(from: number, to: number) {
+    this.from = from;
+    this.to = to;
+  }
+}
+
+export class Bandwidth {
+  readonly #scheduler: Scheduler;
+  readonly #sites = new Map<number, { readonly up: Link; readonly down: Link }>();
+  readonly #busy = new Set<Flow>();
+  #advancedUs = 0;
+  #timer: Scheduled | null = null;
+
+  constructor(scheduler: Scheduler) {
+    this.#scheduler = scheduler;
+  }
+
+  /** Also applies to what is being sent. */
+  limit(endpoint: number, upMbit: number, downMbit: number = upMbit): void {
+    const link = (mbit: number): Link => ({ bytesPerUs: (mbit * BYTES_PER_MBIT) / 1e6 });
+    this.#advance();
+    this.#sites.set(endpoint, { up: link(upMbit), down: link(downMbit) });
+    this.#share();
+  }
+
+  limits(a: number, b: number): boolean {
+    return this.#sites.has(a) || this.#sites.has(b);
+  }
+
+  /** Calls `through` when the last byte has passed both links: at once if neither is limited. */
+  send(flow: Flow, bytes: number, through: () => void): void {
+    flow.written += bytes;
+    if (!this.limits(flow.from, flow.to)) {
+      flow.sent = flow.written;
+      through();
+      return;
+    }
+    flow.packets.push({ end: flow.written, through });
+    if (this.#busy.has(flow)) return;
+    this.#advance();
+    this.#busy.add(flow);
+    this.#share();
+  }
+
+  /** Including the part of a packet that is not through yet. */
+  sentBytes(flow: Flow): number {
+    const since = this.#busy.has(flow) ? this.#sinceAdvance(flow) : 0;
+    return Math.round(Math.min(flow.written, flow.sent + since));
+  }
+
+  queuedBytes(flow: Flow): number {
+    return Math.max(0, flow.written - this.sentBytes(flow) - SOCKET_BUFFER_BYTES);
+  }
+
+  drop(flow: Flow): void {
+    if (!this.#busy.has(flow)) return;
+    this.#advance();
+    this.#busy.delete(flow);
+    flow.packets.length = 0;
+    flow.written = flow.sent;
+    this.#share();
+  }
+
+  #sinceAdvance({ bytesPerUs }: Flow): number {
+    return Number.isFinite(bytesPerUs) ? bytesPerUs * (this.#scheduler.nowUs - this.#advancedUs) : bytesPerUs;
+  }
+
+  #advance(): void {
+    for (const flow of this.#busy) flow.sent = Math.min(flow.written, flow.sent + this.#sinceAdvance(flow));
+    this.#advancedUs = this.#scheduler.nowUs;
+  }
+
+  #complete(): void {
+    this.#advance();
+    for (const flow of this.#busy) {
+      const { packets } = flow;
+      while (packets[0] && packets[0].end <= flow.sent + ROUNDING_BYTES) packets.shift()?.through();
+      if (packets.length === 0) this.#busy.delete(flow);
+    }
+    this.#share();
+  }
+
+  /** Progressive filling: the link with the smallest fair share fixes the rate of its flows, and so on with what is left. */
+  #share(): void {
+    const links = new Map<Link, { left: number; readonly flows: Set<Flow> }>();
+    for (const flow of this.#busy) {
+      flow.bytesPerUs = Number.POSITIVE_INFINITY;
+      for (const link of [this.#sites.get(flow.from)?.up, this.#sites.get(flow.to)?.down]) {
+        if (!link || !Number.isFinite(link.bytesPerUs)) continue;
+        if (!links.has(link)) links.set(link, { left: link.bytesPerUs, flows: new Set() });
+        links.get(link)?.flows.add(flow);
+      }
+    }
+    for (let open = [...links.values()]; open.length > 0; open = open.filter(({ flows }) => flows.size > 0)) {
+      const bottleneck = open.reduce((a, b) => (b.left / b.flows.size < a.left / a.flows.size ? b : a));
+      const share = bottleneck.left / bottleneck.flows.size;
+      for (const flow of [...bottleneck.flows]) {
+        flow.bytesPerUs = share;
+        for (const link of open) if (link.flows.delete(flow)) link.left -= share;
+      }
+    }
+    this.#schedule();
+  }
+
+  #schedule(): void {
+    let nextUs = Number.POSITIVE_INFINITY;
+    for (const { packets, sent, bytesPerUs } of this.#busy) {
+      if (packets[0] && bytesPerUs > 0) nextUs = Math.min(nextUs, (packets[0].end - sent) / bytesPerUs);
+    }
+    this.#timer?.cancel();
+    this.#timer = Number.isFinite(nextUs) ? this.#scheduler.after(nextUs, () => this.#complete()) : null;
+  }
+}
