@@ -18,6 +18,8 @@ export const ROUTES = {
   SIGNED_ACCEPT: { owner: "core", senders: "view" },
   STATUS: { owner: "core", senders: "view" },
   FORWARD: { owner: "core", senders: "view" },
+  ANNOUNCE: { owner: "core", senders: "view" },
+  FETCH_REQUESTS: { owner: "core", senders: "view" },
   CLOCK: { owner: "core", senders: "view" },
   ASK: { owner: "core", senders: "view" },
   HAVE: { owner: "core", senders: "view" },

@@ -206,6 +206,13 @@ const message = union({
   // 29 had another form of TIMING, and is never used again.
   /** Measures the round trip, only for reports. The receiver returns the nonce at once, as an `echo`. */
   TIMING: [30, { ...place, nonce: u53, echo: bool }],
+  /**
+   * Stands for the FORWARDs of these requests. `decided` is the sender's last decided instance. An `echo` answers for
+   * requests that are decided or settled at the sender, and cannot be fetched.
+   */
+  ANNOUNCE: [31, { ...place, decided: u53, echo: bool, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
+  /** Asks for the FORWARDs of announced requests. */
+  FETCH_REQUESTS: [32, { ...place, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
 });
 
 export type Message = Infer<typeof message>;

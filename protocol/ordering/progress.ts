@@ -9,6 +9,9 @@ export interface Progress {
   readonly bytes: number;
 }
 
+/** A smaller PROPOSE, SYNC or BATCH is sent at once, and may overtake larger ones. */
+export const PACED_BATCH_BYTES_MIN = 8 * 1024;
+
 /** The default of the setting `bandwidthMbitMin`. */
 export const BANDWIDTH_MBIT_MIN = 4;
 

@@ -71,6 +71,8 @@ export interface CatchUpChain {
   readonly lastDecided: HistoryPoint;
   readonly durableUpTo: number;
   readonly executionLags: boolean;
+  /** The next batch is already on its way. */
+  awaitsBatch?(): boolean;
   learn(batches: readonly ProvenBatch[], certificate: Certificate | null): void;
 }
 
@@ -240,6 +242,7 @@ export class CatchUp {
     const nowUs = this.#context.nowUs;
     if (this.#awaitsClaims(instance, nowUs)) return;
     if (gap <= SMALL_GAP && nowUs - this.#movedUs < PATIENCE_US) return;
+    if (this.#chain.awaitsBatch?.()) return;
     for (;;) {
       const from = this.#nextWanted(instance);
       if (from > instance + AHEAD_MAX || (from > instance + 1 && this.#waitingBytes > WAITING_BYTES_MAX)) return;

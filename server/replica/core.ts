@@ -114,19 +114,20 @@ export class Core {
     const catchUp = new CatchUp(context, regency, ordering.chain);
     const wakeTime = new WakeTime(context, ordering, catchUp);
     const synchronization = new Synchronization(context, queue, regency, ordering, caution, catchUp, suspicion, start);
+    this.#forwarding = new Forwarding(context, queue, regency, holders, ordering, vouching, suspicion);
     this.#leaderWatch = new LeaderWatch(context, suspicion, {
       queue,
       regency,
       ordering,
       synchronization,
       vouching,
+      missing: this.#forwarding.missing,
       caution,
       wakeTime,
       catchUp,
     });
     this.#leaderMove = new LeaderMove(context, { regency, chain: ordering.chain, synchronization, catchUp });
-    this.#forwarding = new Forwarding(context, queue, regency, holders, ordering, vouching, suspicion);
-    this.#relay = new Relay(context, queue, regency, ordering);
+    this.#relay = new Relay(context, queue, regency, ordering, this.#forwarding.announcer);
     this.#serving = new Serving(context, regency, ordering, voteRecovery, synchronization);
     this.#provenEnd = new ProvenEnd(context, ordering, catchUp);
     this.#context = context;
@@ -268,6 +269,9 @@ export class Core {
         return;
       }
       case "progress":
+        if (!memberOf(this.#context.view, input.from)) return;
+        this.#suspicion.heard(input.from, this.#context.nowUs);
+        this.#context.arrivals.progressed(input.from, input.progress);
         this.#context.tell((part) => part.onProgress?.(input.from, input.progress));
         return;
       case "request":
@@ -352,6 +356,7 @@ export class Core {
       case "PROPOSE":
         // No tick need follow (`voting`).
         this.#wakeForTimers();
+        this.#ordering.chain.awaited.received(from, message);
         return this.#ordering.receive(from, message);
       case "SIGNED_ACCEPT":
         return this.#ordering.receive(from, message);
@@ -362,6 +367,12 @@ export class Core {
         return null;
       case "FORWARD":
         return this.#forwarding.onForward(from, message);
+      case "ANNOUNCE":
+        this.#forwarding.onAnnounce(from, message);
+        return null;
+      case "FETCH_REQUESTS":
+        this.#forwarding.announcer.onFetch(from, message.digests);
+        return null;
       case "CLOCK":
         this.#context.clocks.heard(from, message.wallMs, this.#context.nowUs);
         return null;
@@ -463,7 +474,7 @@ export class Core {
     const recalling = !heard || forgotten !== null;
     const unfinished =
       !this.#regency.isSynced || proposedSinceUs !== null || permission.abstainingUntil > 0 || recalling;
-    return unfinished || this.queue.pending > 0;
+    return unfinished || this.queue.pending > 0 || this.#forwarding.missing.size > 0;
   }
 
   get #timersDue(): boolean {

@@ -110,6 +110,7 @@ export class Driver {
         wantsFirstBatch: isChartered(cluster),
         executedMs: () => executor.applied.timestampMs,
         foundingUpgrades: parts.foundingUpgrades,
+        links: () => this.#links,
       },
       start,
     );

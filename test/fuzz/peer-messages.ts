@@ -70,6 +70,8 @@ export function messageBodies(view: number, situation: Situation): Bodies {
     SIGNED_ACCEPT: { instance, digest, signature },
     FETCH_LINKS: {},
     LINKS: { links: [encodeLink({ instance, regency, previous: digest, batch, votes })] },
+    ANNOUNCE: { decided, echo: false, digests: [digest] },
+    FETCH_REQUESTS: { digests: [digest] },
     ASK: {},
     HAVE: { digests: [digest] },
     REPLY_MACS: { instance, macs: new Uint8Array(AUTHENTICATOR_BYTES) },

@@ -43,6 +43,8 @@ export function messageWords(names: Names, message: Message): string {
       return `${type} ${names.request(decodeRequest(fastCrypto, message.request).digest)}`;
     case "ASK":
       return `${type} r${regency}`;
+    case "ANNOUNCE":
+    case "FETCH_REQUESTS":
     case "HAVE":
       return `${type} ${message.digests.map((digest) => names.request(digest)).join(" ")}`;
     case "FETCH_BATCH":

@@ -4,10 +4,14 @@
  * blocked paths decide whom it reaches.
  */
 
+import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import type { LinkFeature } from "../../server/network/base/contract.ts";
+import type { LinkFeature, Traffic } from "../../server/network/base/contract.ts";
+import type { PacedLinks } from "../../server/network/links/paced-links.ts";
+import { isRecord, laneOf } from "../../server/network/links/pieces.ts";
 import type { Vocabulary } from "../../server/network/links/vocabulary.ts";
 import { type Network, type Side, Stream } from "./network.ts";
+import { OTHER_END, pacedEnd } from "./paced-end.ts";
 
 /** What is told to the replica on a machine while it runs. */
 export interface LinkPort {
@@ -19,6 +23,7 @@ export interface LinkPort {
   /** It takes only encrypted links (`Links.requireEncryption`). */
   mustEncrypt: boolean;
   onMessages(from: ReplicaId, payloads: readonly Uint8Array[]): void;
+  onProgress?(from: ReplicaId, progress: Progress): void;
   onConnected(peer: ReplicaId): void;
   onDisconnected(peer: ReplicaId): void;
 }
@@ -30,6 +35,8 @@ interface Pair {
   /** Whom each side plays. */
   readonly identities: readonly [ReplicaId, ReplicaId];
   stream: Stream<Payloads> | null;
+  /** By side. Empty if one of them runs an earlier release. */
+  paced: readonly PacedLinks[];
   /** Who on each side was told that the link stands. */
   readonly told: [LinkPort | null, LinkPort | null];
   dialling: boolean;
@@ -59,6 +66,7 @@ export class LinkHub {
           machines: [a, b],
           identities: [low, high],
           stream: null,
+          paced: [],
           told: [null, null],
           dialling: false,
         };
@@ -113,18 +121,43 @@ export class LinkHub {
     for (const pair of this.#pairsOf(machine)) {
       const side = sideOf(pair, machine);
       if (!pair.told[side] || pair.identities[1 - side] !== peer) continue;
+      const { lossChance } = this.#network.profile;
+      const singly = lossChance > 0 || this.#network.bandwidth.limits(...pair.machines);
+      if (singly || payloads.some((payload) => laneOf(payload) !== null)) {
+        for (const payload of payloads) this.#sendOne(pair, side, payload);
+        continue;
+      }
       for (const payload of payloads) this.onSent(machine, peer, payload);
-      const singly = this.#network.profile.lossChance > 0 || this.#network.bandwidth.limits(...pair.machines);
-      if (singly) for (const payload of payloads) pair.stream?.send(side, [payload]);
-      else pair.stream?.send(side, payloads);
+      pair.stream?.send(side, payloads);
     }
+  }
+
+  /** Pieces need a reliable stream, so a lossy profile gets whole messages. */
+  #sendOne(pair: Pair, side: Side, payload: Uint8Array): void {
+    const paced = pair.paced[side];
+    if (paced && laneOf(payload) !== null && this.#network.profile.lossChance === 0) {
+      const before = paced.queuedBytes(OTHER_END);
+      paced.send(OTHER_END, payload);
+      paced.flush();
+      if (paced.queuedBytes(OTHER_END) === before) return;
+    } else pair.stream?.send(side, [payload]);
+    this.onSent(pair.machines[side], pair.identities[1 - side] as ReplicaId, payload);
+  }
+
+  /** Counts only what travels in pieces. */
+  traffic(machine: number, peer: ReplicaId): Traffic {
+    const pair = this.#pairsOf(machine).find((each) => each.identities[1 - sideOf(each, machine)] === peer);
+    return (
+      pair?.paced[sideOf(pair, machine)]?.traffic(OTHER_END) ?? { sentBytes: 0, receivedBytes: 0, windowBytes: null }
+    );
   }
 
   queuedBytes(machine: number, peer: ReplicaId): number {
     let bytes = 0;
     for (const pair of this.#pairsOf(machine)) {
       const side = sideOf(pair, machine);
-      if (pair.identities[1 - side] === peer) bytes += pair.stream?.queuedBytes(side) ?? 0;
+      if (!pair.told[side] || pair.identities[1 - side] !== peer) continue;
+      bytes += Math.max(pair.stream?.queuedBytes(side) ?? 0, pair.paced[side]?.queuedBytes(OTHER_END) ?? 0);
     }
     return bytes;
   }
@@ -176,10 +209,21 @@ export class LinkHub {
       pair.told[side] = ports[side];
       ports[side].onConnected(pair.identities[1 - side] as ReplicaId);
     };
+    const paced = (ports.every(({ vocabulary }) => vocabulary.has("PIECES")) ? SIDES : []).map((side) => {
+      const peer = pair.identities[1 - side] as ReplicaId;
+      return pacedEnd(this.#network.scheduler, {
+        onMessage: (_, payload) => ports[side].onMessages(peer, [payload]),
+        onProgress: (_, progress) => ports[side].onProgress?.(peer, progress),
+        transmit: (frame) => stream.send(side, frame, { lossy: false }),
+        close: () => stream.break(),
+      });
+    });
+    pair.paced = paced;
     const endOf = (side: Side) => ({
       receive: (payloads: Payloads) => {
         if (!pair.told[side]) tell(side);
-        ports[side].onMessages(pair.identities[1 - side] as ReplicaId, payloads);
+        if (payloads.some(isRecord)) for (const payload of payloads) paced[side]?.events.onMessage(OTHER_END, payload);
+        else ports[side].onMessages(pair.identities[1 - side] as ReplicaId, payloads);
       },
       closed: () => {
         if (pair.stream !== stream) return;

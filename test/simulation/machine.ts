@@ -32,6 +32,7 @@ import { identityOf, identityOfMember } from "./crypto.ts";
 import { SimulatedDisk } from "./disk.ts";
 import type { GatewayHub, SimulatedGateway } from "./gateway.ts";
 import type { LinkHub } from "./links.ts";
+import { RELEASED_VOCABULARY } from "./release.ts";
 import type { Scheduler } from "./scheduler.ts";
 import { RootedService, rootOf } from "./state-root.ts";
 import { fingerprint, type Trace } from "./trace.ts";
@@ -509,10 +510,11 @@ export class Machine {
     };
     links.attach({
       machine: this.number,
-      vocabulary: VOCABULARY,
+      vocabulary: this.levelNewest < LEVEL_NEWEST ? RELEASED_VOCABULARY : VOCABULARY,
       encrypts: this.levelNewest >= ENCRYPTION_LEVEL,
       mustEncrypt: false,
       onMessages: (from, payloads) => enter(() => this.#deliver(listener, from, payloads)),
+      onProgress: (from, progress) => enter(() => listener.onProgress?.(from, progress)),
       onConnected: (peer) => enter(() => listener.onConnected(peer)),
       onDisconnected: (peer) => enter(() => listener.onDisconnected(peer)),
     });
@@ -527,6 +529,7 @@ export class Machine {
       connected: () => links.connected(this.number),
       knows: (peer, type) => links.knows(this.number, peer, type),
       requireEncryption: () => links.requireEncryption(this.number),
+      traffic: (peer) => links.traffic(this.number, peer),
       queuedBytes: (peer) => links.queuedBytes(this.number, peer),
       close: async () => {
         if (alive()) links.detach(this.number, { linger: true });

@@ -200,7 +200,7 @@ export class Stream<P> implements AnyStream {
     if (this.#alive) this.#die();
   }
 
-  send(side: Side, packet: P): void {
+  send(side: Side, packet: P, { lossy } = { lossy: this.#lossy }): void {
     if (!this.#alive || this.#ended[side]) return;
     const { profile, scheduler, trace } = this.#network;
     const { random } = scheduler;
@@ -209,14 +209,14 @@ export class Stream<P> implements AnyStream {
       this.break();
       return;
     }
-    if (this.#lossy && profile.lossChance > 0 && random.chance(profile.lossChance)) {
+    if (lossy && profile.lossChance > 0 && random.chance(profile.lossChance)) {
       trace.count("fault: lost packet");
       return;
     }
-    const reordered = this.#lossy && profile.reorderChance > 0 && random.chance(profile.reorderChance);
+    const reordered = lossy && profile.reorderChance > 0 && random.chance(profile.reorderChance);
     if (reordered) trace.count("fault: reordered packet");
     this.#post(side, { packet }, reordered);
-    if (this.#lossy && profile.duplicateChance > 0 && random.chance(profile.duplicateChance)) {
+    if (lossy && profile.duplicateChance > 0 && random.chance(profile.duplicateChance)) {
       trace.count("fault: duplicated packet");
       this.#post(side, { packet }, true);
     }

@@ -13,6 +13,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
 import { SESSION_AHEAD_FULL_MS_MAX, SESSION_WINDOW } from "../../../protocol/base/limits.ts";
+import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { decodeEnvelope, decodeRequest, type Request } from "../../../protocol/ordering/request.ts";
@@ -23,9 +24,11 @@ import type { PendingRequest, Source } from "../queue/client-queue.ts";
 import type { Holders } from "../queue/holders.ts";
 import { isSigned, type RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
-import type { Listener } from "../state/listener.ts";
+import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
+import { Announcer, isAnnounced } from "./announcer.ts";
+import { MissingRequests } from "./missing-requests.ts";
 import type { Vouching } from "./vouching.ts";
 
 /** For each member; the oldest is evicted. */
@@ -64,7 +67,28 @@ class Correspondent {
   }
 }
 
+/** The instances of the large requests that were decided last, in two generations. */
+class RecentlyDecided {
+  #newer = new Map<Digest, number>();
+  #older = new Map<Digest, number>();
+
+  add({ instance, requests }: Batch): void {
+    if (this.#newer.size >= DIGESTS_KEPT_MAX) [this.#older, this.#newer] = [this.#newer, new Map()];
+    for (const request of requests) if (isAnnounced(request)) this.#newer.set(request.digest, instance);
+  }
+
+  /** 0 if it is unknown. */
+  instanceOf(digest: Digest): number {
+    return this.#newer.get(digest) ?? this.#older.get(digest) ?? 0;
+  }
+}
+
 export class Forwarding implements Listener {
+  readonly announcer: Announcer;
+  readonly missing: MissingRequests;
+  readonly #decided = new RecentlyDecided();
+  /** Stay in `missing` until all parts have heard of the decision. */
+  readonly #arrivedInBatch: Digest[] = [];
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
@@ -90,6 +114,8 @@ export class Forwarding implements Listener {
     this.#ordering = ordering;
     this.#vouching = vouching;
     this.#suspicion = suspicion;
+    this.announcer = new Announcer(context, queue, regency, ordering.chain);
+    this.missing = new MissingRequests(context, regency, ordering, vouching);
     this.#members = new Map(context.view.members.map(({ id }) => [id, new Correspondent()]));
   }
 
@@ -98,6 +124,7 @@ export class Forwarding implements Listener {
     if (this.#isOverdueUpgrade(request)) return;
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source)) return;
     const { digest } = request;
+    if (this.missing.size > 0) this.missing.forget(digest);
     this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind));
     const entry = this.#queue.authentic(digest);
     if (entry) this.#countForwards(entry);
@@ -112,6 +139,33 @@ export class Forwarding implements Listener {
     if (size + (entry.announcedUs === null ? 0 : 1) >= view.weakQuorum) this.#queue.makeUrgent(entry, nowUs);
   }
 
+  onAnnounce(from: ReplicaId, { decided, echo, digests }: MessageOf<"ANNOUNCE">): void {
+    const known: Digest[] = [];
+    const lacking: Digest[] = [];
+    for (const digest of digests) {
+      const pending = this.#queue.authentic(digest);
+      // The announced copy of a barred request may be signed.
+      if (pending && pending.state !== "barred") this.#heldBy(from, pending, digest);
+      else if (this.#decided.instanceOf(digest) > decided) known.push(digest);
+      else lacking.push(digest);
+    }
+    if (echo) return;
+    this.announcer.echo(from, known);
+    for (const digest of lacking) this.#holders.add({ replica: from, kind: "forwarded" }, digest);
+    this.missing.announced(from, lacking);
+  }
+
+  #heldBy(member: ReplicaId, pending: PendingRequest, digest: Digest): void {
+    this.#queue.addHolder(digest, member);
+    this.#countForwards(pending);
+    if (pending.request.digest === digest) this.#vouching.proven(digest);
+  }
+
+  onDecided(_: LedInstance | null, batch: Batch): void {
+    this.#decided.add(batch);
+    if (this.missing.size > 0) for (const { digest } of batch.requests) this.#arrivedInBatch.push(digest);
+  }
+
   onForward(from: ReplicaId, message: MessageOf<"FORWARD">): Rejection | null {
     const { crypto, cluster, view } = this.#context;
     const member = this.#members.get(from);
@@ -123,18 +177,19 @@ export class Forwarding implements Listener {
       return reject("ignore", "FORWARD_REQUEST");
     }
     const { digest } = request;
+    this.#context.arrivals.completed(from, "FORWARD");
     const pending = this.#queue.find(request.key);
     if (pending && !this.#isReplaced(pending, digest, from, message.envelope)) {
-      this.#queue.addHolder(digest, from);
-      this.#countForwards(pending);
-      if (pending.request.digest === digest) this.#vouching.proven(digest);
+      this.#heldBy(from, pending, digest);
       return null;
     }
     if (this.#isSettled(request)) {
       // A replica that has executed the request counts as a holder, so it echoes the FORWARD. Otherwise members that
       // missed the decision could never blame a leader. The echoes are limited, or two replicas would answer each other
       // forever.
-      if (member.mayAnswer(digest)) this.#context.send(from, { ...message, regency: this.#regency.number });
+      for (const other of this.missing.forget(digest)) if (other !== from) this.announcer.echo(other, [digest]);
+      if (this.announcer.takesDigest(from, request)) this.announcer.echo(from, [digest]);
+      else if (member.mayAnswer(digest)) this.#context.send(from, { ...message, regency: this.#regency.number });
       return null;
     }
     this.#holders.add({ replica: from, kind: "forwarded" }, digest);
@@ -197,13 +252,12 @@ export class Forwarding implements Listener {
     const { nowUs, view } = this.#context;
     const { timeoutUs } = this.#suspicion;
     const forwardAfterUs = this.#suspicion.forwardAfterUs(this.#ordering.acting, nowUs);
-    const regency = this.#regency.number;
     const late = this.#queue.overdue(nowUs, forwardAfterUs, PER_TICK_MAX);
     for (const entry of late) this.#countForwards(entry);
     const unseen = this.#queue.unseenToForward(nowUs, nowUs - timeoutUs * UNSEEN_SHARE);
-    for (const { request, envelope } of [...late, ...unseen]) {
-      this.#context.broadcast({ type: "FORWARD", view: view.id, regency, request: request.bytes, envelope });
-    }
+    this.announcer.toAll([...late, ...unseen]);
+    for (const digest of this.#arrivedInBatch.splice(0)) this.missing.forget(digest);
+    this.missing.fetch();
     this.#queue.dropSettled(nowUs - 2 * timeoutUs, (request) => this.#isSettled(request), SETTLED_CHECKS_MAX);
     this.#queue.dropHopeless(nowUs - HOPELESS_TIMEOUTS * timeoutUs, view.witnesses);
   }

@@ -6,13 +6,13 @@
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
+import type { Announcer } from "./announcer.ts";
 
 /** A request is missed if it has been due for this part of T plus `MISSED_INSTANCES` times the duration of the last instance. */
 const MISSED_SHARE = 1 / 20;
@@ -27,12 +27,14 @@ export class Relay implements Listener {
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
+  readonly #announcer: Announcer;
   readonly #ordering: Ordering;
   /** For each session whose requests are relayed: until when. Sessions of two clients rarely share a number, and that does no harm. */
   readonly #untilUs = new Map<number, number>();
   #instanceUs = 0;
 
-  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, ordering: Ordering) {
+  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, ordering: Ordering, announcer: Announcer) {
+    this.#announcer = announcer;
     this.#context = context;
     this.#queue = queue;
     this.#regency = regency;
@@ -45,8 +47,8 @@ export class Relay implements Listener {
 
   onDecided(): void {
     const { previous, executionUs } = this.#ordering.chain;
-    const proposal = previous?.ballot.proposal;
-    if (proposal) this.#instanceUs = this.#context.nowUs - proposal.sinceUs + executionUs;
+    const begun = previous?.ballot.arrival ?? previous?.ballot.proposal;
+    if (begun) this.#instanceUs = this.#context.nowUs - begun.sinceUs + executionUs;
   }
 
   arrived({ session, key }: PendingRequest["request"]): void {
@@ -57,7 +59,9 @@ export class Relay implements Listener {
   onTimers(): void {
     const { nowUs, options } = this.#context;
     for (const [session, untilUs] of this.#untilUs) if (untilUs <= nowUs) this.#untilUs.delete(session);
-    if (!this.#follows) return;
+    const { arrival, proposal } = this.#ordering.chain.running.ballot;
+    // A batch that is still arriving may hold any of the requests.
+    if (!this.#follows || (arrival && !proposal)) return;
     const missedUs = options.requestTimeoutMs * 1_000 * MISSED_SHARE + MISSED_INSTANCES * this.#instanceUs;
     const clients = new Set<Digest>();
     let proposed: ReadonlySet<Digest> | null = null;
@@ -72,7 +76,7 @@ export class Relay implements Listener {
       if (announces) {
         clients.add(client);
         entry.announcedUs = nowUs;
-        this.#context.broadcast(this.#forward(entry));
+        this.#announcer.toAll([entry]);
       }
       if (announces || this.#toLeader(entry)) bytes += entry.request.bytes.length;
     }
@@ -82,12 +86,7 @@ export class Relay implements Listener {
   #toLeader(entry: PendingRequest): boolean {
     if (entry.relayedUs !== null || this.#queue.crowded) return false;
     entry.relayedUs = this.#context.nowUs;
-    this.#context.send(this.#ordering.chain.leader, this.#forward(entry));
+    this.#announcer.to(this.#ordering.chain.leader, [entry]);
     return true;
-  }
-
-  #forward({ request, envelope }: PendingRequest): MessageOf<"FORWARD"> {
-    const { id: view } = this.#context.view;
-    return { type: "FORWARD", view, regency: this.#regency.number, request: request.bytes, envelope };
   }
 }

@@ -75,7 +75,7 @@ export class Vouching implements Listener {
     const { nowUs } = this.#context;
     const about = this.#ordering.proposal?.candidate.digest ?? null;
     const asker = this.#asking.get(from);
-    const first = !this.#listens(from);
+    const first = !this.listens(from);
     if (asker && !first && asker.about === about && nowUs - asker.answeredUs < ANSWERS_APART_US) {
       this.#asking.set(from, { ...asker, askedUs: nowUs });
       return;
@@ -127,7 +127,7 @@ export class Vouching implements Listener {
 
   tick(): void {
     if (this.#asking.size === 0) return;
-    const listening = [...this.#asking.keys()].filter((member) => this.#listens(member));
+    const listening = [...this.#asking.keys()].filter((member) => this.listens(member));
     for (const member of this.#asking.keys()) if (!listening.includes(member)) this.#asking.delete(member);
     if (this.#news.size > 0) this.#say(listening, [...this.#news]);
     this.#news.clear();
@@ -138,7 +138,8 @@ export class Vouching implements Listener {
     return this.#asking.size > 0 && this.#news.size > 0;
   }
 
-  #listens(member: ReplicaId): boolean {
+  /** The member has asked recently: it is cautious, or holds a proposal. */
+  listens(member: ReplicaId): boolean {
     return this.#context.nowUs - (this.#asking.get(member)?.askedUs ?? Number.NEGATIVE_INFINITY) <= ASK_LASTS_US;
   }
 

@@ -3,15 +3,20 @@
  * 5, "Timer" and "Leaders in turn"). It collects the facts, and suspicion.ts judges them.
  */
 
+import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Caution } from "../forwarding/caution.ts";
+import type { MissingRequests } from "../forwarding/missing-requests.ts";
 import type { Vouching } from "../forwarding/vouching.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { WakeTime } from "../ordering/wake-time.ts";
+import { costOf } from "../queue/client-queue.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
+import { diskAllowanceUs, type Period, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
+import { Backlog } from "../suspicion/backlog.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import type { Synchronization } from "./synchronization.ts";
 
@@ -21,6 +26,7 @@ export interface Watched {
   readonly ordering: Ordering;
   readonly synchronization: Synchronization;
   readonly vouching: Vouching;
+  readonly missing: MissingRequests;
   readonly caution: Caution;
   readonly wakeTime: WakeTime;
   readonly catchUp: { readonly behind: boolean };
@@ -30,6 +36,8 @@ export class LeaderWatch implements Listener {
   readonly #context: CoreContext;
   readonly #suspicion: Suspicion;
   readonly #parts: Watched;
+  readonly #backlog: Backlog;
+  #regencySinceUs = 0;
   #draining = false;
   #handovers = 0;
 
@@ -37,6 +45,7 @@ export class LeaderWatch implements Listener {
     this.#context = context;
     this.#suspicion = suspicion;
     this.#parts = parts;
+    this.#backlog = new Backlog(context.options.requestTimeoutMs);
   }
 
   /** Turns of leaders that have ended since the start. */
@@ -55,13 +64,19 @@ export class LeaderWatch implements Listener {
     if (this.#leaving) return;
     const unproven = ordering.unprovenClients.length > 0;
     const doubtUs = this.#context.options.requestTimeoutMs * 1_000;
+    // On probation no witnesses are awaited: that would take the time that probation is meant to save.
+    const witnesses = this.#suspicion.isOnProbation(acting) ? 1 : view.witnesses;
+    const oldestDueUs = queue.lateness.oldestDueUs(witnesses, doubtUs);
+    const fetchedUs =
+      oldestDueUs === null ? null : queue.lateness.oldestDueUs(witnesses, doubtUs, this.#context.fetchUs);
+    this.#backlog.observe(fetchedUs);
+    const dueUs = Math.max(fetchedUs ?? 0, this.#backlog.heldUntilUs);
     const reason = this.#suspicion.verdict({
       nowUs,
       synced: synchronization.delivered,
       acting,
       leading: acting === self,
-      // On probation no witnesses are awaited: that would take the time that probation is meant to save.
-      oldestDueUs: queue.lateness.oldestDueUs(this.#suspicion.isOnProbation(acting) ? 1 : view.witnesses, doubtUs),
+      oldestDueUs,
       neglectedSinceUs: view.faultModel === "malicious" ? queue.lateness.neglectedSinceUs(view.witnesses) : null,
       behind: catchUp.behind,
       proposedSinceUs: ordering.proposedSinceUs,
@@ -69,8 +84,24 @@ export class LeaderWatch implements Listener {
       unprovenSinceUs: unproven && vouching.enoughAnswer ? ordering.proposedSinceUs : null,
       wantedSinceUs: wakeTime.lateSinceUs(),
       abstaining: ordering.permission.abstainingUntil > 0,
+      allowance: { transfer: this.#transfer, diskUs: diskAllowanceUs(this.#context), dueUs },
     });
     if (reason) this.onLeaderFailed(reason);
+  }
+
+  /** A SYNC carries one of the last two batches. The synchronizer may first have to fetch it, which nobody else sees. */
+  get #transfer(): Period | null {
+    const { ordering, regency } = this.#parts;
+    const { running, previous } = ordering.chain;
+    const transfer = transferOf(this.#context, running.ballot);
+    if (running.instance > (regency.syncInstance ?? running.instance) + 1 || regency.number === 0) return transfer;
+    const batches = [...running.candidates.values(), ...(previous?.candidates.values() ?? [])];
+    const bytes = Math.max(0, ...batches.map((candidate) => candidate.bytes.length));
+    const fromUs = this.#regencySinceUs;
+    const untilUs = fromUs + this.#context.arrivals.transferUs(bytes);
+    return transfer && transfer.fromUs > untilUs + this.#suspicion.timeoutUs
+      ? transfer
+      : { fromUs, untilUs: Math.max(untilUs, transfer?.untilUs ?? 0) };
   }
 
   onLeaderFailed(reason: string): void {
@@ -95,11 +126,28 @@ export class LeaderWatch implements Listener {
   // ---- what leaders did
 
   /** Delays measured while catching up say nothing about the leader. */
-  onDecided(led: LedInstance | null): void {
+  onDecided(led: LedInstance | null, batch: Batch): void {
+    const excusedUs = this.#parts.ordering.chain.previous?.excusedUs ?? 0;
+    this.#backlog.decided(this.#context.nowUs, excusedUs, (urgentUs) => this.#shareUrgentBy(urgentUs, batch));
     this.#suspicion.decided(this.#context.nowUs, this.#parts.catchUp.behind ? null : led);
   }
 
+  /** By cost. */
+  #shareUrgentBy(us: number, { requests }: Batch): number {
+    const { queue, missing } = this.#parts;
+    let all = 0;
+    let urgent = 0;
+    for (const request of requests) {
+      const urgentUs = queue.find(request.key)?.urgentUs ?? missing.urgentUs(request.digest);
+      const cost = costOf(request);
+      all += cost;
+      if (urgentUs !== null && urgentUs <= us) urgent += cost;
+    }
+    return urgent / Math.max(1, all);
+  }
+
   onHandedOver(): void {
+    this.#backlog.leaderChanged(this.#context.nowUs);
     this.#handovers++;
     this.#suspicion.handedOver(this.#context.nowUs);
     if (this.#draining) this.#resign();
@@ -108,6 +156,8 @@ export class LeaderWatch implements Listener {
   /** `failed` acted in the previous regency. Partly authenticated requests excuse it once. */
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
+    this.#regencySinceUs = this.#context.nowUs;
+    this.#backlog.leaderChanged(this.#context.nowUs);
     const blamed = catchUp.behind || caution.begins ? null : failed;
     this.#suspicion.regencyInstalled(this.#context.nowUs, blamed);
     this.#context.emit({ type: "regency", regency: regency.number, leader: ordering.chain.leader });

@@ -382,7 +382,12 @@ export class Synchronization implements Listener {
     if (this.#synchronizer === this.#context.self) {
       this.#gathering.giveUpSelection(timeoutUs / 2);
       this.progress();
-    } else if (nowUs - this.#stopDataSentUs >= timeoutUs) this.#sendStopData();
+    } else if (nowUs - this.#stopDataSentUs >= timeoutUs && !this.#hasSync) this.#sendStopData();
+  }
+
+  /** The synchronizer answers each STOPDATA with its SYNC. */
+  get #hasSync(): boolean {
+    return this.delivered || this.#verifying.has(this.#synchronizer);
   }
 
   resend(to: ReplicaId): void {

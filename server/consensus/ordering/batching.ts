@@ -15,6 +15,7 @@ import type { ConsensusOptions } from "../state/contract.ts";
 import { lowerMedian } from "../state/median.ts";
 import { ClosedLoop } from "./closed-loop.ts";
 import { Distance } from "./distance.ts";
+import { type LinkCapacity, UNLIMITED } from "./link-capacity.ts";
 
 /** The longest wait, in durations of the last instance. It grows by a step with a full batch, and shrinks otherwise. */
 const WAIT_INSTANCES_MIN = 2;
@@ -34,6 +35,9 @@ type Place = Pick<Batch, "instance" | "timestampMs" | "elapsedMs">;
 export class Batching {
   readonly distance: Distance;
   readonly #queue: RequestQueue;
+  readonly #links: LinkCapacity;
+  /** As of the last batch. */
+  readonly #limits: { readonly batchRequestsMax: number; batchBytesMax: number };
   readonly #founding: Founding;
   readonly #options: ConsensusOptions;
   readonly #waitInstancesMax: number;
@@ -53,11 +57,19 @@ export class Batching {
   #emptyWanted = false;
 
   /** `rotation` is 0 unless leaders take turns. */
-  constructor(queue: RequestQueue, options: ConsensusOptions, rotation: number, founding = new Founding([], 0)) {
+  constructor(
+    queue: RequestQueue,
+    options: ConsensusOptions,
+    rotation: number,
+    founding = new Founding([], 0),
+    links = UNLIMITED,
+  ) {
+    this.#links = links;
     this.distance = new Distance(options.farUs);
     this.#queue = queue;
     this.#returning = new Returning(queue);
-    this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue, options);
+    this.#limits = { batchRequestsMax: options.batchRequestsMax, batchBytesMax: options.batchBytesMax };
+    this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue, this.#limits);
     this.#founding = founding;
     this.#options = options;
     this.#urgentWaitUs = options.requestTimeoutMs * 1_000 * (rotation > 0 ? URGENT_SHARE_IN_TURNS : URGENT_SHARE);
@@ -94,7 +106,7 @@ export class Batching {
 
   /** Early proposals make more instances, and would split a closed loop into three groups. */
   get wantsEarly(): boolean {
-    return this.distance.far && this.#closedLoop?.suspected === false;
+    return this.distance.far && this.#closedLoop?.suspected === false && !this.#links.congested();
   }
 
   /** When to propose: 0 means now, null that there is nothing. */
@@ -167,9 +179,10 @@ export class Batching {
     this.#emptyWanted = false;
     const first = this.#founding.take(at);
     if (first) return first;
+    this.#limits.batchBytesMax = Math.min(this.#options.batchBytesMax, this.#links.batchBytesMax());
     const entries = this.#queue.take({
       requestsMax: this.#options.batchRequestsMax,
-      bytesMax: this.#options.batchBytesMax,
+      bytesMax: this.#limits.batchBytesMax,
       overheadBytes: BATCH_REQUEST_HEADER_BYTES,
       nowUs,
       timestampMs: at.timestampMs,

@@ -18,6 +18,7 @@ import type { Certificate, MessageOf } from "../../../protocol/ordering/messages
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
+import { excusedUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { InputOf } from "../state/contract.ts";
 import type { Milestones } from "../state/milestones.ts";
@@ -33,7 +34,9 @@ import {
   type Proposal,
   RunningInstance,
 } from "../state/running-instance.ts";
+import { synchronizerOf } from "../state/selection.ts";
 import { AgreedTime } from "./agreed-time.ts";
+import { AwaitedProposal } from "./awaited-proposal.ts";
 import { ElapsedTime } from "./elapsed-time.ts";
 import { allowsEarly, candidateOf, type Known, viewAfter } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
@@ -67,6 +70,7 @@ export class Chain {
   #running: RunningInstance;
   #previous: RunningInstance | null;
   readonly #lastBatch: LastBatch;
+  readonly awaited: AwaitedProposal;
   readonly agreedTime: AgreedTime;
   readonly elapsedTime: ElapsedTime;
   #executionUs = 0;
@@ -96,6 +100,7 @@ export class Chain {
     });
     this.#previous = this.#previousOf(start);
     this.#lastBatch = new LastBatch(context, queue);
+    this.awaited = new AwaitedProposal(context);
     this.agreedTime = new AgreedTime(context, start.lastDecided.timestampMs);
     this.elapsedTime = new ElapsedTime(context);
   }
@@ -197,11 +202,32 @@ export class Chain {
     }
     if (running.instance !== instance) return;
     const { nowUs, self, view } = this.#context;
-    const next = nextFetch(running.fetch, { digest, sources, self, nowUs });
+    running.lacksBatch = true;
+    if (this.#awaitsProposal()) {
+      this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
+      return;
+    }
+    const next = nextFetch(running.fetch, { digest, sources, self, nowUs }, (fetch) => this.#isArriving(fetch));
     if (!next) return;
-    running.fetch = next.fetch;
+    running.fetch = next;
     this.#context.send(next.source, { type: "FETCH_BATCH", view: view.id, regency, instance, digest });
     this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
+  }
+
+  /** The running instance's batch is on its way, so catching up would fetch a second copy. */
+  awaitsBatch(): boolean {
+    const { fetch } = this.#running;
+    return this.#awaitsProposal() || (fetch !== null && this.#isArriving(fetch));
+  }
+
+  #awaitsProposal(): boolean {
+    const { number, isSynced } = this.#regency;
+    if (isSynced) return this.awaited.waits(this.#running, this.leader, "PROPOSE");
+    return this.awaited.waits(this.#running, synchronizerOf(this.#context.view, number), "SYNC");
+  }
+
+  #isArriving({ source, atUs }: BatchFetch): boolean {
+    return this.#context.arrivals.delivers(source, "BATCH", atUs);
   }
 
   /** Any replica may send the batch, because its digest proves it. */
@@ -236,7 +262,10 @@ export class Chain {
     this.#milestones.decide({ instance, digest, timestampMs }, batch.requests);
     const leader = leaderOf(this.#context.view, this.#regency.number, instance);
     this.agreedTime.decided(timestampMs, this.#movesTime(leader) ? leader : null);
-    this.elapsedTime.decided(elapsedMsOf(batch, lastMs), { own: leader === this.#context.self });
+    decided.excusedUs = excusedUs(this.#context, decided, candidate);
+    this.awaited.decided(decided);
+    const excusedMs = decided.excusedUs / 1_000;
+    this.elapsedTime.decided(elapsedMsOf(batch, lastMs), { own: leader === this.#context.self, excusedMs });
     this.#queue.decided(batch.requests, this.#context.nowUs);
     // Execution waits for the effect `durable`.
     const { proposal } = decided.ballot;
@@ -370,10 +399,11 @@ class LastBatch {
   }
 
   ask({ instance, digest }: Position, regency: number, sources: readonly ReplicaId[]): void {
-    const { nowUs, self, view } = this.#context;
-    const next = nextFetch(this.#fetch, { digest, sources, self, nowUs });
+    const { nowUs, self, view, arrivals } = this.#context;
+    const isArriving = ({ source, atUs }: BatchFetch): boolean => arrivals.delivers(source, "HISTORY", atUs);
+    const next = nextFetch(this.#fetch, { digest, sources, self, nowUs }, isArriving);
     if (!next) return;
-    this.#fetch = next.fetch;
+    this.#fetch = next;
     this.#context.send(next.source, { type: "FETCH_HISTORY", view: view.id, regency, from: instance, to: instance });
     this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
   }

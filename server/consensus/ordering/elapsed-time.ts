@@ -84,14 +84,17 @@ export class ElapsedTime {
     if (!quorumAlive) this.#stoodStill = true;
   }
 
-  decided(elapsedMs: number, { own }: { readonly own: boolean }): void {
+  /** A batch cannot report the time of its own transfer. So followers demand at most 1 s for `excusedMs` (allowance.ts). */
+  decided(elapsedMs: number, { own, excusedMs = 0 }: { readonly own: boolean; readonly excusedMs?: number }): void {
     this.#moveOn();
+    const slowMs = Math.max(0, excusedMs - UNSTATED_MS_MAX);
+    if (!own && this.#sinceDecisionMs <= this.#gapMsMax) this.#sinceDecisionMs -= slowMs;
     const toleranceMs = own ? 0 : elapsedMs * SPEED_TOLERANCE;
     this.#lagMs = this.#counts ? Math.max(0, this.#dueMs - elapsedMs - toleranceMs) : 0;
     this.#creditMs = Math.max(0, this.#creditMs - elapsedMs + toleranceMs);
     this.#sinceDecisionMs = 0;
     this.#stoodStill = false;
-    const overUs = 1_000 * (this.#lagMs - LAG_MS_MAX);
+    const overUs = 1_000 * (own && slowMs > 0 ? 0 : this.#lagMs - LAG_MS_MAX);
     const sinceUs = this.#context.nowUs - overUs;
     this.#overdueSinceUs = overUs > 0 ? Math.min(this.#overdueSinceUs ?? sinceUs, sinceUs) : null;
   }

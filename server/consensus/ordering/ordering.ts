@@ -16,9 +16,11 @@ import { assert, isRejection, type Rejection, reject } from "../../../protocol/b
 import type { Link } from "../../../protocol/membership/view-chain.ts";
 import { type Batch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { Progress } from "../../../protocol/ordering/progress.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import { DOUBT_SHARE } from "../queue/lateness.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
+import { diskAllowanceUs, overlapUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Milestones } from "../state/milestones.ts";
@@ -39,6 +41,7 @@ import { Batching, Founding, type Taken } from "./batching.ts";
 import { Chain } from "./chain.ts";
 import { Equivocations } from "./equivocations.ts";
 import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
+import { linkCapacity } from "./link-capacity.ts";
 import { OwnMessages } from "./own-messages.ts";
 import { Permission } from "./permission.ts";
 import {
@@ -90,7 +93,7 @@ export class Ordering implements Listener {
     this.#suspicion = suspicion;
     this.#equivocations = new Equivocations(context);
     const founding = new Founding(context.foundingUpgrades, context.view.n);
-    this.#batching = new Batching(queue, context.options, context.view.rotation, founding);
+    this.#batching = new Batching(queue, context.options, context.view.rotation, founding, linkCapacity(context));
     const progress = () => this.progress();
     this.#viewEnd = new ViewEnd(context, progress);
     this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {
@@ -281,6 +284,13 @@ export class Ordering implements Listener {
     return null;
   }
 
+  onProgress(from: ReplicaId, { type, bytes }: Progress): void {
+    const { ballot } = this.#running;
+    if (from !== this.acting || ballot.proposal || (type !== "PROPOSE" && type !== "SYNC")) return;
+    ballot.arrival ??= { sinceUs: this.#context.nowUs, bytes: 0 };
+    ballot.arrival.bytes += bytes;
+  }
+
   /**
    * Counts a member's claim to have decided the running instance as its ACCEPT (section 4.4). A liar could as well have
    * sent the ACCEPT.
@@ -350,15 +360,17 @@ export class Ordering implements Listener {
     this.#running.candidates.set(candidate.digest, candidate);
     const waitingSinceUs = this.#waitingSinceUs(candidate.batch.requests, this.#context.nowUs, this.#running.sinceUs);
     ballot.executionUs = this.chain.executionUs;
-    if (waitingSinceUs !== null) {
-      const sinceUs = Math.max(waitingSinceUs, this.#running.sinceUs) + ballot.executionUs;
-      this.#suspicion.proposedAfter(Math.max(0, this.#context.nowUs - sinceUs));
-    }
     const proposal = examine(this.#context, this.#queue, message, { candidate, envelopes }, () => {
       this.#context.tell((part) => part.onExamined?.(proposal));
       this.progress();
     });
     ballot.proposal = proposal;
+    if (waitingSinceUs !== null) {
+      const { nowUs } = this.#context;
+      const sinceUs = Math.max(waitingSinceUs, this.#running.sinceUs) + ballot.executionUs;
+      const excusedUs = overlapUs(transferOf(this.#context, ballot), sinceUs, nowUs) + diskAllowanceUs(this.#context);
+      this.#suspicion.proposedAfter(Math.max(0, nowUs - sinceUs - excusedUs));
+    }
     if (this.#context.view.faultModel === "malicious" && lacksSignature(proposal)) {
       this.#context.emit({ type: "misbehaved", replica: this.acting, code: "PROPOSE_UNSIGNED" });
       this.#context.tell((part) => part.onLeaderFailed?.("PROPOSE_UNSIGNED"));
@@ -456,7 +468,7 @@ export class Ordering implements Listener {
     this.#own.resumeSent();
     this.#own.resumeEarly();
     const led = this.#ledInstance(decided, batch);
-    this.#context.tell((part) => part.onDecided?.(led));
+    this.#context.tell((part) => part.onDecided?.(led, batch));
     const { view } = this.#context;
     if (leaderOf(view, this.#regency.number, batch.instance) !== this.chain.leader)
       this.#context.tell((part) => part.onHandedOver?.());
@@ -466,7 +478,8 @@ export class Ordering implements Listener {
 
   #waitingSinceUs(requests: Batch["requests"], proposedUs: number, idleSinceUs: number): number | null {
     const doubtUs = this.#context.options.requestTimeoutMs * 1_000 * DOUBT_SHARE;
-    return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs }, idleSinceUs);
+    const { fetchUs } = this.#context;
+    return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs, fetchUs }, idleSinceUs);
   }
 
   #ledInstance({ ballot, sinceUs, instance }: RunningInstance, { requests }: Batch): LedInstance | null {
@@ -478,6 +491,8 @@ export class Ordering implements Listener {
       startedUs: waitingUs === null ? null : Math.max(waitingUs, sinceUs) + executionUs,
       requests: requests.length,
       bytes: proposal.candidate.bytes.length,
+      transferUs: overlapUs(transferOf(this.#context, ballot), 0, this.#context.nowUs),
+      diskUs: diskAllowanceUs(this.#context),
     };
   }
 
@@ -517,7 +532,7 @@ export class Ordering implements Listener {
 
   /** A waiting request would now be proposed for the instance after the running one. */
   get wantsEarly(): boolean {
-    return this.#batching.wantsEarly && !this.#own.proposedEarly && this.permission.mayProposeEarly(this.#running);
+    return !this.#own.proposedEarly && this.permission.mayProposeEarly(this.#running) && this.#batching.wantsEarly;
   }
 
   /** The times continue those of the `running` batch. The others keep the message until they have decided that one. */
@@ -548,7 +563,7 @@ export class Ordering implements Listener {
   onTimers(): void {
     const { proposal, answered } = this.#running.ballot;
     if (proposal && !answered) examineAgain(this.#context, this.#queue, proposal);
-    else if (!this.#running.fetch) return;
+    else if (!this.#running.lacksBatch) return;
     this.progress();
   }
 

@@ -7,12 +7,12 @@
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { BATCH_STATEMENTS_MAX } from "../../../protocol/base/limits.ts";
+import { BATCH_STATEMENTS_MAX, ROUND_COST } from "../../../protocol/base/limits.ts";
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import { lowerMedian } from "../state/median.ts";
 import type { Admission } from "./admission.ts";
-import type { ClientLane, ClientQueue, PendingRequest } from "./client-queue.ts";
-import { takeRoundRobin } from "./round-robin.ts";
+import type { ClientQueue, PendingRequest } from "./client-queue.ts";
+import { type Lane, takeRoundRobin } from "./round-robin.ts";
 
 export interface BatchLimits {
   readonly requestsMax: number;
@@ -24,40 +24,42 @@ export interface BatchLimits {
   readonly exemptBeforeUs?: number;
 }
 
-interface Filled {
+interface Filled<L> {
   readonly taken: PendingRequest[];
   /** A request that stands alone, for the next batch. */
   readonly alone: PendingRequest | null;
   /** The clients served in the last, incomplete round. They come last next time. */
-  readonly served: readonly ClientLane[];
+  readonly served: readonly L[];
 }
 
-export function fillBatch(
-  lanes: readonly ClientLane[],
+export function fillBatch<L extends Lane<PendingRequest>>(
+  lanes: readonly L[],
   { requestsMax, bytesMax, overheadBytes }: Pick<BatchLimits, "requestsMax" | "bytesMax" | "overheadBytes">,
-): Filled {
+): Filled<L> {
   const taken: PendingRequest[] = [];
   let alone: PendingRequest | null = null;
   let bytes = 0;
   let statements = 0;
-  const served = takeRoundRobin<PendingRequest, ClientLane>(
-    lanes,
-    (entry) => entry.cost,
-    (entry) => {
-      const size = entry.request.bytes.length + entry.envelope.length + overheadBytes;
-      const [first] = taken;
-      if (first && (taken.length >= requestsMax || bytes + size > bytesMax)) return false;
-      if (first && standsAlone(first.request)) return false;
-      if (first && standsAlone(entry.request)) {
-        alone = entry;
-        return true;
-      }
-      if (entry.request.kind === "administer" && ++statements > BATCH_STATEMENTS_MAX) return false;
-      bytes += size;
-      taken.push(entry);
+  const take = (entry: PendingRequest): boolean => {
+    const size = entry.request.bytes.length + entry.envelope.length + overheadBytes;
+    const [first] = taken;
+    if (first && (taken.length >= requestsMax || bytes + size > bytesMax)) return false;
+    if (first && standsAlone(first.request)) return false;
+    if (first && standsAlone(entry.request)) {
+      alone = entry;
       return true;
-    },
-  );
+    }
+    if (entry.request.kind === "administer" && ++statements > BATCH_STATEMENTS_MAX) return false;
+    bytes += size;
+    taken.push(entry);
+    return true;
+  };
+  const served = takeRoundRobin<PendingRequest, L>(lanes, (entry) => entry.cost, take);
+  // Otherwise a small request would wait for a whole round of large ones.
+  for (const lane of lanes) {
+    const entry = lane.next();
+    if (entry && entry.cost <= ROUND_COST && take(entry)) lane.advance();
+  }
   return { taken, alone, served };
 }
 

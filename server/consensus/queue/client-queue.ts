@@ -145,6 +145,11 @@ export class ClientQueue implements Standing {
     return new ClientLane(this, costMax !== null, exemptBeforeUs);
   }
 
+  /** Urgent for so long that it may exceed the budget. Time with debts does not count, because no leader is blamed for it. */
+  isExempt({ urgentUs }: PendingRequest, beforeUs: number): boolean {
+    return urgentUs !== null && Math.max(urgentUs, this.paidUs) <= beforeUs;
+  }
+
   affords(cost: number): boolean {
     return cost <= this.#budget;
   }
@@ -157,6 +162,8 @@ export class ClientQueue implements Standing {
 /** Offers the urgent requests first, then the others in order of arrival. */
 export class ClientLane implements Lane<PendingRequest> {
   readonly queue: ClientQueue;
+  /** The lane ends before a larger request. */
+  requestBytesMax = Number.POSITIVE_INFINITY;
   readonly #bounded: boolean;
   readonly #exemptBeforeUs: number;
   /** The next one is last. */
@@ -181,7 +188,11 @@ export class ClientLane implements Lane<PendingRequest> {
 
   next(): PendingRequest | undefined {
     const entry = this.#urgent?.at(-1) ?? this.#nextOrdinary();
-    return entry && (!this.#bounded || this.queue.affords(entry.cost) || this.#isExempt(entry)) ? entry : undefined;
+    if (!entry || entry.request.bytes.length > this.requestBytesMax) return undefined;
+    const { queue } = this;
+    return !this.#bounded || queue.affords(entry.cost) || queue.isExempt(entry, this.#exemptBeforeUs)
+      ? entry
+      : undefined;
   }
 
   #nextOrdinary(): PendingRequest | undefined {
@@ -190,11 +201,6 @@ export class ClientLane implements Lane<PendingRequest> {
       if (entry?.state === "waiting" && entry.urgentUs === null) return entry;
     }
     return undefined;
-  }
-
-  /** Time with debts does not count, because no leader is blamed for it. */
-  #isExempt({ urgentUs }: PendingRequest): boolean {
-    return urgentUs !== null && Math.max(urgentUs, this.queue.paidUs) <= this.#exemptBeforeUs;
   }
 
   advance(): void {

@@ -11,6 +11,8 @@ import type { ClientQueue, PendingRequest } from "./client-queue.ts";
 
 /** So much of T counts against a leader although it may have lacked the request. It is half of what makes a leader slow. */
 export const DOUBT_SHARE = 1 / 8;
+/** A forwarded request of at most this size goes to the leader whole. A larger one it may have to fetch. */
+export const PUSHED_BYTES_MAX = 4 * 1024;
 /** The most time that a leader gets for the requests that wait before a new one. */
 const DRAIN_US_MAX = 10_000_000;
 const OLDEST_SCAN_MAX = 1_024;
@@ -91,11 +93,11 @@ export class Lateness {
    * Ignores a request that fewer than `witnesses` replicas have: even a correct leader might not get it ordered. At most
    * `doubtUs` count from before they had forwarded it, because only that makes it urgent at the leader.
    */
-  oldestDueUs(witnesses: number, doubtUs = Number.POSITIVE_INFINITY): number | null {
+  oldestDueUs(witnesses: number, doubtUs = Number.POSITIVE_INFINITY, fetchUs?: Judging["fetchUs"]): number | null {
     let oldest: number | null = null;
     for (const entry of this.#witnessed(witnesses)) {
       const dueUs = Math.max(this.dueUs(entry), (entry.witnessedUs ?? 0) - doubtUs);
-      if (oldest === null || dueUs < oldest) oldest = dueUs;
+      oldest = Math.min(oldest ?? Number.POSITIVE_INFINITY, dueUs + fetchTimeUs(entry, fetchUs));
     }
     return oldest;
   }
@@ -135,14 +137,20 @@ export class Lateness {
  * had to be forwarded without having been relayed, which excuses a slow leader once in each period of relaying
  * (relay.ts).
  */
-export function blamedSinceUs(entry: PendingRequest, { nowUs, doubtUs }: Judging): number {
+export function blamedSinceUs(entry: PendingRequest, { nowUs, doubtUs, fetchUs }: Judging): number {
   const { arrivedUs, announcedUs, relayedUs, witnessedUs } = entry;
   if (announcedUs === null) return Math.max(relayedUs ?? arrivedUs, (witnessedUs ?? nowUs) - doubtUs);
   const beforeUs = Math.min(doubtUs, Math.max(0, announcedUs - (relayedUs ?? announcedUs)));
-  return Math.max(announcedUs, witnessedUs ?? nowUs) - beforeUs;
+  return Math.max(announcedUs, witnessedUs ?? nowUs) - beforeUs + fetchTimeUs(entry, fetchUs);
+}
+
+function fetchTimeUs({ request: { bytes } }: PendingRequest, fetchUs: Judging["fetchUs"]): number {
+  return fetchUs && bytes.length > PUSHED_BYTES_MAX ? fetchUs(bytes.length) : 0;
 }
 
 export interface Judging {
   readonly nowUs: number;
   readonly doubtUs: number;
+  /** The time that the leader gets for fetching a request of this size. */
+  readonly fetchUs?: ((bytes: number) => number) | undefined;
 }

@@ -23,9 +23,9 @@ import { COLLECTOR, decodeEnvelope, type Request } from "../../../protocol/order
 import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { Admission } from "./admission.ts";
-import { type BatchLimits, fillBatch, Shares } from "./batch-filling.ts";
+import { BatchChoice } from "./batch-choice.ts";
+import { type BatchLimits, Shares } from "./batch-filling.ts";
 import {
-  type ClientLane,
   ClientQueue,
   costOf,
   isIdle,
@@ -66,8 +66,6 @@ export class RequestQueue {
   /** Decided before this replica received them, and not executed yet. */
   readonly #decidedUnseen = new Map<string, { asked: boolean }>();
   readonly #executedForwards = new Set<Digest>();
-  /** Needs a batch of its own, and gets the next one. */
-  #alone: PendingRequest | null = null;
   readonly #mustSign = new Set<Digest>();
   readonly #unseen = new Unseen();
   #waiting = 0;
@@ -82,6 +80,7 @@ export class RequestQueue {
   readonly overdueUpgrades = new OverdueUpgrades();
   readonly #limits = new QueueLimits();
   readonly #shares = new Shares();
+  readonly #choice = new BatchChoice(this.#clients, this.#admission, this.#shares);
   readonly #overdue = new OverdueRequests({
     arrivals: this.#arrivals,
     lateness: this.lateness,
@@ -345,48 +344,13 @@ export class RequestQueue {
 
   /** Envelopes and `overheadBytes` count towards the limits, so that the PROPOSE fits into a frame. */
   take(limits: BatchLimits): PendingRequest[] {
-    const taken = this.#take(limits);
+    const taken = this.#choice.take(limits, this.#clientsSeen);
+    this.#waiting -= taken.length;
     const [first] = taken;
     const { nowUs, timestampMs: nowMs } = limits;
     if (!first || !this.overdueUpgrades.has(first.request, { nowUs, nowMs })) return taken;
     this.#drop(first);
     return this.take(limits);
-  }
-
-  #take(limits: BatchLimits): PendingRequest[] {
-    const alone = this.#alone;
-    this.#alone = null;
-    const taken =
-      alone?.state === "waiting"
-        ? [alone]
-        : this.#fill(limits, this.#shares.costMaxEach(this.#clients, this.#admission));
-    // A request above its client's share waits, unless the batch would be empty. Then only one is taken, so that other
-    // clients, which will soon come, do not wait for a long batch.
-    if (taken.length === 0 && this.#waiting > 0) taken.push(...this.#fill({ ...limits, requestsMax: 1 }, null));
-    for (const entry of taken) entry.state = "proposed";
-    this.#waiting -= taken.length;
-    return taken;
-  }
-
-  #fill(limits: BatchLimits, costMaxEach: number | null): PendingRequest[] {
-    const lanes: ClientLane[] = [];
-    // If most clients are debtors, the median limits none of them. So debtors get a lower limit.
-    const costMaxOfDebtor = costMaxEach && Math.min(costMaxEach, this.#admission.extra(this.#clientsSeen));
-    for (const queue of this.#clients.values()) {
-      const ready = queue.seen > 0 && queue.paidUs <= limits.nowUs;
-      if (ready) lanes.push(queue.lane(queue.debtor ? costMaxOfDebtor : costMaxEach, limits.exemptBeforeUs));
-    }
-    const { taken, alone, served } = fillBatch(lanes, limits);
-    if (alone) this.#alone = alone;
-    for (const lane of served) this.#goesLast(lane.queue);
-    return taken;
-  }
-
-  #goesLast(queue: ClientQueue): void {
-    const client = queue.oldest?.request.client;
-    if (client === undefined) return;
-    this.#clients.delete(client);
-    this.#clients.set(client, queue);
   }
 
   /** Removes whichever copy of the requests is pending here. */

@@ -11,16 +11,19 @@ import type { Message } from "../../../protocol/ordering/messages.ts";
 import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../../protocol/ordering/view.ts";
+import { Arrivals } from "./arrivals.ts";
 import { Clocks } from "./clocks.ts";
 import type {
   Authenticate,
   ConsensusOptions,
   CoreRecord,
   Effect,
+  LinkFacts,
   Settled,
   SignatureCheck,
   Ticket,
 } from "./contract.ts";
+import { JournalWrites } from "./journal-writes.ts";
 import type { Listener } from "./listener.ts";
 
 /** All that a non-member may send. */
@@ -51,6 +54,7 @@ export interface ContextOptions {
   readonly executedMs?: () => number;
   /** See `Founding` in batching.ts. */
   readonly foundingUpgrades?: readonly Request[];
+  readonly links?: () => LinkFacts | null;
 }
 
 export class CoreContext {
@@ -70,6 +74,9 @@ export class CoreContext {
   readonly executedMs: () => number;
   readonly foundingUpgrades: readonly Request[];
   readonly linkBytesPerSMin: number;
+  readonly links: () => LinkFacts | null;
+  readonly arrivals: Arrivals;
+  readonly writes = new JournalWrites();
   #observes: boolean;
   readonly clocks: Clocks;
   listeners: readonly Listener[] = [];
@@ -80,7 +87,6 @@ export class CoreContext {
   clockCorrectionMs = 0;
   #effects: Effect[] = [];
   #nextTicket: Ticket = 1;
-  readonly #journaling = new Map<Ticket, () => void>();
   #held: (() => void)[] | null = null;
   readonly #verifying = new Map<Ticket, (valid: readonly boolean[]) => void>();
 
@@ -101,6 +107,8 @@ export class CoreContext {
     this.executedMs = options.executedMs ?? (() => 0);
     this.foundingUpgrades = options.foundingUpgrades ?? [];
     this.linkBytesPerSMin = linkBytesPerSMin(options.options, options.view);
+    this.links = options.links ?? (() => null);
+    this.arrivals = new Arrivals(this, this.linkBytesPerSMin);
     this.#observes = !memberOf(options.view, options.self);
     this.clocks = new Clocks({ view: options.view, toleranceMs: options.options.clockDriftMs / 2 });
   }
@@ -118,6 +126,10 @@ export class CoreContext {
     if (to === undefined) this.broadcast(message);
     else this.send(to, message);
   }
+
+  /** The time that a leader gets for fetching an announced request (forwarding/missing-requests.ts). */
+  readonly fetchUs = (bytes: number): number =>
+    (this.options.requestTimeoutMs * 1_000) / 2 + this.arrivals.transferUs(bytes);
 
   get cluster(): Digest {
     return this.view.cluster;
@@ -176,7 +188,7 @@ export class CoreContext {
 
   journalNow(records: readonly CoreRecord[], then: () => void): void {
     const ticket = this.#nextTicket++;
-    this.#journaling.set(ticket, then);
+    this.writes.begin(ticket, this.nowUs, then);
     this.#effects.push({ type: "journal", ticket, records });
   }
 
@@ -187,10 +199,7 @@ export class CoreContext {
   }
 
   journaled(ticket: Ticket): void {
-    const then = this.#journaling.get(ticket);
-    assert(then, "journaled: unknown ticket");
-    this.#journaling.delete(ticket);
-    then();
+    this.writes.end(ticket, this.nowUs);
   }
 
   verified(ticket: Ticket, valid: readonly boolean[]): void {

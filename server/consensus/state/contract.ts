@@ -162,6 +162,13 @@ export type Authenticate = (request: Request, envelope: Uint8Array) => Authentic
 /** A request is settled once it is executed or cancelled. */
 export type Settled = (request: Request) => boolean;
 
+/** What the core may read of the links (server/network/base/contract.ts). Agreement does not depend on it. */
+export interface LinkFacts {
+  knows(peer: ReplicaId, type: Message["type"]): boolean;
+  queuedBytes(peer: ReplicaId): number;
+  traffic?(peer: ReplicaId): { readonly windowBytes: number | null };
+}
+
 /** No value of these settings can break agreement. */
 export interface ConsensusOptions {
   readonly batchRequestsMax: number;

@@ -3,6 +3,7 @@
  * server/replica/core.ts lists the parts in the order in which they hear an event.
  */
 
+import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Proposal } from "./running-instance.ts";
@@ -14,6 +15,9 @@ export interface LedInstance {
   readonly startedUs: number | null;
   readonly requests: number;
   readonly bytes: number;
+  /** The time that the slowest allowed link and the local disk would explain (allowance.ts). */
+  readonly transferUs?: number;
+  readonly diskUs?: number;
 }
 
 export interface Listener {
@@ -24,7 +28,7 @@ export interface Listener {
   /** A proposal was examined, or the signatures of its requests were verified. */
   onExamined?(proposal: Proposal): void;
   /** `led` is null if the batch came with a SYNC or from the log of others. */
-  onDecided?(led: LedInstance | null): void;
+  onDecided?(led: LedInstance | null, batch: Batch): void;
   /** Missing batches have arrived. */
   onBatches?(): void;
   /** The leader broke a rule in a way that every correct replica notices, or its ballot can get no quorum. */

@@ -51,6 +51,8 @@ export class Ballot {
   readonly writes = new VoteBox();
   readonly accepts = new VoteBox();
   proposal: Proposal | null = null;
+  /** The pieces that came from the leader before the proposal was complete. */
+  arrival: { readonly sinceUs: number; bytes: number } | null = null;
   executionUs = 0;
   /** The leader proposed an invalid batch, so its further proposals are ignored. */
   refused = false;
@@ -82,6 +84,7 @@ export interface LastRecord {
 export interface BatchFetch {
   readonly digest: Digest;
   readonly asked: number;
+  readonly source: ReplicaId;
   readonly atUs: number;
 }
 
@@ -91,14 +94,15 @@ export const BATCH_FETCH_RETRY_US = 200_000;
 export function nextFetch(
   last: BatchFetch | null,
   wanted: { digest: Digest; sources: readonly ReplicaId[]; self: ReplicaId; nowUs: number },
-): { readonly fetch: BatchFetch; readonly source: ReplicaId } | null {
+  isArriving: (fetch: BatchFetch) => boolean,
+): BatchFetch | null {
   const { digest, self, nowUs } = wanted;
   const current = last?.digest === digest ? last : null;
-  if (current && nowUs - current.atUs < BATCH_FETCH_RETRY_US) return null;
+  if (current && (nowUs - current.atUs < BATCH_FETCH_RETRY_US || isArriving(current))) return null;
   const sources = wanted.sources.filter((source) => source !== self);
   const asked = current ? current.asked + 1 : 0;
   const source = sources[asked % sources.length];
-  return source === undefined ? null : { fetch: { digest, asked, atUs: nowUs }, source };
+  return source === undefined ? null : { digest, asked, source, atUs: nowUs };
 }
 
 export class RunningInstance {
@@ -111,6 +115,10 @@ export class RunningInstance {
   ballot: Ballot;
   lastRecord: LastRecord | null = null;
   fetch: BatchFetch | null = null;
+  /** Others have voted for a batch that is missing here. */
+  lacksBatch = false;
+  /** Set by the decision (allowance.ts). */
+  excusedUs = 0;
 
   constructor(options: { instance: number; regency: number; sinceUs: number; sinceWallMs: number }) {
     this.instance = options.instance;

@@ -24,6 +24,9 @@ const SHARE_BUDGET = 1 / 2;
 /** Extra time for signatures, links and disks. */
 const US_PER_REQUEST = 100;
 const US_PER_BYTE = 0.06;
+/** Batches of this size measure a leader's bandwidth, which is remembered for this long. */
+const MEASURED_BYTES_MIN = 64 * 1024;
+const MEASURED_KEPT_US = 60_000_000;
 /** What probation leaves of the timeouts for requests and proposals, and of the budget. */
 export const PROBATION_PATIENCE = 1 / 16;
 const PROBATION_BUDGET = 1 / 8;
@@ -35,6 +38,7 @@ export class LeaderRecord {
   readonly #probationInstances: number;
   readonly #baseUs: number;
   readonly #times = new Map<ReplicaId, number[]>();
+  readonly #links = new Map<ReplicaId, { readonly usPerByte: number[]; readonly atUs: number }>();
   readonly #lateUs = new Map<ReplicaId, number>();
   /** Members on probation, oldest failure first, with the instances that they have led since. */
   readonly #failed = new Map<ReplicaId, number>();
@@ -53,12 +57,28 @@ export class LeaderRecord {
     return this.#failed.has(leader);
   }
 
-  led({ leader, requests, bytes }: LedInstance, tookUs: number | null): void {
+  led({ leader, requests, bytes, transferUs = 0, diskUs = 0 }: LedInstance, tookUs: number | null, nowUs = 0): void {
     this.#redeem(leader);
+    if (bytes >= MEASURED_BYTES_MIN) this.#measureLinks(leader, transferUs / bytes, nowUs);
     if (tookUs === null) return;
-    const allowedUs = this.#allowedUs(leader) + requests * US_PER_REQUEST + bytes * US_PER_BYTE;
+    const linksUs = Math.max(bytes * US_PER_BYTE, Math.min(transferUs, bytes * this.#allowedUsPerByte(leader, nowUs)));
+    const allowedUs = this.#allowedUs(leader) + requests * US_PER_REQUEST + linksUs + diskUs;
     this.#lateUs.set(leader, Math.max(0, (this.#lateUs.get(leader) ?? 0) + tookUs - allowedUs));
     this.#times.set(leader, [...(this.#times.get(leader) ?? []), tookUs].slice(-WINDOW));
+  }
+
+  #measureLinks(leader: ReplicaId, usPerByte: number, atUs: number): void {
+    const earlier = this.#links.get(leader)?.usPerByte ?? [];
+    this.#links.set(leader, { usPerByte: [...earlier, usPerByte].slice(-WINDOW), atUs });
+  }
+
+  /** Only the minimum bandwidth bounds it while no other leader has sent large batches recently. */
+  #allowedUsPerByte(leader: ReplicaId, nowUs: number): number {
+    const compared = [...this.#links].filter(
+      ([other, { atUs }]) => other !== leader && nowUs - atUs < MEASURED_KEPT_US,
+    );
+    const usPerByte = lowerMedian(compared.flatMap(([, links]) => lowerMedian(links.usPerByte) ?? []));
+    return usPerByte === null ? Number.MAX_VALUE : TIMES_SUSTAINED * usPerByte;
   }
 
   #redeem(leader: ReplicaId): void {

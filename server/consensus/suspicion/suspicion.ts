@@ -4,6 +4,7 @@
  */
 
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { overlapUs, type Period } from "../state/allowance.ts";
 import type { LedInstance } from "../state/listener.ts";
 import { lowerMedian } from "../state/median.ts";
 import { type LeaderRecord, PROBATION_PATIENCE } from "./leader-record.ts";
@@ -36,7 +37,18 @@ export interface Waiting {
   readonly wantedSinceUs: number | null;
   /** The leader must then order more instances, even empty ones. */
   readonly abstaining: boolean;
+  readonly allowance?: Allowance;
 }
+
+/** The extra time for slow links, slow disks and a backlog. Only a member that is still heard gets it. */
+export interface Allowance {
+  readonly transfer: Period | null;
+  readonly diskUs: number;
+  /** No request counts as due before this time. */
+  readonly dueUs: number;
+}
+
+type Older = (startUs: number | null, ageUs: number, excusedUntilUs?: number) => boolean;
 
 export class Suspicion {
   readonly #patience: Patience;
@@ -83,7 +95,7 @@ export class Suspicion {
     this.#patience.decided();
     if (!led || !this.#record) return;
     const { startedUs, requests } = led;
-    this.#record.led(led, startedUs === null ? null : nowUs - Math.max(startedUs, this.#leaderSinceUs));
+    this.#record.led(led, startedUs === null ? null : nowUs - Math.max(startedUs, this.#leaderSinceUs), nowUs);
     if (requests > 0) this.#servedUs = [...this.#servedUs, nowUs].slice(-SERVED_OTHERS);
   }
 
@@ -109,16 +121,21 @@ export class Suspicion {
     const probation = this.isOnProbation(waiting.acting);
     const fullUs = this.#patience.timeoutOfUs(waiting.acting, nowUs);
     const timeoutUs = fullUs * (probation ? PROBATION_PATIENCE : 1);
-    const older = (startUs: number | null, ageUs: number): boolean =>
-      startUs !== null && nowUs - Math.max(startUs, sinceUs) >= ageUs;
+    const older: Older = (startUs, ageUs, excusedUntilUs = 0) =>
+      startUs !== null && this.#isLate(waiting, { sinceUs: Math.max(startUs, sinceUs), ageUs, excusedUntilUs });
     if (!waiting.synced) {
       const patienceUs = fullUs * (probation ? PROBATION_SYNC_SHARE : 1);
-      return nowUs - regencySinceUs >= patienceUs ? "NO_SYNC" : null;
+      return this.#isLate(waiting, { sinceUs: regencySinceUs, ageUs: patienceUs, excusedUntilUs: 0 })
+        ? "NO_SYNC"
+        : null;
     }
     const progressUs = waiting.behind ? this.#decidedUs : 0;
     const dueUs = waiting.oldestDueUs === null ? null : Math.max(waiting.oldestDueUs, progressUs);
-    if (older(dueUs, 2 * timeoutUs)) return "REQUEST_OVERDUE";
-    if (older(waiting.unprovenSinceUs, fullUs * UNPROVEN_SHARE)) return "REQUEST_UNPROVEN";
+    if (older(dueUs, 2 * timeoutUs, waiting.allowance?.dueUs)) return "REQUEST_OVERDUE";
+    const heldUs = nowUs - Math.max(waiting.unprovenSinceUs ?? nowUs, sinceUs);
+    // A client causes this wait. So the other members get as long for the batch as it took here, not the minimum rate.
+    const arrivedInUs = overlapUs(waiting.allowance?.transfer ?? null, 0, nowUs - heldUs);
+    if (heldUs >= fullUs * UNPROVEN_SHARE + arrivedInUs) return "REQUEST_UNPROVEN";
     if (older(waiting.proposedSinceUs, 2 * timeoutUs)) return "PROPOSAL_OVERDUE";
     if (older(waiting.wantedSinceUs, 2 * timeoutUs)) return "BATCH_OVERDUE";
     if (waiting.abstaining && older(this.#decidedUs, 2 * fullUs)) return "ABSTENTION_OVERDUE";
@@ -128,11 +145,21 @@ export class Suspicion {
     return this.#record.isSlow(waiting.acting) ? "SLOW_LEADER" : null;
   }
 
-  #neglects({ neglectedSinceUs }: Waiting, older: (startUs: number | null, ageUs: number) => boolean): boolean {
+  #isLate(
+    { nowUs, acting, allowance }: Waiting,
+    { sinceUs, ageUs, excusedUntilUs }: { sinceUs: number; ageUs: number; excusedUntilUs: number },
+  ): boolean {
+    if (nowUs - sinceUs < ageUs) return false;
+    if (!allowance || this.#patience.isSilentFor(acting, nowUs, ageUs)) return true;
+    const fromUs = Math.max(sinceUs, excusedUntilUs);
+    return nowUs - fromUs - overlapUs(allowance.transfer, fromUs, nowUs) - allowance.diskUs >= ageUs;
+  }
+
+  #neglects({ neglectedSinceUs, allowance }: Waiting, older: Older): boolean {
     const [first] = this.#servedUs;
     if (neglectedSinceUs === null || first === undefined) return false;
     if (this.#servedUs.length < SERVED_OTHERS || first < neglectedSinceUs) return false;
-    return older(neglectedSinceUs, this.timeoutUs * NEGLECTED_SHARE);
+    return older(neglectedSinceUs, this.timeoutUs * NEGLECTED_SHARE, allowance?.dueUs);
   }
 }
 
@@ -140,6 +167,8 @@ const DOUBLINGS_MAX = 5;
 /** A member is *silent* after so many base values of T without a message, and so many missed STATUS. */
 const SILENT_TIMEOUTS = 4;
 const SILENT_HEARTBEATS = 8;
+/** A shorter silence is normal, however short the timeout. */
+const PAUSE_HEARTBEATS = 3;
 
 export interface PatienceOptions {
   /** Never counts as silent. */
@@ -156,6 +185,7 @@ export interface PatienceOptions {
 export class Patience {
   readonly #baseUs: number;
   readonly #silentUs: number;
+  readonly #pauseUs: number;
   readonly #self: ReplicaId;
   readonly #heardUs = new Map<ReplicaId, number>();
   #firstLookUs: number | null = null;
@@ -165,6 +195,7 @@ export class Patience {
   constructor(options: PatienceOptions) {
     this.#self = options.self;
     this.#baseUs = options.requestTimeoutMs * 1000;
+    this.#pauseUs = PAUSE_HEARTBEATS * options.statusIntervalMs * 1000;
     const heartbeatsUs = SILENT_HEARTBEATS * options.statusIntervalMs * 1000;
     this.#silentUs = Math.max(SILENT_TIMEOUTS * this.#baseUs, heartbeatsUs);
   }
@@ -175,6 +206,11 @@ export class Patience {
 
   heard(replica: ReplicaId, nowUs: number): void {
     this.#heardUs.set(replica, nowUs);
+  }
+
+  isSilentFor(replica: ReplicaId, nowUs: number, forUs: number): boolean {
+    const heardUs = this.#heardUs.get(replica) ?? Number.NEGATIVE_INFINITY;
+    return replica !== this.#self && nowUs - heardUs >= Math.max(forUs, this.#pauseUs);
   }
 
   timeoutOfUs(replica: ReplicaId, nowUs: number): number {

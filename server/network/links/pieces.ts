@@ -7,7 +7,7 @@
 import { allocate } from "../../../protocol/base/bytes.ts";
 import { readU32, Writer } from "../../../protocol/base/layout.ts";
 import { MESSAGE_NUMBERS } from "../../../protocol/ordering/messages.ts";
-import type { BulkType, Progress } from "../../../protocol/ordering/progress.ts";
+import { type BulkType, PACED_BATCH_BYTES_MIN, type Progress } from "../../../protocol/ordering/progress.ts";
 import { MESSAGE_BYTES_MAX } from "./frames.ts";
 
 /** Batches that wait for votes have a lane of their own, so that a transfer does not hold them up. */
@@ -24,7 +24,7 @@ const LANES: Readonly<Record<BulkType, Lane>> = {
 };
 const TYPES = new Map((Object.keys(LANES) as BulkType[]).map((type) => [MESSAGE_NUMBERS[type], type]));
 /** By lane. Smaller messages are sent at once. Those of lane 1 can come in hundreds. */
-const BULK_BYTES_MIN = [8 * 1024, 1024] as const;
+const BULK_BYTES_MIN = [PACED_BATCH_BYTES_MIN, 1024] as const;
 
 const MARK = 0xff;
 const ACKNOWLEDGEMENT = 2;

@@ -1,0 +1,106 @@
+/**
+ * Sends forwarded requests (protocol section 5, "Forwarding by digest"). A large one is announced by its digest, and its
+ * body goes only to members that ask for it. Members of earlier releases get the whole request.
+ *
+ * Invariants
+ * 1. An ANNOUNCE says what a FORWARD says: its sender has the request, and it is late.
+ * 2. A member can fetch only what was announced, and each request once in T.
+ */
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { Request } from "../../../protocol/ordering/request.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Chain } from "../ordering/chain.ts";
+import { PUSHED_BYTES_MAX } from "../queue/lateness.ts";
+import type { PendingRequest, RequestQueue } from "../queue/request-queue.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { Regency } from "../state/regency.ts";
+
+/** A smaller request fits into the packet that its digest would need. */
+const ANNOUNCED_BYTES_MIN = 512;
+
+export function isAnnounced({ bytes }: Request): boolean {
+  return bytes.length >= ANNOUNCED_BYTES_MIN;
+}
+
+export class Announcer {
+  readonly #context: CoreContext;
+  readonly #queue: RequestQueue;
+  readonly #regency: Regency;
+  readonly #chain: Chain;
+  /** For each announced request, when its body last went to which member. */
+  readonly #sentUs = new WeakMap<PendingRequest, Map<ReplicaId, number>>();
+
+  constructor(context: CoreContext, queue: RequestQueue, regency: Regency, chain: Chain) {
+    this.#context = context;
+    this.#queue = queue;
+    this.#regency = regency;
+    this.#chain = chain;
+  }
+
+  toAll(entries: readonly PendingRequest[]): void {
+    const { view, self } = this.#context;
+    const large: PendingRequest[] = [];
+    for (const entry of entries) {
+      if (isAnnounced(entry.request)) large.push(entry);
+      else this.#context.broadcast(this.#forward(entry));
+    }
+    if (large.length > 0) for (const { id } of view.members) if (id !== self) this.to(id, large);
+  }
+
+  to(member: ReplicaId, entries: readonly PendingRequest[]): void {
+    const digests: Digest[] = [];
+    for (const entry of entries) {
+      const { request, had } = entry;
+      const sentUs = this.#sentUs.get(entry) ?? new Map<ReplicaId, number>();
+      this.#sentUs.set(entry, sentUs);
+      const leaderMayLack = member === this.#chain.leader && !sentUs.has(member) && !had.has(member);
+      const pushes = leaderMayLack && request.bytes.length <= PUSHED_BYTES_MAX;
+      if (pushes || !this.takesDigest(member, request)) this.#sendBody(member, entry);
+      else digests.push(request.digest);
+    }
+    this.#announce(member, digests, { echo: false });
+  }
+
+  takesDigest(member: ReplicaId, request: Request): boolean {
+    return isAnnounced(request) && this.#context.links()?.knows(member, "ANNOUNCE") === true;
+  }
+
+  /** Tells a member that these requests, for which it still waits, are decided or settled here. */
+  echo(member: ReplicaId, digests: readonly Digest[]): void {
+    this.#announce(member, digests, { echo: true });
+  }
+
+  onFetch(from: ReplicaId, digests: readonly Digest[]): void {
+    const { nowUs, options } = this.#context;
+    for (const digest of digests) {
+      const entry = this.#queue.authentic(digest);
+      const sentUs = entry && this.#sentUs.get(entry);
+      if (!entry || !sentUs || entry.state === "decided") continue;
+      const lastUs = sentUs.get(from) ?? Number.NEGATIVE_INFINITY;
+      if (nowUs - lastUs >= options.requestTimeoutMs * 1_000) this.#sendBody(from, entry);
+    }
+  }
+
+  #announce(member: ReplicaId, all: readonly Digest[], { echo }: { readonly echo: boolean }): void {
+    const { instance: decided } = this.#chain.lastDecided;
+    for (let at = 0; at < all.length; at += HAVE_DIGESTS_MAX) {
+      const digests = all.slice(at, at + HAVE_DIGESTS_MAX);
+      this.#context.send(member, { type: "ANNOUNCE", ...this.#place, decided, echo, digests });
+    }
+  }
+
+  #sendBody(member: ReplicaId, entry: PendingRequest): void {
+    this.#sentUs.get(entry)?.set(member, this.#context.nowUs);
+    this.#context.send(member, this.#forward(entry));
+  }
+
+  #forward({ request, envelope }: PendingRequest): MessageOf<"FORWARD"> {
+    return { type: "FORWARD", ...this.#place, request: request.bytes, envelope };
+  }
+
+  get #place(): { readonly view: number; readonly regency: number } {
+    return { view: this.#context.view.id, regency: this.#regency.number };
+  }
+}

@@ -1,0 +1,122 @@
+/**
+ * Fetches the announced requests that this replica lacks (protocol section 5, "Forwarding by digest").
+ *
+ * Invariants
+ * 1. Only members that announced a request are asked for it, and each only once.
+ * 2. T/4 after the first, W of them are asked, so a faulty one cannot make a leader late.
+ * 3. One member can cause only a bounded use of memory.
+ */
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Ordering } from "../ordering/ordering.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { Regency } from "../state/regency.ts";
+import type { Vouching } from "./vouching.ts";
+
+const ANSWER_SHARE = 1 / 4;
+/** A request that is still late by then is announced again. */
+const KEPT_US = 60_000_000;
+
+interface Missing {
+  readonly heardUs: number;
+  readonly announcers: Set<ReplicaId>;
+  readonly asked: Set<ReplicaId>;
+  askedUs: number;
+  /** When W members had announced it. */
+  urgentUs: number | null;
+}
+
+export class MissingRequests {
+  readonly #context: CoreContext;
+  readonly #regency: Regency;
+  readonly #ordering: Ordering;
+  readonly #vouching: Vouching;
+  readonly #missing = new Map<Digest, Missing>();
+  /** Oldest first. */
+  readonly #announcedBy: ReadonlyMap<ReplicaId, Set<Digest>>;
+
+  constructor(context: CoreContext, regency: Regency, ordering: Ordering, vouching: Vouching) {
+    this.#context = context;
+    this.#regency = regency;
+    this.#ordering = ordering;
+    this.#vouching = vouching;
+    this.#announcedBy = new Map(context.view.members.map(({ id }) => [id, new Set()]));
+  }
+
+  get size(): number {
+    return this.#missing.size;
+  }
+
+  urgentUs(digest: Digest): number | null {
+    return this.#missing.get(digest)?.urgentUs ?? null;
+  }
+
+  announced(from: ReplicaId, digests: readonly Digest[]): void {
+    const { nowUs, view } = this.#context;
+    const own = this.#announcedBy.get(from);
+    if (!own) return;
+    for (const digest of digests) {
+      const missing = this.#missing.get(digest) ?? heardAt(nowUs);
+      this.#missing.set(digest, missing);
+      missing.announcers.add(from);
+      if (missing.announcers.size >= view.weakQuorum) missing.urgentUs ??= nowUs;
+      own.add(digest);
+    }
+    for (const oldest of own) {
+      if (own.size <= HAVE_DIGESTS_MAX) break;
+      own.delete(oldest);
+      const announcers = this.#missing.get(oldest)?.announcers;
+      if (announcers?.delete(from) && announcers.size === 0) this.#missing.delete(oldest);
+    }
+    if (digests.length > 0) this.fetch(digests);
+  }
+
+  /** The request is not needed any more. Returns the members that had announced it. */
+  forget(digest: Digest): Iterable<ReplicaId> {
+    const announcers = this.#missing.get(digest)?.announcers ?? [];
+    for (const member of announcers) this.#announcedBy.get(member)?.delete(digest);
+    this.#missing.delete(digest);
+    return announcers;
+  }
+
+  fetch(digests: Iterable<Digest> = this.#missing.keys()): void {
+    if (this.#missing.size === 0) return;
+    const proposed = new Set(this.#ordering.proposal?.candidate.batch.requests.map(({ digest }) => digest));
+    const wanted = new Map<ReplicaId, Digest[]>();
+    for (const digest of digests) {
+      const missing = this.#missing.get(digest);
+      if (!missing || proposed.has(digest)) continue;
+      const sources = this.#nextSources(missing);
+      if (sources === null) this.forget(digest);
+      for (const source of sources ?? []) {
+        missing.asked.add(source);
+        missing.askedUs = this.#context.nowUs;
+        if (!wanted.get(source)?.push(digest)) wanted.set(source, [digest]);
+      }
+    }
+    const place = { view: this.#context.view.id, regency: this.#regency.number };
+    for (const [source, list] of wanted)
+      this.#context.send(source, { type: "FETCH_REQUESTS", ...place, digests: list });
+  }
+
+  /** Whom to ask now. Null if nobody will send it. */
+  #nextSources({ heardUs, announcers, asked, askedUs }: Missing): readonly ReplicaId[] | null {
+    const { nowUs, view, options, arrivals } = this.#context;
+    const { leader } = this.#ordering.chain;
+    if (nowUs - heardUs > KEPT_US) return null;
+    if (nowUs - askedUs < options.requestTimeoutMs * 1_000 * ANSWER_SHARE) return [];
+    // The request will probably come with a PROPOSE, unless a cautious leader waits until more members have it.
+    const isNeeded = this.#vouching.listens(leader);
+    if (!isNeeded && arrivals.delivers(leader, "PROPOSE", heardUs)) return [];
+    const left = [...announcers].filter((member) => !asked.has(member) && (isNeeded || member !== leader));
+    if (asked.size === 0) return left.slice(0, 1);
+    if (asked.size < view.weakQuorum && left.length > 0) return left.slice(0, view.weakQuorum - asked.size);
+    if ([...asked].some((member) => arrivals.delivers(member, "FORWARD", askedUs))) return [];
+    return left.length > 0 ? left.slice(0, 1) : null;
+  }
+}
+
+function heardAt(heardUs: number): Missing {
+  return { heardUs, announcers: new Set(), asked: new Set(), askedUs: Number.NEGATIVE_INFINITY, urgentUs: null };
+}

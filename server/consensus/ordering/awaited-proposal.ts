@@ -1,0 +1,50 @@
+/**
+ * Votes overtake a large PROPOSE, so a follower may learn of a decision while the batch is still arriving. It then waits
+ * instead of fetching a second copy (protocol section 4, "Limited bandwidth").
+ *
+ * Invariant: waits that the size of the batch does not justify take at most a fifth of the time.
+ */
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
+import { PACED_BATCH_BYTES_MIN } from "../../../protocol/ordering/progress.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { proposedBytes } from "../state/allowance.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { RunningInstance } from "../state/running-instance.ts";
+
+const PENALTY_TIMES = 4;
+
+export class AwaitedProposal {
+  readonly #context: CoreContext;
+  /** The instance of each member's last large PROPOSE. These arrive in order. */
+  readonly #last = new Map<ReplicaId, number>();
+  #wait: { readonly sinceUs: number; readonly untilUs: number } | null = null;
+  #distrustedUntilUs = 0;
+
+  constructor(context: CoreContext) {
+    this.#context = context;
+  }
+
+  received(from: ReplicaId, { instance, batch }: MessageOf<"PROPOSE">): void {
+    if (batch.length < PACED_BATCH_BYTES_MIN) return;
+    this.#last.set(from, instance);
+    this.#context.arrivals.completed(from, "PROPOSE");
+  }
+
+  /** Called instead of a fetch. True if the replica should wait. */
+  waits({ instance, ballot }: RunningInstance, leader: ReplicaId, type: "PROPOSE" | "SYNC"): boolean {
+    const { nowUs, arrivals } = this.#context;
+    if (ballot.proposal || nowUs < this.#distrustedUntilUs || (this.#last.get(leader) ?? 0) >= instance) return false;
+    const sinceUs = this.#wait?.sinceUs ?? nowUs;
+    if (!arrivals.delivers(leader, type, sinceUs)) return false;
+    this.#wait = { sinceUs, untilUs: nowUs };
+    return true;
+  }
+
+  decided({ ballot: { proposal } }: RunningInstance): void {
+    if (!this.#wait) return;
+    const { nowUs, arrivals } = this.#context;
+    const justifiedUs = proposal ? arrivals.transferUs(proposedBytes(proposal.candidate, proposal.envelopes)) : 0;
+    this.#distrustedUntilUs = nowUs + PENALTY_TIMES * (this.#wait.untilUs - this.#wait.sinceUs - justifiedUs);
+    this.#wait = null;
+  }
+}

@@ -1,0 +1,49 @@
+/**
+ * The part of an instance's duration that links and disks explain, and for which no leader is blamed (protocol section 5,
+ * "Slow links and disks").
+ *
+ * Invariant: it depends only on bytes that have arrived and on this replica's own disk, never on a claim.
+ */
+import { standsAlone } from "../../../protocol/ordering/administration.ts";
+import type { CoreContext } from "./context.ts";
+import type { Ballot, Candidate, RunningInstance } from "./running-instance.ts";
+
+/** A write may wait for the one before it, and the disks of a quorum differ. */
+const SYNCS = 3;
+
+export interface Period {
+  readonly fromUs: number;
+  readonly untilUs: number;
+}
+
+export function diskAllowanceUs({ writes, nowUs }: CoreContext): number {
+  return SYNCS * writes.syncUs(nowUs);
+}
+
+/** While the ballot's batch may still be on its way, to this replica or to others. Null until its first piece. */
+export function transferOf({ arrivals }: CoreContext, { arrival, proposal }: Ballot): Period | null {
+  const fromUs = arrival?.sinceUs ?? proposal?.sinceUs;
+  if (fromUs === undefined) return null;
+  const bytes = proposal ? proposedBytes(proposal.candidate, proposal.envelopes) : (arrival?.bytes ?? 0);
+  return { fromUs, untilUs: fromUs + arrivals.transferUs(bytes) };
+}
+
+export function proposedBytes({ bytes }: Candidate, envelopes: readonly Uint8Array[]): number {
+  return envelopes.reduce((sum, { length }) => sum + length, bytes.length);
+}
+
+export function overlapUs(period: Period | null, fromUs: number, untilUs: number): number {
+  return period ? Math.max(0, Math.min(period.untilUs, untilUs) - Math.max(period.fromUs, fromUs)) : 0;
+}
+
+/** For an instance that is decided now. A batch with no room for another request may take T, whatever its size. */
+export function excusedUs(context: CoreContext, { ballot, sinceUs }: RunningInstance, decided: Candidate): number {
+  const { nowUs, options, arrivals } = context;
+  const { requests } = decided.batch;
+  const [first] = requests;
+  const fill = first && standsAlone(first) ? 1 : Math.min(1, requests.length / options.batchRequestsMax);
+  const bytes = proposedBytes(decided, ballot.proposal?.envelopes ?? []);
+  const allowedUs = arrivals.transferUs(bytes) + fill * options.requestTimeoutMs * 1_000;
+  const tookUs = nowUs - (ballot.arrival?.sinceUs ?? ballot.proposal?.sinceUs ?? sinceUs);
+  return Math.min(nowUs - sinceUs, Math.min(tookUs, allowedUs) + diskAllowanceUs(context));
+}

@@ -1,0 +1,56 @@
+/**
+ * Which large messages the members are delivering, so that nothing in flight is requested again (protocol section 5,
+ * "Slow links and disks").
+ *
+ * Invariant: whatever a member sends, nobody waits for it longer than the largest request takes at the minimum rate.
+ */
+import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import type { BulkType, Progress } from "../../../protocol/ordering/progress.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+
+/** Allowed between two pieces. TCP pauses for at least 200 ms after a retransmission timeout. */
+const PAUSE_US = 1_000_000;
+/** Allowed between two messages. */
+const GAP_US = 250_000;
+
+export class Arrivals {
+  /** At the minimum rate of a link. */
+  readonly usPerByte: number;
+  readonly #clock: { readonly nowUs: number };
+  /** When the next piece is due. */
+  readonly #dueUs = new Map<ReplicaId, Partial<Record<BulkType, number>>>();
+
+  constructor(clock: { readonly nowUs: number }, bytesPerSMin: number) {
+    this.#clock = clock;
+    this.usPerByte = 1_000_000 / bytesPerSMin;
+  }
+
+  /** The time allowed for a message. On a link this slow, a correct leader's batch has at most one large request. */
+  transferUs(bytes: number): number {
+    return Math.min(bytes, REQUEST_BYTES_MAX) * this.usPerByte;
+  }
+
+  progressed(from: ReplicaId, { type, bytes }: Progress): void {
+    const { nowUs } = this.#clock;
+    const dueUs = this.#of(from);
+    const earnedUs = Math.max(dueUs[type] ?? 0, nowUs + GAP_US) + this.transferUs(bytes);
+    dueUs[type] = Math.min(earnedUs, nowUs + PAUSE_US);
+  }
+
+  /** Another message of this type may be queued behind the one that has arrived. */
+  completed(from: ReplicaId, type: BulkType): void {
+    this.#of(from)[type] = this.#clock.nowUs + GAP_US;
+  }
+
+  /** Whether a wait for such a message, which began at `sinceUs`, should continue. */
+  delivers(from: ReplicaId, type: BulkType, sinceUs: number): boolean {
+    const { nowUs } = this.#clock;
+    return nowUs < (this.#dueUs.get(from)?.[type] ?? 0) && nowUs - sinceUs < this.transferUs(REQUEST_BYTES_MAX);
+  }
+
+  #of(from: ReplicaId): Partial<Record<BulkType, number>> {
+    const dueUs = this.#dueUs.get(from) ?? {};
+    this.#dueUs.set(from, dueUs);
+    return dueUs;
+  }
+}

@@ -1,0 +1,39 @@
+/** The journal writes in progress, and how long a sync currently takes (protocol section 5, "Slow links and disks"). */
+import { assert } from "../../../protocol/base/errors.ts";
+import type { Ticket } from "./contract.ts";
+
+/** A slower disk counts as failed. */
+const SYNC_US_MAX = 10_000_000;
+/** A slow sync is remembered for this many times its duration. */
+const KEPT_TIMES = 4;
+
+export class JournalWrites {
+  /** Oldest first. */
+  readonly #open = new Map<Ticket, { readonly sinceUs: number; readonly onDisk: () => void }>();
+  #slowestUs = 0;
+  #keptUntilUs = 0;
+
+  begin(ticket: Ticket, nowUs: number, onDisk: () => void): void {
+    // The time is unknown before the first tick.
+    this.#open.set(ticket, { sinceUs: nowUs || Number.POSITIVE_INFINITY, onDisk });
+  }
+
+  end(ticket: Ticket, nowUs: number): void {
+    const write = this.#open.get(ticket);
+    assert(write, "journaled: unknown ticket");
+    this.#open.delete(ticket);
+    const tookUs = Math.min(SYNC_US_MAX, Math.max(0, nowUs - write.sinceUs));
+    if (nowUs + KEPT_TIMES * tookUs >= this.#keptUntilUs) {
+      this.#slowestUs = tookUs;
+      this.#keptUntilUs = nowUs + KEPT_TIMES * tookUs;
+    }
+    write.onDisk();
+  }
+
+  /** Includes the write in progress, so that the first slow one counts too. */
+  syncUs(nowUs: number): number {
+    const [oldest] = this.#open.values();
+    const recentUs = nowUs < this.#keptUntilUs ? this.#slowestUs : 0;
+    return Math.min(SYNC_US_MAX, Math.max(recentUs, nowUs - (oldest?.sinceUs ?? nowUs)));
+  }
+}
