@@ -371,6 +371,9 @@ export class Driver {
         this.steps.sent(effect.message);
         this.audience.broadcast(effect.message);
         return;
+      case "throttle":
+        this.#links?.throttle?.(effect.peer, effect.bytes);
+        return;
       case "journal":
         this.#journal(effect.ticket, effect.records);
         return;

@@ -11,6 +11,7 @@ export function possibleOnFullDisk(effect: Effect): boolean {
     case "decide":
     case "durable":
     case "equivocated":
+    case "throttle":
     case "wake":
       return true;
     case "send":

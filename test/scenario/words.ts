@@ -162,6 +162,7 @@ export function effectWords(names: Names, effect: Effect): string | null {
     case "journal":
     case "verify":
     case "durable":
+    case "throttle":
     case "wake":
     case "offer":
     case "root":

@@ -280,6 +280,7 @@ export class CoreCluster {
       case "remembered":
       case "root":
       case "serveImage":
+      case "throttle":
       case "wake":
         return;
       case "compareHistory": {

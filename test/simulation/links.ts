@@ -144,12 +144,20 @@ export class LinkHub {
     this.onSent(pair.machines[side], pair.identities[1 - side] as ReplicaId, payload);
   }
 
+  #pacedTo(machine: number, peer: ReplicaId): PacedLinks | undefined {
+    const pair = this.#pairsOf(machine).find((each) => each.identities[1 - sideOf(each, machine)] === peer);
+    return pair?.paced[sideOf(pair, machine)];
+  }
+
   /** Counts only what travels in pieces. */
   traffic(machine: number, peer: ReplicaId): Traffic {
-    const pair = this.#pairsOf(machine).find((each) => each.identities[1 - sideOf(each, machine)] === peer);
-    return (
-      pair?.paced[sideOf(pair, machine)]?.traffic(OTHER_END) ?? { sentBytes: 0, receivedBytes: 0, windowBytes: null }
-    );
+    return this.#pacedTo(machine, peer)?.traffic(OTHER_END) ?? { sentBytes: 0, receivedBytes: 0, windowBytes: null };
+  }
+
+  throttle(machine: number, peer: ReplicaId, bytes: number | null): void {
+    const paced = this.#pacedTo(machine, peer);
+    paced?.throttle(OTHER_END, bytes);
+    paced?.flush();
   }
 
   queuedBytes(machine: number, peer: ReplicaId): number {

@@ -530,6 +530,7 @@ export class Machine {
       knows: (peer, type) => links.knows(this.number, peer, type),
       requireEncryption: () => links.requireEncryption(this.number),
       traffic: (peer) => links.traffic(this.number, peer),
+      throttle: (peer, bytes) => alive() && links.throttle(this.number, peer, bytes),
       queuedBytes: (peer) => links.queuedBytes(this.number, peer),
       close: async () => {
         if (alive()) links.detach(this.number, { linger: true });

@@ -29,6 +29,10 @@ const LOOP_WAIT_SHARE = 1 / 4;
 /** How long an urgent request stays within its client's share, as a part of T: half the time until the leader is blamed. */
 const URGENT_SHARE = 1 / 2;
 const URGENT_SHARE_IN_TURNS = 1 / 4;
+/** A batch may fill the links' window so often, so that they idle only briefly during the votes. */
+const BATCH_WINDOWS = 3;
+/** Over distance, the clients may together fill so many windows, even if some of them send little. */
+const SHARED_WINDOWS = 2;
 
 type Place = Pick<Batch, "instance" | "timestampMs" | "elapsedMs">;
 
@@ -179,10 +183,12 @@ export class Batching {
     this.#emptyWanted = false;
     const first = this.#founding.take(at);
     if (first) return first;
-    this.#limits.batchBytesMax = Math.min(this.#options.batchBytesMax, this.#links.batchBytesMax());
+    const windowBytes = this.#links.windowBytes();
+    this.#limits.batchBytesMax = Math.min(this.#options.batchBytesMax, BATCH_WINDOWS * windowBytes);
     const entries = this.#queue.take({
       requestsMax: this.#options.batchRequestsMax,
       bytesMax: this.#limits.batchBytesMax,
+      sharedBytes: this.distance.far && Number.isFinite(windowBytes) ? SHARED_WINDOWS * windowBytes : 0,
       overheadBytes: BATCH_REQUEST_HEADER_BYTES,
       nowUs,
       timestampMs: at.timestampMs,

@@ -5,16 +5,14 @@
  */
 import type { CoreContext } from "../state/context.ts";
 
-/** A batch may take about 300 ms plus a few round trips, so that the links idle only briefly during the votes. */
-const BATCH_WINDOWS = 3;
-
 export interface LinkCapacity {
-  batchBytesMax(): number;
+  /** About 100 ms plus one and a half round trips (server/network/links/send-window.ts). */
+  windowBytes(): number;
   /** Too few links could begin to send another batch at once. */
   congested(): boolean;
 }
 
-export const UNLIMITED: LinkCapacity = { batchBytesMax: () => Number.POSITIVE_INFINITY, congested: () => false };
+export const UNLIMITED: LinkCapacity = { windowBytes: () => Number.POSITIVE_INFINITY, congested: () => false };
 
 export function linkCapacity(context: CoreContext): LinkCapacity {
   const { view, self } = context;
@@ -29,7 +27,7 @@ export function linkCapacity(context: CoreContext): LinkCapacity {
     return values.sort((a, b) => b - a || 0)[view.quorum - 2] ?? Number.POSITIVE_INFINITY;
   };
   return {
-    batchBytesMax: () => BATCH_WINDOWS * ofQuorum((windowBytes) => windowBytes),
+    windowBytes: () => ofQuorum((windowBytes) => windowBytes),
     congested: () => ofQuorum((windowBytes, queuedBytes) => windowBytes - queuedBytes) <= 0,
   };
 }

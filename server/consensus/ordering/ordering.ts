@@ -41,7 +41,7 @@ import { Batching, Founding, type Taken } from "./batching.ts";
 import { Chain } from "./chain.ts";
 import { Equivocations } from "./equivocations.ts";
 import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
-import { linkCapacity } from "./link-capacity.ts";
+import { type LinkCapacity, linkCapacity } from "./link-capacity.ts";
 import { OwnMessages } from "./own-messages.ts";
 import { Permission } from "./permission.ts";
 import {
@@ -53,6 +53,7 @@ import {
   unprovenClients,
   unquestioned,
 } from "./proposal.ts";
+import { QuorumFirst } from "./quorum-first.ts";
 import { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
 import { Voting } from "./voting.ts";
@@ -68,6 +69,8 @@ export class Ordering implements Listener {
   readonly #suspicion: Suspicion;
   readonly #future = new FutureMessages();
   readonly #batching: Batching;
+  readonly #links: LinkCapacity;
+  readonly #quorumFirst: QuorumFirst;
   readonly #viewEnd: ViewEnd;
   readonly #own: OwnMessages;
   readonly #voting: Voting;
@@ -93,7 +96,8 @@ export class Ordering implements Listener {
     this.#suspicion = suspicion;
     this.#equivocations = new Equivocations(context);
     const founding = new Founding(context.foundingUpgrades, context.view.n);
-    this.#batching = new Batching(queue, context.options, context.view.rotation, founding, linkCapacity(context));
+    this.#links = linkCapacity(context);
+    this.#batching = new Batching(queue, context.options, context.view.rotation, founding, this.#links);
     const progress = () => this.progress();
     this.#viewEnd = new ViewEnd(context, progress);
     this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {
@@ -101,6 +105,7 @@ export class Ordering implements Listener {
       onDecided: (decided, candidate, below) => this.#onDecided(decided, candidate, below),
       onAccepted: (certificate) => this.#onAccepted(certificate),
     });
+    this.#quorumFirst = new QuorumFirst(context, this.chain);
     this.permission = new Permission(context, regency, this.chain, this.#viewEnd, voteRecovery, start);
     this.#own = new OwnMessages(context, this.chain, this.#viewEnd, this.permission, voteRecovery);
     this.#voting = new Voting(
@@ -194,6 +199,7 @@ export class Ordering implements Listener {
     this.#own.regencyInstalled();
     this.#queue.proposalsDropped();
     this.#batching.forget();
+    this.#quorumFirst.end();
   }
 
   onAllowed(): void {
@@ -465,6 +471,7 @@ export class Ordering implements Listener {
     this.#own.decided(decided);
     this.#revoting = false;
     this.#batching.decided(batch.requests, this.#context.nowUs);
+    this.#quorumFirst.decided();
     this.#own.resumeSent();
     this.#own.resumeEarly();
     const led = this.#ledInstance(decided, batch);
@@ -526,13 +533,14 @@ export class Ordering implements Listener {
     const candidate = this.chain.hold(batch, requests);
     assert(!isRejection(candidate), "a proposal of our own is malformed");
     ballot.proposal = unquestioned(this.#context, message, candidate);
+    if (this.#queue.waiting === 0) this.#quorumFirst.proposing(batch.length, this.#links.windowBytes());
     this.#context.broadcast(message);
     this.progress();
   }
 
   /** A waiting request would now be proposed for the instance after the running one. */
   get wantsEarly(): boolean {
-    return !this.#own.proposedEarly && this.permission.mayProposeEarly(this.#running) && this.#batching.wantsEarly;
+    return this.permission.mayProposeEarly(this.#running) && !this.#own.proposedEarly && this.#batching.wantsEarly;
   }
 
   /** The times continue those of the `running` batch. The others keep the message until they have decided that one. */
@@ -561,6 +569,7 @@ export class Ordering implements Listener {
 
   /** Repeats a fetch, or looks at a held proposal again: time has passed, or a client's keys may be known now. */
   onTimers(): void {
+    this.#quorumFirst.onTimers();
     const { proposal, answered } = this.#running.ballot;
     if (proposal && !answered) examineAgain(this.#context, this.#queue, proposal);
     else if (!this.#running.lacksBatch) return;

@@ -21,6 +21,7 @@ import {
   QUEUE_US_MAX,
   QUEUE_US_MIN,
   REQUEST_COST,
+  RESULTS_PACE,
 } from "../../../protocol/base/limits.ts";
 
 /** The windows of three moving figures, in instances: the pace, the shortest duration, the highest pace. */
@@ -104,6 +105,11 @@ export class Admission {
     return Math.max(BATCH_COST_EACH_MIN, longerBy * this.#fastest * us);
   }
 
+  /** The cost of these bytes, or what a replica can execute during the shortest recent instance. */
+  costWithinInstance(bytes: number): number {
+    return Math.min(bytes / BYTES_PER_COST, (this.#shortestUs / 1_000) * RESULTS_PACE);
+  }
+
   decided(instance: { cost: number; requests: number; backlog: boolean; nowUs: number }): void {
     const { cost, requests, backlog, nowUs } = instance;
     const sinceUs = nowUs - this.#decidedAtUs;
@@ -134,12 +140,12 @@ export class Admission {
 
   admits({ wanted, lot, lone, cost, count, shed, total, clients }: Applicant): boolean {
     const { capacity } = this;
+    const share = this.#shared / clients;
+    if (cost + wanted <= SHED_ABOVE * share) return true;
     // A client's only request is accepted whatever it costs, unless the queue is far above its capacity.
     if (count === 0) return total <= capacity || total + wanted <= QUEUE_CROWDED_MAX * capacity;
     // A session that waits for each answer cannot send less, so a refusal would only cause more work.
     if (lone && total + wanted <= QUEUE_CROWDED_BY_SESSIONS_MAX * capacity) return true;
-    const share = this.#shared / clients;
-    if (cost + wanted <= SHED_ABOVE * share) return true;
     if (lot < shed) return false;
     return cost + wanted <= share || total + wanted <= capacity;
   }

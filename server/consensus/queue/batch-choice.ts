@@ -42,7 +42,7 @@ export class BatchChoice {
     const alone = this.#alone;
     this.#alone = null;
     if (alone?.state === "waiting") return [alone];
-    const costMaxEach = this.#shares.costMaxEach(this.#clients, this.#admission);
+    const costMaxEach = this.#shares.costMaxEach(this.#clients, this.#admission, limits.sharedBytes);
     // If most clients are debtors, the median limits none of them. So debtors get a lower limit.
     const costMaxOfDebtor = costMaxEach && Math.min(costMaxEach, this.#admission.extra(clients));
     const share = (queue: ClientQueue): number | null => (queue.debtor ? costMaxOfDebtor : costMaxEach);

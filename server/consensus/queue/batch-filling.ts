@@ -17,6 +17,8 @@ import { type Lane, takeRoundRobin } from "./round-robin.ts";
 export interface BatchLimits {
   readonly requestsMax: number;
   readonly bytesMax: number;
+  /** What the clients may share in any case, as far as it is served within a short instance. */
+  readonly sharedBytes?: number;
   readonly overheadBytes: number;
   readonly nowUs: number;
   readonly timestampMs: number;
@@ -82,7 +84,7 @@ export class Shares {
    * The median of what the clients want, or null (no bound) for a single client. Clients of the last two batches count
    * too, because they will probably be back soon.
    */
-  costMaxEach(clients: ReadonlyMap<Digest, ClientQueue>, admission: Admission): number | null {
+  costMaxEach(clients: ReadonlyMap<Digest, ClientQueue>, admission: Admission, sharedBytes = 0): number | null {
     const wants = new Map<Digest, number>();
     for (const costs of [this.#before, this.#last]) {
       for (const [client, cost] of costs) wants.set(client, Math.max(cost, wants.get(client) ?? 0));
@@ -91,6 +93,10 @@ export class Shares {
       if (seen > 0) wants.set(client, Math.max(cost, wants.get(client) ?? 0));
     }
     if (wants.size < 2) return null;
-    return Math.max(lowerMedian([...wants.values()]) ?? 0, admission.extra(wants.size));
+    return Math.max(
+      lowerMedian([...wants.values()]) ?? 0,
+      admission.extra(wants.size),
+      admission.costWithinInstance(sharedBytes) / wants.size,
+    );
   }
 }

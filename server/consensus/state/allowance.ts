@@ -10,6 +10,8 @@ import type { Ballot, Candidate, RunningInstance } from "./running-instance.ts";
 
 /** A write may wait for the one before it, and the disks of a quorum differ. */
 const SYNCS = 3;
+/** A batch that fits into one packet takes no longer than a vote. */
+const PACKET_BYTES = 1_400;
 
 export interface Period {
   readonly fromUs: number;
@@ -25,7 +27,7 @@ export function transferOf({ arrivals }: CoreContext, { arrival, proposal }: Bal
   const fromUs = arrival?.sinceUs ?? proposal?.sinceUs;
   if (fromUs === undefined) return null;
   const bytes = proposal ? proposedBytes(proposal.candidate, proposal.envelopes) : (arrival?.bytes ?? 0);
-  return { fromUs, untilUs: fromUs + arrivals.transferUs(bytes) };
+  return { fromUs, untilUs: fromUs + (bytes > PACKET_BYTES ? arrivals.transferUs(bytes) : 0) };
 }
 
 export function proposedBytes({ bytes }: Candidate, envelopes: readonly Uint8Array[]): number {

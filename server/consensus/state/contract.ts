@@ -98,6 +98,8 @@ export interface Decision {
 export type Effect =
   | { readonly type: "send"; readonly to: ReplicaId; readonly message: Message }
   | { readonly type: "broadcast"; readonly message: Message }
+  /** See `Links.throttle`. */
+  | { readonly type: "throttle"; readonly peer: ReplicaId; readonly bytes: number | null }
   /** One synced write, answered by `journaled`. */
   | { readonly type: "journal"; readonly ticket: Ticket; readonly records: readonly CoreRecord[] }
   /** Answered by `verified`, in the order of the checks. */

@@ -61,6 +61,8 @@ export interface Links {
   /** Closes plain links, and refuses new ones. Only early releases cannot encrypt. */
   requireEncryption(): void;
   queuedBytes(peer: ReplicaId): number;
+  /** Lets only this many more bytes of large batches go to the peer. Null lifts the limit. */
+  throttle?(peer: ReplicaId, bytes: number | null): void;
   traffic?(peer: ReplicaId): Traffic;
   close(): Promise<void>;
 }

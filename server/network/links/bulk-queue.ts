@@ -8,7 +8,7 @@
  */
 import { latin1, sameBytes } from "../../../protocol/base/bytes.ts";
 import { bulkTypeOf, type Lane } from "./pieces.ts";
-import { SendWindow } from "./send-window.ts";
+import { PIECE_BYTES_MIN, SendWindow } from "./send-window.ts";
 
 /** Enough to tell messages apart: their instance, index, or client and sequence. */
 const KEY_BYTES = 128;
@@ -38,6 +38,8 @@ export class BulkQueue {
   readonly #byKey = new Map<string, Queued>();
   readonly #inFlight: { readonly bytes: number; readonly completes: Queued | null }[] = [];
   #nextLane: Lane = 0;
+  /** For lane 0; null without a limit. */
+  #quotaBytes: number | null = null;
   #proposals = 0;
   #bytes = 0;
 
@@ -61,17 +63,24 @@ export class BulkQueue {
     if (queued.proposes) this.#proposals++;
   }
 
+  /** See `Links.throttle`. */
+  throttle(bytes: number | null): void {
+    this.#quotaBytes = bytes === null ? null : (this.#quotaBytes ?? 0) + bytes;
+  }
+
   /** Null if nothing waits, or the window is full. */
   next(nowUs: number): Piece | null {
     const room = this.#window.room(nowUs);
     if (room === 0) return null;
     this.#dropStale(nowUs);
-    const lane = this.#lanes[this.#nextLane].length > 0 ? this.#nextLane : other(this.#nextLane);
-    const [queued] = this.#lanes[lane];
+    const lane = this.#head(this.#nextLane) ? this.#nextLane : other(this.#nextLane);
+    const queued = this.#head(lane);
     if (!queued) return null;
     this.#nextLane = other(lane);
     const { payload, sentBytes } = queued;
-    const bytes = payload.subarray(sentBytes, sentBytes + room);
+    const quotaBytes = lane === 0 ? this.#quotaBytes : null;
+    const bytes = payload.subarray(sentBytes, sentBytes + (quotaBytes === null ? room : PIECE_BYTES_MIN));
+    if (quotaBytes !== null) this.#quotaBytes = quotaBytes - bytes.length;
     queued.sentBytes += bytes.length;
     const isLast = queued.sentBytes === payload.length;
     if (isLast) this.#shift(lane);
@@ -89,6 +98,10 @@ export class BulkQueue {
       if (completes) this.#byKey.delete(completes.key);
     }
     return true;
+  }
+
+  #head(lane: Lane): Queued | undefined {
+    return lane === 0 && (this.#quotaBytes ?? 1) <= 0 ? undefined : this.#lanes[lane][0];
   }
 
   #dropStale(nowUs: number): void {

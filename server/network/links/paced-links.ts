@@ -73,6 +73,12 @@ export class PacedLinks implements Links {
     this.#inner.flush();
   }
 
+  throttle(peer: ReplicaId, bytes: number | null): void {
+    const flow = this.#flows.get(peer);
+    flow?.queue.throttle(bytes);
+    if (flow) this.#pump(peer, flow);
+  }
+
   /** True if anything was sent. */
   #pump(peer: ReplicaId, { queue }: Flow): boolean {
     let sent = false;

@@ -16,7 +16,7 @@ const INCREASE_BYTES = 4 * KIB;
 const GROWTH_MAX = 4;
 const DECREASE_MAX = 3 / 4;
 const PIECES_PER_WINDOW = 4;
-const PIECE_BYTES_MIN = 8 * KIB;
+export const PIECE_BYTES_MIN = 8 * KIB;
 /** The receiver sees progress only piece by piece, even if the link suddenly slows down. */
 const PIECE_BYTES_MAX = 128 * KIB;
 /** After this time, the round trip is measured again on an idle link. After twice the time, the link is drained for that. */
