@@ -108,7 +108,11 @@ describe("admission (section 8)", () => {
     const admission = paced(1_000_000, 50_000);
     const { capacity } = admission;
     expect(admission.admits({ ...ALONE, count: 0, wanted: 2 * capacity, total: capacity, clients: 10 })).toBe(true);
-    expect(admission.admits({ ...ALONE, count: 0, total: QUEUE_CROWDED_MAX * capacity, clients: 10 })).toBe(false);
+    const crowded = { ...ALONE, count: 0, total: QUEUE_CROWDED_MAX * capacity };
+    expect(admission.admits({ ...crowded, clients: crowded.total / crowded.wanted })).toBe(false);
+    expect(admission.admits({ ...crowded, wanted: capacity, clients: 2 })).toBe(false);
+    // One client's backlog from a faster time does not keep another client's small request out.
+    expect(admission.admits({ ...crowded, clients: 2 })).toBe(true);
   });
 
   it("the most expensive request there is, is let in where little was served so far", () => {
