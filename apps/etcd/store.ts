@@ -16,6 +16,7 @@ import { bytesOf, fromHex } from "../../protocol/base/bytes.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 import type { StoreCommand, StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { Compaction } from "./compaction.ts";
+import { GroupCommit } from "./group-commit.ts";
 import type { Header } from "./messages.ts";
 import { PreviousEntries } from "./previous-entries.ts";
 import { type Connection, WatchConnections } from "./watch-connections.ts";
@@ -33,6 +34,7 @@ export interface ReadOptions extends CallOptions {
 export class Store {
   readonly #kv: Kv<unknown>;
   readonly #commands: Commands;
+  readonly #groups: GroupCommit;
   readonly #clusterId: Long;
   /** The API server's id as the only member: the first bytes of its client id. */
   readonly memberId: Long;
@@ -50,6 +52,7 @@ export class Store {
     this.compaction = new Compaction(this, clock);
     this.watches = new WatchConnections(kv, open);
     this.#kv = kv;
+    this.#groups = new GroupCommit(clock, () => performance.eventLoopUtilization().active);
     this.#commands = new Commands(kv.service, {
       clock,
       orderedReads: false,
@@ -106,7 +109,7 @@ export class Store {
 
   /** Executes a command exactly once. @throws QuorateError */
   async write(command: StoreCommand, options: CallOptions = {}): Promise<StoreResult> {
-    const result = await this.#commands.write(options, () => command, same);
+    const result = await this.#groups.run(() => this.#commands.write(options, () => command, same));
     this.#see(result);
     return result;
   }

@@ -1,0 +1,63 @@
+/** When the API server holds writes back to send them together. */
+import { expect, test } from "vitest";
+import { GroupCommit } from "../../../../apps/etcd/group-commit.ts";
+import { FakeClock } from "../../client/fake-replicas.ts";
+
+/** An API server that has just answered a burst of `writers` writes. */
+async function afterBurst({ writers = 100, utilization = 1, latencyMs = 10 } = {}) {
+  const clock = new FakeClock();
+  const groups = new GroupCommit(clock, () => utilization * clock.now);
+  let sent = 0;
+  const send = (): Promise<void> => {
+    sent++;
+    return new Promise((resolve) => clock.after(latencyMs, resolve));
+  };
+  /** Starts `count` writes, and returns how many writes are sent within `ms`. */
+  const write = async (count: number, ms = 0): Promise<number> => {
+    sent = 0;
+    for (let at = 0; at < count; at++) void groups.run(send);
+    await clock.advance(ms);
+    return sent;
+  };
+  expect(await write(writers)).toBe(writers);
+  await clock.advance(latencyMs);
+  return { clock, groups, write };
+}
+
+test("writers are sent in two halves", async () => {
+  const { write } = await afterBurst({ writers: 101 });
+  expect([await write(50), await write(1), await write(49), await write(1)]).toEqual([0, 51, 0, 50]);
+});
+
+test.for([
+  { latencyMs: 10, waitMs: 20 },
+  { latencyMs: 5_000, waitMs: 50 },
+])("with a latency of $latencyMs ms, a write waits at most $waitMs ms", async ({ latencyMs, waitMs }) => {
+  const { write } = await afterBurst({ latencyMs });
+  expect(await write(1, waitMs - 1)).toBe(0);
+  expect(await write(1, 1)).toBe(2);
+});
+
+test.for([{ writers: 15 }, { utilization: 0.2 }])("no write waits with %o", async (load) => {
+  const { write } = await afterBurst(load);
+  expect(await write(1)).toBe(1);
+});
+
+test("no write waits while hundreds are unanswered", async () => {
+  const { write } = await afterBurst({ writers: 1_000 });
+  expect(await write(300)).toBe(300);
+});
+
+test("writers that have left are forgotten", async () => {
+  const { write } = await afterBurst({ writers: 1_000 });
+  for (let round = 0; round < 10; round++) await write(1, 30);
+  expect(await write(1)).toBe(1);
+});
+
+test("a failed write fails alone, and no longer counts as unanswered", async () => {
+  const { groups, write } = await afterBurst({ writers: 16 });
+  const failed = groups.run(() => Promise.reject(new Error("refused"))).catch(String);
+  expect(await write(7, 10)).toBe(7);
+  expect(await failed).toBe("Error: refused");
+  expect(await write(15)).toBe(8);
+});
