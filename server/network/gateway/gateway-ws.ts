@@ -14,10 +14,11 @@ const SEND = { binary: true, compress: false, fin: true } as const;
 /** How long clients have to read the close frame before their connections are cut. */
 const GOODBYE_MS = 100;
 const IDLE_LOOKS = 6;
+/** Corked bytes count as unread, so many of them would make a quick reader seem slow. */
+const CORKED_BYTES_MAX = 16 * 1024;
 
 class WsCarrier implements Carrier {
   readonly remote: string;
-  readonly together = null;
   /** The bytes that the socket had read at the last look, and how many looks have found no more. */
   readBytes = 0;
   silentLooks = 0;
@@ -30,6 +31,8 @@ class WsCarrier implements Carrier {
     this.stream = options.stream;
     this.remote = options.stream.remoteAddress ?? "unknown";
     this.#queueBytesMax = options.queueBytesMax;
+    // As in uWebSockets.js, the immediate answers to the frames of one read leave in one write.
+    this.stream.prependListener("data", () => this.stream.cork()).on("data", () => this.stream.uncork());
   }
 
   get queuedBytes(): number {
@@ -39,9 +42,19 @@ class WsCarrier implements Carrier {
   send(frame: Uint8Array): boolean {
     const waiting = this.socket.bufferedAmount;
     if (waiting > 0 && waiting + frame.length > this.#queueBytesMax) return false;
+    while (waiting + frame.length > CORKED_BYTES_MAX && this.stream.writableCorked > 0) this.stream.uncork();
     this.socket.send(frame, SEND);
     return true;
   }
+
+  readonly together = (send: () => void): void => {
+    this.stream.cork();
+    try {
+      send();
+    } finally {
+      this.stream.uncork();
+    }
+  };
 
   end(code: number, reason: string): void {
     this.socket.close(code, reason);
