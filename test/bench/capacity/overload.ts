@@ -4,9 +4,12 @@
  * requests and with large ones. Says PASS or FAIL for each promise.
  *
  *   npm run bench -- overload --seconds 60 --rounds 5
+ *   npm run bench -- overload --rounds 0                     only twice the peak load, for 60 s
+ *   npm run bench -- overload --rounds 0 --concurrency 512   also skips the search for the load that saturates
  */
 import { existsSync, readFileSync } from "node:fs";
 import { availableParallelism } from "node:os";
+import { setTimeout as sleep } from "node:timers/promises";
 import { tableText } from "../../../cli/terminal/text.ts";
 import { bytes, connect, type Kv, newIdentity, QuorateError } from "../../../client/index.ts";
 import { BenchCluster } from "../harness/bench-cluster.ts";
@@ -34,6 +37,7 @@ const WARMUP_MS = 2_000;
 const MADE_FOR = 1.2;
 /** Of larger values there is no memory for all: they are made as they go. */
 const MADE_BYTES_MAX = 4 * 1024;
+const OTHER_PAUSE_MS = 100;
 const KEYS = 10_000;
 const LARGE_BYTES = 256 * 1024;
 const LARGE_PER_SECOND = 200;
@@ -53,6 +57,8 @@ interface OverloadOptions {
   readonly loops: number;
   /** How often they are measured beside each flood. */
   readonly rounds: number;
+  /** Puts in flight at saturation; 0 tries all of `LOOPS`. */
+  readonly concurrency: number;
   readonly say: Say;
 }
 
@@ -67,6 +73,7 @@ async function runOverload(options: OverloadOptions): Promise<Verdict[]> {
       `${REPLICAS} replicas and the load on ${availableParallelism()} cores, puts of ${options.valueBytes} bytes\n\n`,
     );
     const { verdicts, peak } = await overloaded(cluster, options);
+    if (options.rounds === 0) return verdicts;
     const small = { perSecond: OFFERED_TIMES * peak, valueBytes: options.valueBytes };
     const large = { perSecond: LARGE_PER_SECOND, valueBytes: LARGE_BYTES };
     return [...verdicts, ...(await fairness(cluster, options, small)), ...(await fairness(cluster, options, large))];
@@ -100,10 +107,13 @@ function underWayEach({ load, identities, sessionsEach }: Saturation): number {
 }
 
 /** The closed loop that saturates, as a load to be run again and again. */
-async function saturating(cluster: BenchCluster, { valueBytes, say }: OverloadOptions): Promise<Saturation> {
+async function saturating(
+  cluster: BenchCluster,
+  { valueBytes, concurrency, say }: OverloadOptions,
+): Promise<Saturation> {
   const common = { file: cluster.file, identities: 8, sessionsEach: 4, keys: KEYS, valueBytes, warmupMs: WARMUP_MS };
   const tries: { loops: number; result: WireResult }[] = [];
-  for (const loops of LOOPS) {
+  for (const loops of concurrency > 0 ? [concurrency] : LOOPS) {
     const result = await wireLoad({ ...common, load: { type: "closed", loops }, measureMs: 4_000 });
     tries.push({ loops, result });
   }
@@ -135,7 +145,7 @@ async function overloaded(
   const before = await cluster.leadership();
   const memory = new MemoryWatch(cluster);
   const perSecond = OFFERED_TIMES * first.answeredPerSecond;
-  const result = await wireLoad({
+  const { result, other } = await withOtherClient(cluster, {
     file: cluster.file,
     identities: 8,
     sessionsEach: 8,
@@ -182,8 +192,47 @@ async function overloaded(
       measured: `${after.regency - before.regency} leader changes`,
       kept: after.regency === before.regency,
     },
+    {
+      promise: "no put of another client fails",
+      measured: `${other.failed} of ${other.puts} failed, the slowest took ${Math.round(other.slowestMs)} ms`,
+      kept: other.failed === 0 && other.puts > 0,
+    },
   ];
   return { verdicts, peak };
+}
+
+interface OtherClient {
+  puts: number;
+  failed: number;
+  slowestMs: number;
+}
+
+/** Runs a load while an SDK client with default settings sends one put at a time. */
+async function withOtherClient(
+  cluster: BenchCluster,
+  task: WireTask,
+): Promise<{ result: WireResult; other: OtherClient }> {
+  const kv = await connect({ cluster: cluster.file, identity: newIdentity() });
+  const other: OtherClient = { puts: 0, failed: 0, slowestMs: 0 };
+  const write = async (): Promise<void> => {
+    const endMs = performance.now() + task.warmupMs + task.measureMs;
+    while (performance.now() < endMs) {
+      const sentMs = performance.now();
+      await kv.put("other", String(other.puts++)).catch(() => other.failed++);
+      other.slowestMs = Math.max(other.slowestMs, performance.now() - sentMs);
+      await sleep(OTHER_PAUSE_MS);
+    }
+  };
+  try {
+    let writing = Promise.resolve();
+    const result = await wireLoad(task, () => {
+      writing = write();
+    });
+    await writing;
+    return { result, other };
+  } finally {
+    await kv.close();
+  }
 }
 
 /** Resident memory of every replica, once a second. */
@@ -262,7 +311,7 @@ async function fairness(
       };
       const flooding = wireLoad(task, began);
       await Promise.race([beginning, flooding]);
-      await new Promise((resolve) => setTimeout(resolve, 2_000));
+      await sleep(2_000);
       beside.push(await polite());
       floods.push(await flooding);
     };
@@ -337,7 +386,7 @@ async function politeLoad(
 }
 
 async function main(): Promise<void> {
-  const { value, ...options } = numbersFrom({ seconds: 60, value: 100, loops: 8, rounds: 5 });
+  const { value, ...options } = numbersFrom({ seconds: 60, value: 100, loops: 8, rounds: 5, concurrency: 0 });
   const say: Say = (text) => void process.stdout.write(text);
   const verdicts = await runOverload({ ...options, valueBytes: value, say });
   const rows = verdicts.map(({ promise, measured, kept }) => [kept ? "PASS" : "FAIL", promise, measured]);

@@ -4,6 +4,7 @@
  * rounds.
  *
  *   npm run bench -- etcd-api --etcd FILE
+ *   npm run bench -- etcd-api --etcd FILE --only '200 clients, puts$'
  *
  * The table is Markdown, for docs/performance.md.
  */
@@ -22,6 +23,7 @@ const KEYS = Array.from({ length: 10_000 }, (_, at) => `bench/${String(at).padSt
 const WORKLOADS = [
   { operation: "put", clients: 200, connections: 10, watches: 0, text: "200 clients, puts" },
   { operation: "get", clients: 200, connections: 10, watches: 0, text: "200 clients, linearizable reads" },
+  { operation: "txn", clients: 200, connections: 10, watches: 0, text: "200 clients, transactions" },
   {
     operation: "put",
     clients: 200,
@@ -43,7 +45,7 @@ interface Figures {
 }
 
 async function main(): Promise<void> {
-  const options = numbersFrom({ seconds: 1.5, warmup: 0.5, rounds: 2 }, ["etcd"]);
+  const options = numbersFrom({ seconds: 1.5, warmup: 0.5, rounds: 2 }, ["etcd", "only"]);
   const programs = findEtcd(options);
   const systems: System[] = [];
   try {
@@ -51,6 +53,7 @@ async function main(): Promise<void> {
     systems.push(await startApiServer());
     const rows: string[][] = [];
     for (const { text, watches, ...workload } of WORKLOADS) {
+      if (!new RegExp(options.only ?? "").test(text)) continue;
       const load = { ...options, ...workload, valueBytes: 100 };
       const measured = new Map<System, Figures[]>(systems.map((system) => [system, []]));
       for (let round = 0; round < options.rounds; round++) {

@@ -9,9 +9,13 @@ import { latencyHistogram, runPhase } from "../../../cli/bench/closed-loop.ts";
 
 const WINDOW_BYTES = 8 * 1_024 * 1_024;
 const FRAME_HEAD_BYTES = 5;
+const METHODS = { put: "Put", get: "Range", txn: "Txn" } as const;
+/** The fields `result` and `target` of a Compare: NOT_EQUAL and MOD. */
+const MODIFIED = Buffer.from([1 << 3, 3, 2 << 3, 2]);
 
 export interface EtcdLoad {
-  readonly operation: "put" | "get";
+  /** `txn` only from Node.js. */
+  readonly operation: keyof typeof METHODS;
   readonly valueBytes: number;
   readonly clients: number;
   /** Sets of connections that the clients share. */
@@ -37,15 +41,19 @@ export async function loadFromNode(
 ): Promise<EtcdFigures & { readonly cpuMicrosPerOp: number }> {
   const sets = await Promise.all(Array.from({ length: load.connections }, () => Promise.all(urls.map(opened))));
   try {
-    const path = load.operation === "put" ? "/etcdserverpb.KV/Put" : "/etcdserverpb.KV/Range";
-    const value = load.operation === "put" ? [Buffer.alloc(load.valueBytes, "v")] : [];
+    const path = `/etcdserverpb.KV/${METHODS[load.operation]}`;
+    const value = Buffer.alloc(load.valueBytes, "v");
     const operations = Array.from({ length: load.clients }, (_, client) => {
       const set = sets[client % sets.length] as ClientHttp2Session[];
       let turn = client;
       return (): Promise<void> => {
         const key = keys[Math.floor(Math.random() * keys.length)] as string;
         turn += 1;
-        return call(set[turn % set.length] as ClientHttp2Session, path, messageOf([Buffer.from(key), ...value]));
+        return call(
+          set[turn % set.length] as ClientHttp2Session,
+          path,
+          framed(requestOf(load.operation, Buffer.from(key), value)),
+        );
       };
     });
     const cpu = { begin: 0, end: 0 };
@@ -79,15 +87,27 @@ async function opened(url: string): Promise<ClientHttp2Session> {
   return session;
 }
 
-/** Fields 1, 2 and so on of a protobuf message, as PutRequest and RangeRequest have them, in a gRPC frame. */
-function messageOf(fields: readonly Buffer[]): Buffer {
-  const parts = fields.flatMap((bytes, at) => [Buffer.from([((at + 1) << 3) | 2, ...varint(bytes.length)]), bytes]);
+/** A transaction compares the key's revision, and puts the key in both branches. */
+function requestOf(operation: EtcdLoad["operation"], key: Buffer, value: Buffer): Buffer[] {
+  if (operation === "get") return field(1, key);
+  const put = [...field(1, key), ...field(2, value)];
+  if (operation === "put") return put;
+  const branch = field(2, ...put);
+  return [...field(1, MODIFIED, ...field(3, key)), ...field(2, ...branch), ...field(3, ...branch)];
+}
+
+function field(number: number, ...parts: Buffer[]): Buffer[] {
+  return [Buffer.from([(number << 3) | 2, ...varint(lengthOf(parts))]), ...parts];
+}
+
+function framed(parts: readonly Buffer[]): Buffer {
   const head = Buffer.alloc(FRAME_HEAD_BYTES);
-  head.writeUInt32BE(
-    parts.reduce((sum, { length }) => sum + length, 0),
-    1,
-  );
+  head.writeUInt32BE(lengthOf(parts), 1);
   return Buffer.concat([head, ...parts]);
+}
+
+function lengthOf(parts: readonly Buffer[]): number {
+  return parts.reduce((sum, { length }) => sum + length, 0);
 }
 
 function varint(value: number): number[] {
