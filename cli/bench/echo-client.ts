@@ -51,6 +51,8 @@ export class EchoClient {
       onReady: () => {},
       onReply: (_: number, reply: Reply) => this.#onReply(reply),
       onCollected: () => undefined,
+      onRequestState: () => undefined,
+      onNegotiated: () => undefined,
       onLeaderTold: () => undefined,
       onLinks: () => "nothing" as const,
       onAddresses: () => undefined,

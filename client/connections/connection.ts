@@ -15,7 +15,13 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, type ErrorCode, isRejection } from "../../protocol/base/errors.ts";
 import { CONNECTION_QUEUE_BYTES_MAX, HANDSHAKE_MS_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { type CollectorHint, encodeFetchLinks, encodeSignal, type Links } from "../../protocol/gateway/capabilities.ts";
+import {
+  type CollectorHint,
+  encodeFetchLinks,
+  encodeSignal,
+  type Links,
+  SLOW_BYTES,
+} from "../../protocol/gateway/capabilities.ts";
 import {
   CLOSE_CODES,
   type CollectedReply,
@@ -25,11 +31,13 @@ import {
   type Reply,
 } from "../../protocol/gateway/client-frames.ts";
 import { timeIn } from "../../protocol/gateway/client-handshake.ts";
+import type { RequestState } from "../../protocol/gateway/large-requests.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../base/ports.ts";
 import type { Credentials } from "./credentials.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { newProbe, type Probe } from "./plain-gateway.ts";
+import { Uploads } from "./uploads.ts";
 import type { LinksVerdict } from "./view-follower.ts";
 
 const BACKOFF_MS_MIN = 100;
@@ -38,6 +46,8 @@ const BACKOFF_MS_MAX = 1_000;
 /** If the replica belongs to another cluster, or refuses this identity. */
 const DEFINITE_BACKOFF_MS = 5_000;
 const LINKS_PAUSE_MS = 500;
+/** After a large frame, the first bytes of the next one may take this long to show. */
+const FRAME_GAP_MS = 100;
 const ADDRESSES_PAUSE_MS = 5_000;
 
 /** The reason why the client cannot use a replica. If `definite` is true, the reason will not go away while the client waits. */
@@ -61,6 +71,8 @@ export interface ConnectionEvents {
   onReply(position: number, reply: Reply): void;
   /** Not verified yet. */
   onCollected(position: number, reply: CollectedReply): void;
+  onRequestState(position: number, state: RequestState): void;
+  onNegotiated(): void;
   /** The replica has sent a `collectorHint`. */
   onLeaderTold(): void;
   /** Afterwards the replica may have another position in a newer view, or the connection may be closed. */
@@ -119,6 +131,9 @@ export class Connection {
   #fault: ConnectionFault | null = null;
   #faults = 0;
   #attempts = 0;
+  /** Of the current channel, while it is ready. */
+  uploads: Uploads | null = null;
+  #largeFrameAt = Number.NEGATIVE_INFINITY;
   #heartbeat: Heartbeat | null = null;
   #timer: Scheduled | null = null;
   #whenDown: (() => void) | null = null;
@@ -189,8 +204,13 @@ export class Connection {
     const channel = this.#channel;
     if (!this.#ready || channel === null || channel.queuedBytes > CONNECTION_QUEUE_BYTES_MAX) return false;
     this.#heartbeat?.sent(frame.length);
-    channel.send(frame);
+    this.uploads?.send(frame);
     return true;
+  }
+
+  /** Large frames are arriving. */
+  receives(now: number): boolean {
+    return this.#heartbeat !== null && (this.#heartbeat.receiving || now - this.#largeFrameAt < FRAME_GAP_MS);
   }
 
   /** @see Heartbeat.look */
@@ -305,6 +325,7 @@ export class Connection {
     this.#timer = null;
     this.#heartbeat?.stop();
     this.#heartbeat = null;
+    this.uploads = null;
   }
 
   #fail(fault: ConnectionFault): void {
@@ -334,6 +355,7 @@ export class Connection {
       return;
     }
     if (frame.type !== "NOTICE") this.#heartbeat?.heard();
+    if (bytes.length > SLOW_BYTES) this.#largeFrameAt = this.#options.clock.monotonicMs();
     switch (frame.type) {
       case "REPLY":
         if (this.#ready) this.#options.events.onReply(this.#place.position, frame);
@@ -362,7 +384,16 @@ export class Connection {
         return;
       case "UNKNOWN_CAPABILITY":
         return;
+      case "PART_ACK":
+        if (!this.uploads?.onAcknowledged()) this.#punish(UNEXPECTED);
+        return;
+      case "REQUEST_STATE":
+        this.#options.events.onRequestState(this.#place.position, frame);
+        return;
       case "CAPABILITIES":
+        if (this.uploads?.onCapabilities(frame.largeRequests)) this.#options.events.onNegotiated();
+        else this.#punish(UNEXPECTED);
+        return;
       case "SEALED_ANSWER":
         this.#punish(UNEXPECTED);
         return;
@@ -396,6 +427,7 @@ export class Connection {
     channel.send(encodeSignal("CAN_LARGE_ANSWERS"));
     channel.send(encodeSignal("CAN_LARGE_VALUES"));
     channel.send(encodeSignal("ASK_LEADER"));
+    this.uploads = new Uploads(channel, this.#options.clock, this.handshakeMs);
     this.#heartbeat = new Heartbeat(channel, (events) => this.#options.transport.open(this.dialled, events));
     this.#options.events.onReady(this.#place.position);
   }

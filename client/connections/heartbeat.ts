@@ -46,6 +46,13 @@ export class Heartbeat {
     return !this.#heard && this.#quietMs - this.#allowedMs > ABSENT_MS;
   }
 
+  /** A frame has begun to arrive, and has not stalled as far as the channel can see. */
+  get receiving(): boolean {
+    const { arrivingBytes = 0 } = this.#channel;
+    const moves = this.#heard || this.#quietMs === 0 || arrivingBytes !== this.#arrivingBytes;
+    return this.#announcedBytes > 0 || (arrivingBytes > 0 && moves);
+  }
+
   sent(bytes: number): void {
     this.#sentBytes += bytes;
   }

@@ -8,15 +8,13 @@ import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
 import { CLIENT_LOOK_MS } from "../../protocol/base/limits.ts";
 import { hostPort } from "../../protocol/config/host-name.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import type { Links } from "../../protocol/gateway/capabilities.ts";
-import type { CollectedReply, Reply } from "../../protocol/gateway/client-frames.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { afterAwake } from "../base/clock.ts";
 import type { Clock, Scheduled, Transport } from "../base/ports.ts";
 import { QuorumNews } from "../base/quorum-news.ts";
 import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN } from "./connection.ts";
 import type { Credentials } from "./credentials.ts";
-import type { LinksVerdict } from "./view-follower.ts";
+import { Patience } from "./patience.ts";
 
 /** The client keeps to its own clock if that differs from the cluster's time by at most this much. */
 const CLOCK_TOLERANCE_MS = 5_000;
@@ -50,13 +48,7 @@ export interface Reach {
   readonly missing: string;
 }
 
-export interface ReplicasEvents {
-  onReady(position: number): void;
-  onReply(position: number, reply: Reply): void;
-  onCollected(position: number, reply: CollectedReply): void;
-  onLeaderTold(): void;
-  onLinks(links: Links): LinksVerdict;
-  onAddresses(list: Uint8Array): void;
+export interface ReplicasEvents extends ConnectionEvents {
   /** The client cannot use the replica for a while. */
   onFault(position: number): void;
 }
@@ -74,6 +66,7 @@ export class Replicas {
   /** Connections to former members that are still closing. */
   readonly #leaving = new Set<Promise<void>>();
   #suspectUntil: number[] = [];
+  #patience: Patience | null = null;
   #next = 0;
   #session = 0;
   #lookMs = CLIENT_LOOK_MS;
@@ -186,6 +179,7 @@ export class Replicas {
       };
       return kept ?? new Connection({ ...shared, place, member, cluster });
     });
+    this.#patience = null;
     this.#suspectUntil = members.map(() => 0);
     this.#next = Math.floor(this.#clock.random() * n);
   }
@@ -258,6 +252,19 @@ export class Replicas {
     let count = 0;
     for (let at = 0; at < this.#connections.length; at++) if (this.#connections[at]?.ready && !votes.has(at)) count++;
     return count;
+  }
+
+  /** Whether a timer should wait `PATIENCE_STEP_MS` longer, because large frames are arriving from this replica. */
+  waitsFor(position: number, now: number): boolean {
+    if (!this.#connections[position]?.receives(now)) return false;
+    this.#patience ??= new Patience(this.#view);
+    return this.#patience.waitsFor(position, now);
+  }
+
+  /** Of the quickest quorum. A member that delays its handshake counts only if the client had to wait for it anyway. */
+  get handshakeMs(): number {
+    const times = this.#connections.filter(({ ready }) => ready).map(({ handshakeMs }) => handshakeMs);
+    return times.sort((a, b) => a - b)[this.#view.quorum - 1] ?? 0;
   }
 
   /** The replica did not send a full result, and is skipped for `SUSPECT_MS`. */

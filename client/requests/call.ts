@@ -5,10 +5,12 @@
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ReplyStatus } from "../../protocol/gateway/client-frames.ts";
+import type { BodyState } from "../../protocol/gateway/large-requests.ts";
 import type { RequestKind } from "../../protocol/ordering/request.ts";
 import { onAbort } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
 import type { RequestProof } from "../connections/credentials.ts";
+import type { Uploads } from "../connections/uploads.ts";
 import type { Votes } from "./quorum.ts";
 
 /**
@@ -89,6 +91,14 @@ export interface Call {
   forget: (() => void) | null;
 }
 
+/** What one channel knows of a request. */
+export interface Delivery {
+  /** "sent", or the gateway's last answer. Null before either. */
+  body: BodyState | "sent" | null;
+  /** A REPEAT has no answer yet. */
+  asked: "probe" | "repeat" | null;
+}
+
 /**
  * One request. Invariants:
  * 1. `bytes` and `digest` never change: a retry sends the same request again.
@@ -110,6 +120,8 @@ export interface InFlight {
   votes: Votes;
   readonly sentAt: number;
   proof: RequestProof;
+  /** Null for a request that is never repeated by digest. */
+  readonly deliveries: WeakMap<Uploads, Delivery> | null;
   /** The position of the member that must send the full result. */
   replier: number;
   readonly everybody: boolean;
@@ -118,7 +130,7 @@ export interface InFlight {
   resendAt: number;
   /** Earlier requests and large results, for which the replicas get time, too. */
   otherBytes: number;
-  /** Since when the replicas can work on the request. Infinity from a BUSY until the resend. */
+  /** Since when the replicas can work on the request. Infinity from a BUSY until the resend. Progress on a slow link renews it. */
   heldSince: number;
   timeoutAt: number;
   open: number;

@@ -4,11 +4,17 @@
  * Invariant: only a *sample* raises `usualMs`. That is a request that all replicas had from the beginning. So a replica that is asked
  * alone cannot make the client wait longer for it.
  */
+import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 
 /** The latency of a request that was sent again is not known exactly. It counts as at most this. */
 const RESENT_MS_MAX = 400;
 /** The quickest answer fades over about this many answers, because the network may have become slower. */
 const QUICKEST_KEPT = 1_024;
+
+/** How long bytes take to the leader and on to each follower, at the default minimum bandwidth. */
+export function slowestMs(bytes: number, { n }: { readonly n: number }): number {
+  return (n * bytes) / (BANDWIDTH_MBIT_MIN * 125);
+}
 
 export class Latency {
   readonly #gain: number;

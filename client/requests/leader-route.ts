@@ -11,7 +11,11 @@
  *    leader's speed with theirs.
  * 4. The client accepts that the whole cluster is slow only after the other replicas have seen enough of its requests to replace a slow
  *    leader (rule 10).
+ * 5. A *bulk* request is a sample only after a late answer, and its latency is not judged: a sample would cost n uploads, and the replicas allow
+ *    a leader more time for its bytes than the client's timer does.
  */
+
+import { PART_BYTES } from "../../protocol/gateway/large-requests.ts";
 import { leaderOf, type ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import { type Route, SAMPLE } from "./call.ts";
@@ -130,12 +134,18 @@ export class LeaderRoute {
     return hint?.collects && hint.regency === regency ? position : -1;
   }
 
+  isBulk(bytes: number): boolean {
+    const uploads = this.#replicas.connections[this.#position]?.uploads;
+    return uploads?.capable === true && bytes > (uploads.slow ? PART_BYTES : DIRECT_BYTES_MAX);
+  }
+
   choose(bytes: number, now: number): Route {
     const position = this.#position;
     const leader = this.#replicas.connections[position];
     if (!leader || now < (this.#distrust.get(leader.member.id)?.untilMs ?? 0)) return SAMPLE;
-    if (leader.collectorHint?.direct && bytes <= DIRECT_BYTES_MAX) return SAMPLE;
     const { acceptedMs, slowSamples, late } = this.#conduct;
+    if (late === 0 && this.isBulk(bytes)) return { type: "leader", position };
+    if (leader.collectorHint?.direct && bytes <= DIRECT_BYTES_MAX) return SAMPLE;
     const pauseMs = SAMPLE_MS + SAMPLE_MS_PER_KIB * Math.floor(bytes / 1_024) + SAMPLE_LATENCIES * acceptedMs;
     const doubts = slowSamples > 0 || late > 0 || this.#conduct.delayMs(this.#sampleMs) >= DELAY_MS_MAX;
     if (!doubts && this.#sinceSample < SAMPLED && now - this.#sampledAt < pauseMs) {
@@ -153,9 +163,10 @@ export class LeaderRoute {
   }
 
   /** A delay is left for the next sample to judge. */
-  answered(latencyMs: number): void {
+  answered(latencyMs: number, bytes: number): void {
     const conduct = this.#conduct;
     conduct.faults = Math.max(0, conduct.faults - FAULTS_PER_ANSWER);
+    if (this.isBulk(bytes)) return;
     conduct.answers++;
     conduct.answersMs += latencyMs;
     const delayMs = conduct.delayMs(this.#sampleMs);

@@ -44,15 +44,8 @@ export class ReadRoute {
   /** After this time, a read to a quorum goes to all replicas, and a read to all replicas is ordered. */
   waitMs({ type }: Route): number {
     const leastMs = type === "quorum" ? QUORUM_WAIT_MS_MIN : ALL_WAIT_MS_MIN;
-    const firstMs = this.#latency.usualMs === 0 ? FIRST_WAIT_HANDSHAKES * this.#handshakeMs : 0;
+    const firstMs = this.#latency.usualMs === 0 ? FIRST_WAIT_HANDSHAKES * this.#replicas.handshakeMs : 0;
     return Math.min(WAIT_MS_MAX, Math.max(firstMs, this.#latency.waitMs(leastMs)));
-  }
-
-  /** Of the quickest quorum. A member that delays its handshake counts only if the client had to wait for it anyway. */
-  get #handshakeMs(): number {
-    const { connections, view } = this.#replicas;
-    const times = connections.filter(({ ready }) => ready).map(({ handshakeMs }) => handshakeMs);
-    return times.sort((a, b) => a - b)[view.quorum - 1] ?? 0;
   }
 
   choose(calls: readonly Call[], now: number): Route {

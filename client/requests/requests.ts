@@ -18,10 +18,12 @@
 import { decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
 import { SESSION_WINDOW } from "../../protocol/base/limits.ts";
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
+import { PART_BYTES, type RequestState } from "../../protocol/gateway/large-requests.ts";
 import { encodeResolve, type ResolveTarget, SESSION_END } from "../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { decodeResolution, encodeResolution, type Resolution } from "../../protocol/store/commands.ts";
 import type { Clock, Scheduled } from "../base/ports.ts";
+import { PATIENCE_STEP_MS } from "../connections/patience.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import { type Call, type Calls, type InFlight, isUnordered, type Lane } from "./call.ts";
 import { type Congestion, IN_FLIGHT_BYTES_MAX } from "./congestion.ts";
@@ -31,6 +33,7 @@ import { Outcomes, RequestTable } from "./request-table.ts";
 import { allowanceMs, OTHER_BYTES_MAX, type Router } from "./router.ts";
 import type { Sender } from "./sender.ts";
 import type { SessionOpening } from "./session-opening.ts";
+import { SlowLinks } from "./slow-links.ts";
 import { Timeouts } from "./timeouts.ts";
 import { Unexecuted } from "./unexecuted.ts";
 
@@ -69,6 +72,7 @@ export class Requests {
   readonly #congestion: Congestion;
   readonly #opening: SessionOpening;
   readonly #router: Router;
+  readonly #slowLinks: SlowLinks;
   readonly #table = new RequestTable();
   readonly #outcomes = new Outcomes();
   /** When a quorum first said that this session has expired. */
@@ -88,6 +92,7 @@ export class Requests {
     this.#congestion = options.congestion;
     this.#opening = options.opening;
     this.#router = options.router;
+    this.#slowLinks = new SlowLinks(options.replicas);
   }
 
   enqueue(call: Call): void {
@@ -132,10 +137,11 @@ export class Requests {
     }
     if (!resolve.empty) for (const call of resolve.drain()) this.#dispatch("resolve", [call], now);
     if (!administer.empty) for (const call of administer.drain()) this.#dispatch("administer", [call], now);
+    const writes = !this.#slowLinks.negotiates(write.bytes, now);
     let sent = true;
     while (sent) {
       sent = false;
-      if (!write.empty && this.#writeRoom) sent = this.#dispatch("write", write.take(requestBytes), now);
+      if (writes && !write.empty && this.#writeRoom) sent = this.#dispatch("write", write.take(requestBytes), now);
       if (!read.empty && this.#orderedRoom) sent = this.#dispatch("read", read.take(requestBytes), now) || sent;
       if (!query.empty && this.#table.unordered.size < this.#congestion.requests) {
         sent = this.#dispatch("query", query.take(requestBytes), now) || sent;
@@ -383,6 +389,19 @@ export class Requests {
     }
   }
 
+  negotiated(): void {
+    if (!this.queues.write.empty) this.#scheduleFlush();
+  }
+
+  stateTold(position: number, { sequence, body }: RequestState): void {
+    const entry = this.#table.ordered.get(sequence);
+    if (!entry || entry.abandoned) return;
+    const now = this.#clock.monotonicMs();
+    const hoped = this.#slowLinks.mayBeProposed(entry, now);
+    this.#sender.stateTold(entry, position, body);
+    if (hoped && !this.#slowLinks.mayBeProposed(entry, now)) this.#repeat(entry, now);
+  }
+
   connected(position: number): void {
     this.unexecuted.connected(this.#memberAt(position), this.#table.nextSequence);
     for (const entry of this.#table.all()) {
@@ -476,18 +495,14 @@ export class Requests {
     this.timeouts.look(this.#table.ordered.values(), now);
     for (const entry of this.#table.ordered.values()) {
       this.#expire(entry, now);
-      if (entry.abandoned || entry.open === 0 || now < entry.resendAt) continue;
+      if (entry.abandoned || entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;
       if (repeats-- > 0) this.#repeat(entry, now);
       else entry.resendAt = now + this.#router.waitMs(entry, 1);
     }
     for (const entry of this.#table.unordered.values()) {
       this.#expire(entry, now);
-      if (entry.open === 0 || now < entry.resendAt) continue;
-      const { route } = entry;
-      this.#router.failed(entry, "late", now);
-      if (route.type === "one") this.#sender.elsewhere(entry, now);
-      else if (route.type === "quorum") this.#sender.askSpared(entry, route.spared, now);
-      else this.issueAgain(entry);
+      if (entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;
+      this.#readAgain(entry, now);
     }
     let waiting = false;
     for (const queue of this.#allQueues) {
@@ -505,7 +520,34 @@ export class Requests {
     return timedOut(call, this.#replicas.reach, this.timeouts.blockedMs(now));
   }
 
+  /** Postpones the retry if a slow link explains the delay. */
+  #waitsLonger(entry: InFlight, now: number): boolean {
+    const links = this.#slowLinks;
+    if (!links.hasTime(entry, now)) return false;
+    const moves = (entry.route.type === "leader" && links.uploads(entry, now)) || links.downloads(entry, now);
+    if (!moves && !links.mayBeProposed(entry, now)) return false;
+    if (!moves) this.#sender.probe(entry);
+    if (moves || links.isExpected(entry)) this.timeouts.progressed(entry, now);
+    entry.resendAt = now + PATIENCE_STEP_MS;
+    return true;
+  }
+
+  #readAgain(entry: InFlight, now: number): void {
+    const { route, replier, votes, attempts } = entry;
+    const { connections, view } = this.#replicas;
+    const slowReplier = votes.at(replier)?.body !== "full" && connections[replier]?.receives(now);
+    if (slowReplier) this.#replicas.suspect(replier);
+    this.#router.failed(entry, "late", now);
+    if (route.type === "quorum") this.#sender.askSpared(entry, route.spared, now);
+    // Ordering the read would make every replica send the large result.
+    else if (route.type === "one" || (slowReplier && attempts <= view.f)) this.#sender.elsewhere(entry, now);
+    else this.issueAgain(entry);
+  }
+
   #repeat(entry: InFlight, now: number): void {
+    const { route, bytes } = entry;
+    if (route.type === "leader" && bytes.length > PART_BYTES)
+      this.#replicas.connections[route.position]?.uploads?.doubt(now);
     this.#router.failed(entry, "late", now);
     if (entry.attempts === 1 && !entry.everybody && entry.votes.voters >= this.#replicas.view.quorum) {
       if (entry.votes.at(entry.replier)?.body !== "full") this.#replicas.suspect(entry.replier);
@@ -517,6 +559,8 @@ export class Requests {
     for (const waiter of entry.waiters) {
       if (!waiter.done && now >= waiter.timeoutAt) this.#calls.reject(waiter, this.#timedOut(waiter, now));
     }
+    if (now >= entry.timeoutAt && !entry.abandoned && this.#slowLinks.uploads(entry, now))
+      this.timeouts.progressed(entry, now);
     for (const call of this.timeouts.overdue(entry, now)) this.giveUp(call, this.#timedOut(call, now));
   }
 }

@@ -71,7 +71,7 @@ export class Router {
     const latencyMs = now - entry.sentAt;
     this.latency.heard(latencyMs);
     if (route.type === "leader") {
-      this.leader.answered(latencyMs);
+      this.leader.answered(latencyMs, entry.bytes.length);
       this.latency.undercut(latencyMs);
     } else if (route.type === "sample") {
       this.latency.sampled(latencyMs, entry.attempts > 1);

@@ -2,10 +2,14 @@
  * Encodes, authenticates and sends requests (protocol sections 2 and 3). A resend has the same bytes, adds the client's
  * public keys, and asks every replica for the full result. An unsigned request has the MACs for all replicas, so they
  * share a frame. A signed one has only its receiver's MAC.
+ *
+ * A large ordered request is repeated by its digest. Its body follows only if the gateway answers that it is missing.
  */
 
+import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeRequestFrame } from "../../protocol/gateway/client-frames.ts";
+import { type BodyState, encodeRepeat, PART_BYTES, REPEAT_BYTES_MIN } from "../../protocol/gateway/large-requests.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   type Authenticator,
@@ -18,7 +22,7 @@ import {
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Credentials } from "../connections/credentials.ts";
 import type { Replicas } from "../connections/replicas.ts";
-import { type Call, FALLBACK, type InFlight, LANE_KINDS, type Lane } from "./call.ts";
+import { type Call, type Delivery, FALLBACK, type InFlight, LANE_KINDS, type Lane } from "./call.ts";
 import { Votes } from "./quorum.ts";
 import type { Router } from "./router.ts";
 import { ADVICE } from "./verdict.ts";
@@ -84,7 +88,7 @@ export class Sender {
     const fields = { cluster, client, session, sequence, ackedBelow, kind: LANE_KINDS[lane], deadlineMs, commands };
     const bytes = encodeRequest(fields);
     const digest = this.#crypto.sha256(bytes);
-    const provable = this.keysKnown && !this.signed;
+    const provable = !this.signed && (this.keysKnown || this.#router.leader.isBulk(bytes.length));
     const route = this.#router.choose({ lane, calls, bytes: bytes.length, provable }, now);
     const entry: InFlight = {
       lane,
@@ -98,6 +102,7 @@ export class Sender {
       votes: new Votes(view.n),
       sentAt: now,
       proof: this.#credentials.prove(digest, this.signed),
+      deliveries: bytes.length >= REPEAT_BYTES_MIN && LANE_KINDS[lane] === "ordered" ? new WeakMap() : null,
       replier: this.#replicas.nextReplier(route.type === "quorum" ? route.spared : undefined),
       everybody: calls[0]?.everybody ?? false,
       route,
@@ -147,7 +152,7 @@ export class Sender {
     for (const position of spared) this.transmit(entry, position);
   }
 
-  /** Sends a local read to another replica. */
+  /** Asks another replica for the full result of an unordered read. */
   elsewhere(entry: InFlight, now: number): void {
     entry.attempts++;
     entry.resendAt = now + this.#router.waitMs(entry, entry.attempts);
@@ -159,10 +164,12 @@ export class Sender {
   /** Sends the request along its route, or `only` to the replica at that position. */
   transmit(entry: InFlight, only?: number): void {
     const { route } = entry;
+    if (entry.deliveries) for (const { uploads } of this.#replicas.connections) uploads?.negotiate();
     if (route.type === "leader" && only === undefined) {
-      const options = { view: this.#cluster.view, keys: null, replier: COLLECTOR };
+      const keys = this.keysKnown ? null : this.#credentials.publicKeys;
+      const options = { view: this.#cluster.view, keys, replier: COLLECTOR };
       const frame = frameWith(entry, options, { type: "vector", macs: entry.proof.macs });
-      if (this.#replicas.connections[route.position]?.send(frame)) return;
+      if (this.#upload(entry, route.position, frame)) return;
       entry.route = FALLBACK;
     }
     const retry = entry.attempts > 1 || only !== undefined;
@@ -171,14 +178,70 @@ export class Sender {
     const everybody = retry || entry.everybody;
     const replier = everybody ? EVERYBODY : (view.members[entry.replier]?.id ?? EVERYBODY);
     const options = { view, keys, replier };
-    const shared = sharedFrame(entry, options);
+    let shared: Uint8Array | null = null;
     const { connections } = this.#replicas;
     for (let position = 0; position < connections.length; position++) {
       const connection = connections[position];
       const leftOut =
         only === undefined ? route.type === "quorum" && route.spared.includes(position) : only !== position;
-      if (connection?.ready && !leftOut) connection.send(shared ?? signedFrame(entry, options, position));
+      if (!connection?.ready || leftOut || (retry && this.#sparesBody(entry, position))) continue;
+      shared ??= sharedFrame(entry, options);
+      this.#upload(entry, position, shared ?? signedFrame(entry, options, position));
     }
+  }
+
+  #upload(entry: InFlight, position: number, frame: Uint8Array): boolean {
+    if (!this.#replicas.connections[position]?.send(frame)) return false;
+    const delivery = this.#deliveryOf(entry, position);
+    if (delivery) delivery.body = "sent";
+    return true;
+  }
+
+  #deliveryOf({ deliveries }: InFlight, position: number): Delivery | undefined {
+    const uploads = deliveries && this.#replicas.connections[position]?.uploads;
+    if (!uploads) return undefined;
+    if (!deliveries.has(uploads)) deliveries.set(uploads, { body: null, asked: null });
+    return deliveries.get(uploads);
+  }
+
+  /** True if the replica has sent a large result already, or gets a REPEAT instead of the request. */
+  #sparesBody(entry: InFlight, position: number): boolean {
+    const vote = entry.votes.at(position);
+    if (vote?.status === "OK" && vote.result.length > LARGE_RESULT_BYTES && entry.lane === "write") return true;
+    const { body, asked } = this.#deliveryOf(entry, position) ?? {};
+    if (asked) return true;
+    // Asking first costs a round trip, which a replica that has not got a short request is not worth.
+    if (body === "missing" || (body === null && entry.bytes.length <= PART_BYTES)) return false;
+    return this.#ask(entry, position, "repeat");
+  }
+
+  /** False if the request cannot be repeated by digest there. */
+  #ask(entry: InFlight, position: number, how: "probe" | "repeat"): boolean {
+    const connection = this.#replicas.connections[position];
+    const delivery = this.#deliveryOf(entry, position);
+    if (!delivery || !connection?.uploads?.capable) return false;
+    if (delivery.asked) return true;
+    const { sequence, ackedBelow, digest, bytes } = entry;
+    const frame = encodeRepeat({ sequence, ackedBelow, digest, requestBytes: bytes.length, probe: how === "probe" });
+    if (connection.send(frame)) delivery.asked = how;
+    return true;
+  }
+
+  /** Asks what has become of a request that only the leader has got. */
+  probe(entry: InFlight): void {
+    for (const position of this.#replicas.connections.keys()) {
+      if (!entry.votes.has(position)) this.#ask(entry, position, "probe");
+    }
+  }
+
+  /** Each answer needs a question, so a gateway cannot cause more uploads than the client's own retries. */
+  stateTold(entry: InFlight, position: number, body: BodyState): void {
+    const delivery = this.#deliveryOf(entry, position);
+    if (!delivery?.asked) return;
+    const probed = delivery.asked === "probe";
+    delivery.asked = null;
+    delivery.body = body;
+    if (entry.route.type !== "leader" && (body === "missing" || probed)) this.transmit(entry, position);
   }
 
   resend(entry: InFlight, now: number): void {

@@ -41,6 +41,12 @@ export class Timeouts {
     else this.#ordered = now;
   }
 
+  /** The request or its reply is moving over a slow link, which counts like an answer. */
+  progressed(entry: InFlight, now: number): void {
+    entry.heldSince = Math.max(entry.heldSince, now);
+    this.served(entry, now);
+  }
+
   /** `ordered` is sorted by sequence. */
   look(ordered: Iterable<InFlight>, now: number): void {
     let oldest: InFlight | undefined;
@@ -65,7 +71,7 @@ export class Timeouts {
     const served = isUnordered(lane) ? this.#unordered : this.#ordered;
     if (entry === null) return served;
     // An unordered request does not wait for earlier ones, so later answers give it no time.
-    if (isUnordered(lane)) return Math.min(served, entry.sentAt);
+    if (isUnordered(lane)) return Math.min(served, entry.heldSince);
     return entry === this.#oldest ? Math.min(served, Math.max(this.#oldestSince, entry.heldSince)) : served;
   }
 

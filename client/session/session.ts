@@ -97,6 +97,8 @@ export class Session {
           replies.receive(position, reply);
         },
         onCollected: (position, reply) => replies.receiveCollected(position, reply),
+        onRequestState: (position, state) => this.#requests.stateTold(position, state),
+        onNegotiated: () => this.#requests.negotiated(),
         onLeaderTold: () => this.#requests.leaderTold(),
         onLinks: (links) => this.#views.take(links),
         onAddresses: (list) => this.#views.takeAddresses(list),

@@ -23,6 +23,7 @@ import {
   type StoreResultOf,
 } from "../../protocol/store/store-commands.ts";
 import type { Clock, Scheduled } from "../base/ports.ts";
+import { PATIENCE_STEP_MS } from "../connections/patience.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import type { LoneRequest } from "../requests/sender.ts";
 import { endOfWatch } from "./ending.ts";
@@ -385,6 +386,16 @@ export class Stream {
     this.#timer = { at, scheduled: clock.after(Math.max(0, at - this.#now), this.#look) };
   }
 
+  /** Asking again would make a replica repeat what it is still delivering. */
+  #allowForSlowLinks(now: number): void {
+    const { replicas } = this.#options;
+    const later = now + PATIENCE_STEP_MS;
+    if (this.#due > 0 && now >= this.#lateAt && replicas.waitsFor(this.#sender, now)) this.#lateAt = later;
+    for (const [position, asked] of this.#asked.entries()) {
+      if (asked.request && now >= asked.againAt && replicas.waitsFor(position, now)) asked.againAt = later;
+    }
+  }
+
   readonly #look = (): void => {
     this.#timer = null;
     const now = this.#now;
@@ -397,6 +408,7 @@ export class Stream {
       this.#schedule();
       return;
     }
+    this.#allowForSlowLinks(now);
     if (this.#due > 0 && now >= this.#lateAt) {
       this.#late++;
       this.#replaceSender();

@@ -71,6 +71,8 @@ export interface CollectorHint {
 export interface Capabilities {
   /** The gateway takes SEALED frames. */
   readonly sealedRequests: boolean;
+  /** The gateway takes PART and REPEAT frames. */
+  readonly largeRequests: boolean;
 }
 
 /** A gateway's frames in the form of LINKS. A field is null if the gateway has nothing to say, or is too old to know the signal. */
@@ -92,6 +94,7 @@ const FULL = 2;
 const DIRECT = 4;
 /** Bits of the first byte of CAPABILITIES. Unknown bits and further bytes are ignored. */
 const SEALED_REQUESTS = 1;
+const LARGE_REQUESTS = 2;
 
 const writer = new Writer(1024);
 
@@ -125,8 +128,9 @@ export function encodePong(ping: PingName, serves: boolean): Uint8Array {
   return encodeLinks(SIGNALS[ping], [Uint8Array.of(Number(serves))]);
 }
 
-export function encodeCapabilities({ sealedRequests }: Capabilities): Uint8Array {
-  return encodeLinks(SIGNALS.ASK_CAPABILITIES, [Uint8Array.of(sealedRequests ? SEALED_REQUESTS : 0)]);
+export function encodeCapabilities({ sealedRequests, largeRequests }: Capabilities): Uint8Array {
+  const bits = (sealedRequests ? SEALED_REQUESTS : 0) | (largeRequests ? LARGE_REQUESTS : 0);
+  return encodeLinks(SIGNALS.ASK_CAPABILITIES, [Uint8Array.of(bits)]);
 }
 
 export function encodeNotice(frameBytes: number): Uint8Array {
@@ -158,7 +162,11 @@ export function readLinks(reader: Reader): Links | SignalAnswer {
     case SIGNALS.BLIND_PING:
       return { type: "PONG", serves: content ? content[0] === 1 : null };
     case SIGNALS.ASK_CAPABILITIES:
-      return { type: "CAPABILITIES", sealedRequests: ((content?.[0] ?? 0) & SEALED_REQUESTS) !== 0 };
+      return {
+        type: "CAPABILITIES",
+        sealedRequests: ((content?.[0] ?? 0) & SEALED_REQUESTS) !== 0,
+        largeRequests: ((content?.[0] ?? 0) & LARGE_REQUESTS) !== 0,
+      };
     case NOTICE:
       return { type: "NOTICE", frameBytes: content?.length === 4 ? Math.min(readU32(content, 0), FRAME_BYTES_MAX) : 0 };
     default:

@@ -3,8 +3,8 @@
  *
  * gateway HELLO -> client AUTH -> gateway WELCOME -> client REQUEST* / gateway REPLY*
  *
- * At any time after HELLO, a client may send the frames of capabilities.ts. After WELCOME it may send SEALED, if the
- * gateway has that capability. Decoded byte strings share the memory of their frame.
+ * At any time after HELLO, a client may send the frames of capabilities.ts. After WELCOME it may send SEALED and the
+ * frames of large-requests.ts, if the gateway has their capability. Decoded byte strings share the memory of their frame.
  */
 
 import { allocate, concat, type Digest, EMPTY } from "../base/bytes.ts";
@@ -26,6 +26,18 @@ import {
   type Signal,
   type SignalAnswer,
 } from "./capabilities.ts";
+import {
+  PART,
+  PART_ACK,
+  type Part,
+  REPEAT,
+  REQUEST_STATE,
+  type Repeat,
+  type RequestState,
+  readPart,
+  readRepeat,
+  readRequestState,
+} from "./large-requests.ts";
 
 export const NONCE_BYTES = 32;
 const MAC_BYTES = 32;
@@ -167,8 +179,17 @@ export interface SealedAnswerFrame {
   readonly message: Uint8Array;
 }
 
-export type GatewayFrame = Hello | Welcome | Reply | CollectedReply | Links | SignalAnswer | SealedAnswerFrame;
-export type ClientFrame = Auth | RequestFrame | FetchLinks | Signal | SealedFrame;
+export type GatewayFrame =
+  | Hello
+  | Welcome
+  | Reply
+  | CollectedReply
+  | Links
+  | SignalAnswer
+  | SealedAnswerFrame
+  | RequestState
+  | { readonly type: "PART_ACK" };
+export type ClientFrame = Auth | RequestFrame | FetchLinks | Signal | SealedFrame | Part | Repeat;
 
 const FRAME_TYPES = { [HELLO]: "HELLO", [WELCOME]: "WELCOME", [LINKS]: "LINKS", [AUTH]: "AUTH" } as const;
 
@@ -407,9 +428,10 @@ export function decodeGatewayFrame(bytes: Uint8Array): GatewayFrame | Rejection 
       const [id, outcome] = [reader.u32(), member(SEALED_OUTCOMES, reader.u8())];
       return { type: "SEALED_ANSWER", id, outcome, message: reader.raw(reader.left) };
     }
-    if (type === WELCOME) {
+    if (type === REQUEST_STATE) return readRequestState(reader);
+    if (type === WELCOME || type === PART_ACK) {
       reader.end();
-      return { type: "WELCOME" };
+      return { type: type === WELCOME ? "WELCOME" : "PART_ACK" };
     }
     if (type !== HELLO) throw new Malformed("FRAME_TYPE");
     if (reader.u8() !== WIRE_VERSION) throw new Malformed("WIRE_VERSION");
@@ -435,6 +457,8 @@ export function decodeClientFrame(bytes: Uint8Array): ClientFrame | Rejection {
       return { type: "REQUEST", envelope, request: reader.raw(reader.left) };
     }
     if (type === FETCH_LINKS) return readFetchLinks(reader);
+    if (type === PART) return readPart(reader);
+    if (type === REPEAT) return readRepeat(reader);
     if (type === SEALED) {
       const id = reader.u32();
       if (reader.left > SEALED_REQUEST_BYTES_MAX) throw new Malformed("REQUEST_TOO_LARGE");

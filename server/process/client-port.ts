@@ -51,6 +51,7 @@ export function gatewayOptions(
         if (!connection.encrypted) plainClients.connected(connection.client);
         replica.authenticity.keyring.connected(connection, keys);
       },
+      onRepeat: (connection, repeat) => replica.guard(() => replica.intake.repeat(connection, repeat)),
       onRequest: (connection, envelope, request) => replica.onRequest(connection, envelope, request),
       links: (fromView) => views.encodedFrom(fromView),
       addresses: () => addresses,

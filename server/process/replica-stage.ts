@@ -80,7 +80,10 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
           if (replica.core.behind) garbage?.passed(bytes);
           replica.onMessage(from, message);
         },
-        onProgress: (from, progress) => replica.input({ type: "progress", from, progress }),
+        onProgress: (from, progress) => {
+          if (progress.type === "PROPOSE" && from === replica.core.leader) replica.intake.bodies.proposalArrives();
+          replica.input({ type: "progress", from, progress });
+        },
         onConnected: (peer) => replica.onConnected(peer),
         onDisconnected: () => undefined,
       },

@@ -12,6 +12,7 @@ import { assertNever, decoded, isRejection, type Rejection, reject } from "../..
 import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_TURN_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { CLOSE_CODES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
+import { type BodyState, encodeRequestState, type Repeat } from "../../protocol/gateway/large-requests.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   decodeRequest,
@@ -25,7 +26,7 @@ import {
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { lotOf, requestCost } from "../consensus/queue/admission.ts";
 import { costOf, sourceOf } from "../consensus/queue/client-queue.ts";
-import type { RequestQueue } from "../consensus/queue/request-queue.ts";
+import { isSigned, type RequestQueue } from "../consensus/queue/request-queue.ts";
 import type { InputOf } from "../consensus/state/contract.ts";
 import type { ClientConnection } from "../network/base/contract.ts";
 import type { Clock } from "../ports/clock.ts";
@@ -33,6 +34,7 @@ import type { DriverObserver } from "../ports/observer.ts";
 import type { Verifier } from "../ports/verifier.ts";
 import type { Executor, OrderedReply } from "../service/executor.ts";
 import type { Authenticity } from "./authenticity.ts";
+import { Bodies, withoutBody } from "./bodies.ts";
 import { BusyAllowance } from "./busy-allowance.ts";
 import { FairTasks } from "./fair-tasks.ts";
 import type { IntakeStage, Judged, OpenIntakeStage, Outcome } from "./intake-stage/contract.ts";
@@ -66,7 +68,7 @@ export interface IntakeParts {
   >;
   /** Until this instance is executed the state may be wrong, and no answer is taken from it. */
   readonly settledFrom: number;
-  readonly hooks: Pick<RequestHooks, "leaves" | "refusal">;
+  readonly hooks: Pick<RequestHooks, "leaves" | "refusal" | "judgesReplies">;
   readonly clock: Pick<Clock, "nowUs" | "wallMs">;
   readonly verifier: Verifier;
   readonly openIntakeStage: OpenIntakeStage;
@@ -125,11 +127,10 @@ interface Received {
   readonly envelopeBytes: Uint8Array;
 }
 
-/** A request that this replica answers without ordering it. */
-interface Task extends Received {
-  /** Sends the answer and returns its cost. Absent for an unordered request. */
-  readonly answer?: () => number;
-}
+type Asking = Pick<Received, "connection" | "request">;
+
+/** What this replica answers without ordering: an unordered request, or one whose `answer` sends the reply and returns its cost. */
+type Task = Received | (Asking & { readonly answer: () => number });
 
 interface Size {
   readonly bytes: number;
@@ -147,6 +148,7 @@ export class Intake {
   readonly counts: IntakeCounts = { admitted: 0, unordered: 0, repeated: 0, busy: 0, shed: 0, refused: 0 };
   readonly replies: Replies;
   readonly watches: Watches;
+  readonly bodies: Bodies;
   readonly pauses: ReadPauses;
   readonly revocations: Revocations;
   readonly #parts: IntakeParts;
@@ -164,6 +166,7 @@ export class Intake {
     this.#parts = parts;
     this.#replica = replica;
     this.replies = new Replies(parts, replica);
+    this.bodies = new Bodies(parts.clock);
     this.pauses = new ReadPauses(parts.clock);
     this.revocations = new Revocations(parts.clock, replica);
     this.watches = new Watches(parts, replica, this.replies, this.pauses);
@@ -207,7 +210,9 @@ export class Intake {
     }
     const size = { bytes: bytes.length, cost: requestCost(bytes.length, 1) };
     const room = seen === null || this.#room(client, seen, size);
+    this.bodies.entersStage(connection, bytes);
     if (room && this.#stage.submit(connection, envelope, bytes)) return;
+    this.bodies.leavesStage(connection, bytes);
     connection.turnedAway(bytes.length);
     if (!this.#allowance.takes(client, this.#parts.clock.nowUs())) {
       this.counts.shed++;
@@ -217,6 +222,39 @@ export class Intake {
     const rejection = isRejection(request) ? request : this.#foreign(connection, request);
     if (rejection) this.#reject(connection, rejection);
     else if (!isRejection(request)) this.#withoutRoom(connection, request);
+  }
+
+  /** Takes one REPEAT frame. Whatever needs the body or its proof is left to the request itself, which "missing" asks for. */
+  repeat(connection: ClientConnection, repeat: Repeat): void {
+    const request = withoutBody(this.#parts.crypto, this.#parts.cluster.id, connection, repeat);
+    const state = this.#replica.admits(request.client)
+      ? this.#repeatByDigest({ connection, request }, repeat)
+      : "missing";
+    connection.send(encodeRequestState(repeat.sequence, state));
+  }
+
+  #repeatByDigest({ connection, request }: Asking, { probe, requestBytes: bytes }: Repeat): BodyState {
+    const { core, draining, authenticity } = this.#replica;
+    const known = this.#lookup(request);
+    if (known) {
+      if (known.status !== "OK" || this.#parts.hooks.judgesReplies) return "missing";
+      this.counts.repeated++;
+      const send = (): void => this.replies.repeat(connection, known, EVERYBODY);
+      this.#metered({ connection, request }, known.result?.length ?? 0, send);
+      return "unwanted";
+    }
+    if (this.bodies.isInStage(connection, request.bytes)) return "unwanted";
+    const pending = core.queue.find(request.key);
+    if (pending && authenticity.mustSign(request.client) && !isSigned(pending.envelope)) return "missing";
+    if (probe) {
+      if (pending) return "unwanted";
+      return this.bodies.expected ? "expected" : "missing";
+    }
+    if (core.queue.askedAgain(request.key) || core.behind) return "unwanted";
+    const seen = glance(request.bytes);
+    if (!draining && seen && this.#room(request.client, seen, { bytes, cost: requestCost(bytes, 1) })) return "missing";
+    if (this.#allowance.takes(request.client, this.#parts.clock.nowUs())) this.#busy(connection, request);
+    return "unwanted";
   }
 
   /** False if the request made the connection close. */
@@ -244,6 +282,7 @@ export class Intake {
   }
 
   #take(connection: ClientConnection, { request, envelope, envelopeBytes, proof }: Judged): Rejection | null {
+    this.bodies.leavesStage(connection, request.bytes);
     const foreign = this.#foreign(connection, request);
     if (foreign) return foreign;
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
@@ -350,7 +389,7 @@ export class Intake {
   }
 
   /** An answer that involves many bytes waits for its client's turn, and is charged like a read. */
-  #metered(received: Received, bytes: number, send: () => void): void {
+  #metered(received: Asking, bytes: number, send: () => void): void {
     if (bytes <= LARGE_RESULT_BYTES) {
       send();
       return;
@@ -426,7 +465,7 @@ export class Intake {
 
   /** Returns the cost of the answer, without that of the request. */
   #serve(task: Task): number {
-    return task.answer ? task.answer() : this.#answerUnordered(task);
+    return "answer" in task ? task.answer() : this.#answerUnordered(task);
   }
 
   #answerUnordered({ connection, request, envelope }: Received): number {

@@ -67,6 +67,11 @@ export class RequestHooks {
     this.#logger = options.logger;
   }
 
+  /** `leaves` needs the commands of the request. */
+  get judgesReplies(): boolean {
+    return this.#replier !== null;
+  }
+
   /** The reason, or null if the request is accepted. */
   refusal(request: Request): string | null {
     if (this.#verifier === null || request.kind !== "ordered") return null;

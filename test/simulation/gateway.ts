@@ -9,6 +9,7 @@ import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { CollectorHint } from "../../protocol/gateway/capabilities.ts";
+import type { Repeat } from "../../protocol/gateway/large-requests.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Member, ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ClientConnection, Gateway } from "../../server/network/base/contract.ts";
@@ -55,6 +56,7 @@ export interface GatewayPort {
   readonly lying: ((client: Digest, frame: Uint8Array, send: (frame: Uint8Array) => void) => void) | null;
   onAuthenticated(connection: ClientConnection, keys: Uint8Array): void;
   onRequest(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): void;
+  onRepeat(connection: ClientConnection, repeat: Repeat): void;
   onClosed(connection: ClientConnection): void;
 }
 
@@ -184,6 +186,7 @@ export class SimulatedGateway implements Gateway {
       events: {
         onAuthenticated: (connection, keys) => port.onAuthenticated(connection, keys),
         onRequest: (connection, envelope, request) => port.onRequest(connection, envelope, request),
+        onRepeat: (connection, repeat) => port.onRepeat(connection, repeat),
         timeMs: () => port.timeMs(),
         links: (fromView) => port.links(fromView),
         collector: () => port.collector(),

@@ -321,6 +321,7 @@ export class Machine {
       lying: this.attacker?.answer ? (client, frame, send) => this.#answer(replica, { client, frame }, send) : null,
       collector: () => replica.collector,
       onAuthenticated: (connection, keys) => replica.authenticity.keyring.connected(connection, keys),
+      onRepeat: (connection, repeat) => replica.guard(() => replica.intake.repeat(connection, repeat)),
       onRequest: (connection, envelope, request) => replica.onRequest(connection, envelope, request),
       onClosed: (connection) => replica.onClosed(connection),
     });

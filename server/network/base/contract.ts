@@ -5,6 +5,7 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { CollectorHint } from "../../../protocol/gateway/capabilities.ts";
+import type { Repeat } from "../../../protocol/gateway/large-requests.ts";
 import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -102,6 +103,8 @@ export interface GatewayEvents {
   /** `keys` are the client's proven public keys (64 bytes). */
   onAuthenticated?(connection: ClientConnection, keys: Uint8Array): void;
   onRequest(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): void;
+  /** Must answer with a REQUEST_STATE. Without it, the gateway lacks the capability `largeRequests`. */
+  onRepeat?(connection: ClientConnection, repeat: Repeat): void;
   /** The cluster's time, for clients whose clock is wrong. By default they are told none. */
   timeMs?(): number;
   /** The encoded view links from this view on. Anybody gets them, even before AUTH. None by default. */

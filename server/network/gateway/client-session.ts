@@ -42,6 +42,7 @@ import {
   type SealedFrame,
 } from "../../../protocol/gateway/client-frames.ts";
 import { nonceAt } from "../../../protocol/gateway/client-handshake.ts";
+import { encodePartAck, type Part, PartJoiner, type Repeat } from "../../../protocol/gateway/large-requests.ts";
 import type { ClientConnection, GatewayEvents } from "../base/contract.ts";
 import { Strangers } from "../base/strangers.ts";
 import type { Carrier, CarrierLimits, Receiver, Receivers } from "./carrier.ts";
@@ -149,6 +150,7 @@ export interface ClientSessionsOptions {
 type Question = FetchLinks | Exclude<Signal, { type: `CAN_${string}` }>;
 
 const WELCOME = encodeWelcome();
+const PART_ACK = encodePartAck();
 const STILL_HERE = encodeNotice(0);
 /** A client that pings gets a notice after this many seconds without a frame, because its ping may be stuck behind a large request. */
 const QUIET_LOOKS_MAX = 3;
@@ -188,6 +190,7 @@ export class ClientSession implements ClientConnection, Receiver {
   readonly together: ((send: () => void) => void) | null;
   readonly #owner: ClientSessions;
   readonly #carrier: Carrier;
+  #joiner: PartJoiner | null = null;
 
   constructor(options: {
     id: number;
@@ -285,6 +288,14 @@ export class ClientSession implements ClientConnection, Receiver {
         if (this.authenticated) this.#owner.request(this, frame.envelope, frame.request);
         else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
         return;
+      case "PART":
+        if (this.authenticated) this.#join(frame);
+        else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
+        return;
+      case "REPEAT":
+        if (this.authenticated) this.#owner.repeat(this, frame);
+        else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
+        return;
       case "SEALED":
         if (this.authenticated) this.#owner.sealed(this, frame);
         else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
@@ -304,6 +315,15 @@ export class ClientSession implements ClientConnection, Receiver {
       default:
         this.#owner.answer(this, frame);
     }
+  }
+
+  #join(part: Part): void {
+    this.#joiner ??= new PartJoiner();
+    const joined = this.#joiner.add(part);
+    if (!this.send(PART_ACK) || joined === "incomplete") return;
+    const frame = joined === "tooLarge" ? null : decodeClientFrame(joined);
+    if (frame === null || isRejection(frame) || frame.type !== "REQUEST") this.fail("BAD_FRAME", "FRAME_PARTS");
+    else this.#owner.request(this, frame.envelope, frame.request);
   }
 
   gone(fault: string | null): void {
@@ -398,6 +418,11 @@ export class ClientSessions implements Receivers<ClientSession> {
     if (!session.closed) this.events.onRequest(session, envelope, request);
   }
 
+  repeat(session: ClientSession, repeat: Repeat): void {
+    this.floods.came(session.client, 0, this.#time.nowMs());
+    if (!session.closed) this.events.onRepeat?.(session, repeat);
+  }
+
   sealed(session: ClientSession, frame: SealedFrame): void {
     this.floods.came(session.client, frame.message.length, this.#time.nowMs());
     if (!session.closed && !this.#sealed?.add(session, frame)) session.fail("BAD_FRAME", "UNEXPECTED_SEALED");
@@ -443,7 +468,12 @@ export class ClientSessions implements Receivers<ClientSession> {
         session.send(encodeAddresses(this.events.addresses?.() ?? null));
         return;
       case "ASK_CAPABILITIES":
-        session.send(encodeCapabilities({ sealedRequests: this.#sealed !== null }));
+        session.send(
+          encodeCapabilities({
+            sealedRequests: this.#sealed !== null,
+            largeRequests: this.events.onRepeat !== undefined,
+          }),
+        );
         return;
       case "ASK_LEADER":
         session.followsLeader = true;

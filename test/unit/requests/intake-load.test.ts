@@ -147,7 +147,7 @@ class Bench {
           rightsOf: () => null,
         },
         settledFrom: 0,
-        hooks: { leaves: () => true, refusal: () => null },
+        hooks: { judgesReplies: false, leaves: () => true, refusal: () => null },
         clock: { nowUs: () => this.nowUs, wallMs: () => 0 },
         verifier: (checks, then) => this.verifying.push(() => then(checks.map(() => true))),
         openIntakeStage: inThreadStage,

@@ -60,7 +60,7 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake;
         ...overrides,
       },
       settledFrom: 0,
-      hooks: { leaves: () => leaves, refusal: () => null },
+      hooks: { judgesReplies: false, leaves: () => leaves, refusal: () => null },
       clock: { nowUs: () => nowUs, wallMs: () => 0 },
       verifier: threadPoolVerifier,
       openIntakeStage: (options) => {
@@ -129,6 +129,33 @@ describe("the intake", () => {
     overrides = {};
     client = new TestClient("a client");
     connection = new TestConnection(client.id);
+  });
+
+  test("answers a REPEAT by where the body is, and never orders it", () => {
+    const { intake, authenticity } = intakeOf();
+    authenticity.keysOf(client.id, client.keys);
+    const sent = client.send({ fields: { commands: [new Uint8Array(2_000)] } });
+    const { sequence, ackedBelow, digest } = decodeRequest(nodeCrypto, sent.request);
+    const repeat = (probe = false): unknown[] => {
+      intake.repeat(connection, { type: "REPEAT", sequence, ackedBelow, digest, requestBytes: 2_000, probe });
+      const frames = connection.frames.splice(0).map(decodeGatewayFrame);
+      return frames.map((frame) => ("status" in frame ? frame.status : "body" in frame && frame.body));
+    };
+    expect(repeat(true)).toEqual(["missing"]);
+    intake.bodies.proposalArrives();
+    expect([repeat(true), repeat()]).toEqual([["expected"], ["missing"]]);
+    nowUs += 1_000_000;
+    expect(repeat(true)).toEqual(["missing"]);
+    intake.receive(connection, sent.envelope, sent.request);
+    expect(repeat()).toEqual(["unwanted"]);
+    draining = true;
+    judge(connection, sent, "authentic");
+    expect(repeat()).toEqual(["BUSY", "BUSY", "unwanted"]);
+    executed = true;
+    expect(repeat()).toEqual(["OK", "unwanted"]);
+    permitted = false;
+    expect(repeat()).toEqual(["missing"]);
+    expect(submitted).toEqual([]);
   });
 
   const administer = () => client.send({ fields: { kind: "administer" } });

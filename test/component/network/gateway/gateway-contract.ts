@@ -27,6 +27,7 @@ import {
   encodeRequestFrame,
   type Hello,
 } from "../../../../protocol/gateway/client-frames.ts";
+import { encodeParts, PART_BYTES } from "../../../../protocol/gateway/large-requests.ts";
 import type { ClientConnection, Gateway, GatewayEvents } from "../../../../server/network/base/contract.ts";
 import { type GatewayLimits, PLAIN_REASON } from "../../../../server/network/gateway/client-session.ts";
 import { openGateway } from "../../../../server/network/gateway/gateway.ts";
@@ -599,6 +600,18 @@ export function gatewayContract(
       other.socket.send(encodeFetchLinks(0));
       await until(() => other.frames.length === 3, "LINKS");
       expect(gateway.connections).toBe(2);
+    });
+
+    test("parts are joined to a request; too many, or parts of another frame, end the connection", async () => {
+      const [good, endless, nested] = [await login(1), await login(2), await login(3)];
+      const texts = ["a".repeat(40_000), "b".repeat(2 * PART_BYTES - request("").length)];
+      for (const part of texts.flatMap((text) => encodeParts(request(text)))) good.socket.send(part);
+      await until(() => server.requests.length === 2, "requests");
+      expect(server.requests.map((one) => one.request)).toEqual(texts);
+      for (const part of encodeParts(new Uint8Array(129 * PART_BYTES)).slice(0, -1)) endless.socket.send(part);
+      for (const part of encodeParts(request("c")).flatMap(encodeParts)) nested.socket.send(part);
+      await Promise.all([endless.closed(), nested.closed()]);
+      expect(server.codes()).toEqual(["FRAME_PARTS", "FRAME_PARTS"]);
     });
 
     test("a second AUTH, a text message and a malformed request end an authenticated connection", async () => {

@@ -233,6 +233,8 @@ describe("between a client that connects for the first time and a replica", () =
         },
         onReply: () => undefined,
         onCollected: () => undefined,
+        onRequestState: () => undefined,
+        onNegotiated: () => undefined,
         onLeaderTold: () => undefined,
         onLinks: () => "invalid",
         onAddresses: () => undefined,

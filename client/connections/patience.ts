@@ -1,0 +1,44 @@
+/**
+ * Decides how long timers wait for a replica from which a large frame is arriving (protocol section 3, "Slow links"). The client cannot see
+ * whether its own link is slow or the replica trickles. But a slow link of its own makes it wait for correct replicas, too.
+ *
+ * Guarantee: a faulty replica can delay a session by `OWN_MS` at once and by 5% in the long run, plus `SHARED_TIMES` the delay of a correct
+ * one.
+ */
+
+/** The largest value takes this long at the minimum bandwidth. */
+const OWN_MS = 3_200;
+const DECAY_MS = 20 * OWN_MS;
+const SHARED_TIMES = 4;
+/** A timer that waits asks again after this time. */
+export const PATIENCE_STEP_MS = 100;
+
+export class Patience {
+  /** By position, with exponential decay. */
+  readonly #waitedMs: number[];
+  readonly #paidUntil: number[];
+  readonly #witnesses: number;
+  #decayedAt = Number.NEGATIVE_INFINITY;
+
+  constructor({ n, weakQuorum }: { readonly n: number; readonly weakQuorum: number }) {
+    this.#waitedMs = new Array<number>(n).fill(0);
+    this.#paidUntil = new Array<number>(n).fill(0);
+    // Even where nobody lies, a single slow site is better bypassed.
+    this.#witnesses = Math.min(n, Math.max(2, weakQuorum));
+  }
+
+  /** Grants one more step, if the replica has not used up its time. Timers that wait together are charged once. */
+  waitsFor(position: number, now: number): boolean {
+    const waitedMs = this.#waitedMs;
+    const kept = Math.exp((this.#decayedAt - now) / DECAY_MS);
+    this.#decayedAt = now;
+    for (const [at, ms] of waitedMs.entries()) waitedMs[at] = ms * kept;
+    const sharedMs = [...waitedMs].sort((a, b) => b - a)[this.#witnesses - 1] ?? 0;
+    const ownMs = waitedMs[position] ?? 0;
+    if (ownMs > OWN_MS + SHARED_TIMES * sharedMs) return false;
+    const until = now + PATIENCE_STEP_MS;
+    waitedMs[position] = ownMs + until - Math.max(now, this.#paidUntil[position] ?? 0);
+    this.#paidUntil[position] = until;
+    return true;
+  }
+}

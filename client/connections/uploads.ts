@@ -1,0 +1,94 @@
+/**
+ * Sends the large requests of one channel (protocol section 3, "Slow links"). Socket buffers hide how far an upload has come, so a large
+ * frame travels in acknowledged parts, unless the channel has proved fast enough for its size.
+ */
+import { encodeSignal } from "../../protocol/gateway/capabilities.ts";
+import { encodeParts, PART_BYTES } from "../../protocol/gateway/large-requests.ts";
+import type { Channel, Clock } from "../base/ports.ts";
+
+/** An upload is fast if it takes a round trip, this time, and its size at `FAST_BYTES_PER_MS`. */
+const FAST_MS = 10;
+const FAST_BYTES_PER_MS = 10_000;
+const SLOW_BYTES_PER_MS = 2_500;
+/** Frames of up to this multiple of a fast upload are sent whole. */
+const WHOLE_TIMES = 8;
+/** Traffic shapers let a short burst through at full speed, so a link counts as fast only after this much in a row. */
+const BURST_BYTES = 256 * 1024;
+const DOUBT_MS = 10_000;
+/** Longer than one retransmission timeout of TCP. */
+const STALL_MS = 500;
+/** Far more frames than fit into the queue of a connection: the gateway reads without acknowledging. */
+const UNACKNOWLEDGED_MAX = 8_192;
+
+export class Uploads {
+  /** Whether the gateway has the capability `largeRequests`. Null until it has answered. */
+  capable: boolean | null = null;
+  /** The last upload in parts was slower than `SLOW_BYTES_PER_MS`. */
+  slow = false;
+  readonly #channel: Channel;
+  readonly #clock: Clock;
+  readonly #roundTripMs: number;
+  #asked = false;
+  #wholeBytesMax = PART_BYTES;
+  #fastBytes = 0;
+  #doubtUntil = 0;
+  readonly #unacknowledged: { parts: number; readonly bytes: number; readonly sentAt: number }[] = [];
+  #acknowledgedAt = Number.NEGATIVE_INFINITY;
+
+  constructor(channel: Channel, clock: Clock, roundTripMs: number) {
+    this.#channel = channel;
+    this.#clock = clock;
+    this.#roundTripMs = roundTripMs;
+  }
+
+  /** Sessions with only small requests never ask. */
+  negotiate(): void {
+    if (!this.#asked) this.#channel.send(encodeSignal("ASK_CAPABILITIES"));
+    this.#asked = true;
+  }
+
+  /** False if no answer was due. */
+  onCapabilities(capable: boolean): boolean {
+    if (!this.#asked || this.capable !== null) return false;
+    this.capable = capable;
+    return true;
+  }
+
+  send(frame: Uint8Array): void {
+    if (!this.capable || frame.length <= this.#wholeBytesMax) {
+      this.#channel.send(frame);
+      return;
+    }
+    const parts = encodeParts(frame);
+    for (const part of parts) this.#channel.send(part);
+    this.#unacknowledged.push({ parts: parts.length, bytes: frame.length, sentAt: this.#clock.monotonicMs() });
+    if (this.#unacknowledged.length > UNACKNOWLEDGED_MAX) this.#channel.close();
+  }
+
+  /** False if no acknowledgement was due. */
+  onAcknowledged(): boolean {
+    const [upload] = this.#unacknowledged;
+    if (!upload) return false;
+    const now = this.#clock.monotonicMs();
+    this.#acknowledgedAt = now;
+    if (--upload.parts > 0) return true;
+    this.#unacknowledged.shift();
+    const tookMs = now - upload.sentAt - this.#roundTripMs - FAST_MS;
+    const fast = tookMs <= upload.bytes / FAST_BYTES_PER_MS;
+    this.slow = tookMs > upload.bytes / SLOW_BYTES_PER_MS;
+    this.#fastBytes = fast ? this.#fastBytes + upload.bytes : 0;
+    if (this.#fastBytes > BURST_BYTES && now >= this.#doubtUntil)
+      this.#wholeBytesMax = Math.max(this.#wholeBytesMax, WHOLE_TIMES * upload.bytes);
+    return true;
+  }
+
+  progresses(now: number): boolean {
+    return now - this.#acknowledgedAt < STALL_MS;
+  }
+
+  /** A large request is late, so the link may have become slower. */
+  doubt(now: number): void {
+    this.#wholeBytesMax = PART_BYTES;
+    this.#doubtUntil = now + DOUBT_MS;
+  }
+}
