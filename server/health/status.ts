@@ -164,7 +164,7 @@ export class Health implements AdminRoutes {
     for (const [name, bytes] of Object.entries(await host.diskUse())) {
       metrics.setDiskBytes(name.replace(/Bytes$/, ""), bytes);
     }
-    metrics.peers = this.#peers();
+    metrics.peers = this.#peers().map((peer) => ({ ...peer, ...this.#links?.traffic?.(peer.replica) }));
     metrics.ready = this.readyz().ok;
     metrics.refusesPuts = running?.replica.space.refusesSome ?? host.diskLow;
     metrics.quorum = this.#view.quorum;

@@ -4,6 +4,7 @@
  */
 import { Counter, Gauge, Registry } from "prom-client";
 import type { KeptHistory } from "../../service/store/contract.ts";
+import type { Traffic } from "../base/contract.ts";
 import type { Fault } from "../base/fault-log.ts";
 import { Distribution } from "./distribution.ts";
 import { publishProcess } from "./process-metrics.ts";
@@ -33,6 +34,13 @@ interface Rejected {
   count: number;
 }
 
+interface PeerGauges extends Partial<Traffic> {
+  readonly replica: number;
+  readonly connected: boolean;
+  readonly roundTripMs?: number | null;
+  readonly queuedBytes?: number;
+}
+
 interface TreeGauges {
   readonly prefix: string;
   readonly keys: number;
@@ -51,8 +59,7 @@ export class Metrics {
   quorum = 0;
   weakQuorum = 0;
   /** The other members of the view. */
-  peers: readonly { readonly replica: number; readonly connected: boolean; readonly roundTripMs?: number | null }[] =
-    [];
+  peers: readonly PeerGauges[] = [];
   rotation = 0;
   leadersOnProbation = 0;
   handovers = 0;
@@ -95,6 +102,7 @@ export class Metrics {
     this.#publishMaps();
     this.#publishTransfer();
     this.#publishTrees();
+    this.#publishTraffic();
     this.#batchRequests = new Distribution(this.registry, {
       name: "quorate_batch_requests",
       help: "Requests in each decided batch",
@@ -314,6 +322,27 @@ export class Metrics {
         collect() {
           this.reset();
           for (const tree of trees()) this.set({ prefix: tree.prefix }, tree[field]);
+        },
+      });
+    }
+  }
+
+  #publishTraffic(): void {
+    const peers = (): readonly PeerGauges[] => this.peers;
+    const kinds = [
+      [Counter, "quorate_replica_sent_bytes_total", "Bytes of messages sent to the replica", "sentBytes"],
+      [Counter, "quorate_replica_received_bytes_total", "Bytes of messages received from the replica", "receivedBytes"],
+      [Gauge, "quorate_replica_queued_bytes", "Bytes for the replica that are queued or unacknowledged", "queuedBytes"],
+    ] as const;
+    for (const [Metric, name, help, field] of kinds) {
+      const metric: Counter | Gauge = new Metric({
+        name,
+        help,
+        labelNames: ["replica"],
+        registers: [this.registry],
+        collect: () => {
+          metric.reset();
+          for (const peer of peers()) metric.inc({ replica: String(peer.replica) }, peer[field] ?? 0);
         },
       });
     }

@@ -38,6 +38,8 @@ test("every metric and label of the dashboard and of the alert rules exists in a
   const kv = await cluster.connect();
   await kv.put("a", "1");
   const { text } = await cluster.http(0, "/metrics");
+  for (const way of ["sent", "received"])
+    expect(text).toMatch(new RegExp(`replica_${way}_bytes_total{replica="1"} [1-9]`));
   const types = new Map([...text.matchAll(/^# TYPE (\w+) (\w+)$/gm)].map(([, name = "", type = ""]) => [name, type]));
   const exprs = [...rules.map(({ expr }) => expr), ...panels.flatMap(({ targets }) => targets.map(({ expr }) => expr))];
   const wanted = exprs.flatMap(wantedBy);
