@@ -8,6 +8,7 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
   ["all", ["all.ts", "every figure of docs/performance.md, in about 25 minutes"]],
   ["peers", ["etcd/peers.ts", "throughput, latency, CPU time and memory of both modes beside etcd"]],
   ["distance", ["etcd/distance.ts", "the latency over distance in round trips, beside etcd"]],
+  ["bandwidth", ["etcd/bandwidth.ts", "large writes and recovery on links of limited bandwidth, compared with etcd"]],
   ["leader-move", ["speed/leader-move.ts", "a put after the move that kv status suggests, and the pause of a move"]],
   ["etcd-api", ["etcd/etcd-api.ts", "a program for etcd, on kv etcd and on etcd itself"]],
   ["etcd-range", ["etcd/etcd-range.ts", "the CPU time of a list of 300 MB, on kv etcd and on etcd itself"]],

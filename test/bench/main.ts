@@ -7,6 +7,7 @@ import { sitesIn } from "./harness/sites.ts";
 const USAGE = `npm run bench -- NAME [options]   runs a benchmark on clusters of its own; NAME --help describes it
 npm run bench -- NAME --rtt 50    the same with round trips of 50 ms between all hosts, through a proxy
 npm run bench -- NAME --sites F   the same with a table of round trips; test/bench/sites.txt is an example
+npm run bench -- NAME --mbit 20   the same with 20 Mbit/s in each direction for each member; combines with both
 npm run bench -- --clients 100    options without a name: kv bench, on a cluster that runs`;
 
 const inRoot = (path: string): string => fileURLToPath(new URL(`../../${path}`, import.meta.url));

@@ -31,13 +31,13 @@ export class Flow {
 }
 
 export class Bandwidth {
-  readonly #scheduler: Scheduler;
+  readonly #scheduler: Pick<Scheduler, "nowUs" | "after">;
   readonly #sites = new Map<number, { readonly up: Link; readonly down: Link }>();
   readonly #busy = new Set<Flow>();
   #advancedUs = 0;
   #timer: Scheduled | null = null;
 
-  constructor(scheduler: Scheduler) {
+  constructor(scheduler: Pick<Scheduler, "nowUs" | "after">) {
     this.#scheduler = scheduler;
   }
 

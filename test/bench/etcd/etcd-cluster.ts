@@ -82,7 +82,7 @@ export class EtcdCluster {
   readonly #programs: EtcdPrograms;
   readonly #folder = mkdtempSync(join(tmpdir(), "quorate-etcd-"));
   readonly #running = new Set<ChildProcess>();
-  readonly #proxy: DelayProxy | null;
+  readonly proxy: DelayProxy | null;
   /** Clients use so many members. */
   #endpoints = MEMBERS;
   #members: readonly { readonly pid: number; readonly url: string }[] = [];
@@ -100,7 +100,7 @@ export class EtcdCluster {
   };
 
   private constructor(programs: EtcdPrograms, sites: Sites | null) {
-    this.#proxy = sites && new DelayProxy("etcd", sites);
+    this.proxy = sites && new DelayProxy("etcd", sites);
     this.#programs = programs;
     process.once("exit", this.#atExit);
   }
@@ -123,8 +123,8 @@ export class EtcdCluster {
       client: `http://${HOST}:${base + 2 * id}`,
       peer: `http://${HOST}:${base + 2 * id + 1}`,
     }));
-    await this.#proxy?.add(urls.map((_, id) => ({ id, clientPort: base + 2 * id, peerPort: base + 2 * id + 1 })));
-    const listened = (url: string): string => (this.#proxy ? url.replace(HOST, BACK_HOST) : url);
+    await this.proxy?.add(urls.map((_, id) => ({ id, clientPort: base + 2 * id, peerPort: base + 2 * id + 1 })));
+    const listened = (url: string): string => (this.proxy ? url.replace(HOST, BACK_HOST) : url);
     const all = urls.map(({ peer }, id) => `member-${id}=${peer}`).join(",");
     this.#members = await Promise.all(
       urls.map(async ({ client, peer }, id) => {
@@ -259,7 +259,7 @@ export class EtcdCluster {
     const ended = [...this.#running].map((child) => once(child, "exit"));
     for (const child of this.#running) child.stdin ? child.stdin.end() : child.kill("SIGKILL");
     await Promise.all(ended);
-    await this.#proxy?.close();
+    await this.proxy?.close();
     process.off("exit", this.#atExit);
     rmSync(this.#folder, { recursive: true, force: true, maxRetries: 5 });
   }

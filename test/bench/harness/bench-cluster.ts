@@ -38,13 +38,13 @@ export interface BenchClusterOptions {
 
 export class BenchCluster extends LocalCluster {
   readonly #options: BenchClusterOptions;
-  readonly #proxy: DelayProxy | null;
+  readonly proxy: DelayProxy | null;
   readonly #removeFolder = (): void => rmSync(this.folder, { recursive: true, force: true, maxRetries: 5 });
 
   private constructor(folder: string, options: BenchClusterOptions) {
     super(folder);
     this.#options = options;
-    this.#proxy = options.sites ? new DelayProxy("quorate", options.sites) : null;
+    this.proxy = options.sites ? new DelayProxy("quorate", options.sites) : null;
     process.once("exit", this.#removeFolder);
   }
 
@@ -77,11 +77,11 @@ export class BenchCluster extends LocalCluster {
 
   async #prepare(members: ClusterFile["members"]): Promise<void> {
     const { requestTimeoutMs, settings } = this.#options;
-    const behindProxy = this.#proxy ? { listen: { host: BACK_HOST, adminHost: HOST } } : {};
+    const behindProxy = this.proxy ? { listen: { host: BACK_HOST, adminHost: HOST } } : {};
     // Older releases may not know the setting `admin`.
     for (const { id } of members)
       this.configure(id, { admin: undefined, requestTimeoutMs, ...behindProxy, ...settings });
-    await this.#proxy?.add(members);
+    await this.proxy?.add(members);
   }
 
   /** The compiled server runs as an executable, so that its launcher sets the heap size. */
@@ -134,7 +134,7 @@ export class BenchCluster extends LocalCluster {
 
   override async close(): Promise<void> {
     await super.close();
-    await this.#proxy?.close();
+    await this.proxy?.close();
     process.off("exit", this.#removeFolder);
     this.#removeFolder();
   }

@@ -1,7 +1,8 @@
-/** The process of delay-proxy.ts. It gets lists of routes, and answers each with "" or a problem. */
+/** The process of delay-proxy.ts. It gets lists of routes, and answers each with a `ProxyAnswer`. */
 import { once } from "node:events";
 import { connect, createServer, type Socket } from "node:net";
-import { BACK_HOST, FRONT_HOST, type Route } from "./delay-proxy.ts";
+import { Bandwidth, Flow } from "../../simulation/bandwidth.ts";
+import { BACK_HOST, type Dialer, FRONT_HOST, OUTSIDE, type ProxyAnswer, type Route } from "./delay-proxy.ts";
 
 /** `length u32 | magic u32 | version u8 | cluster 32 | from u32` begins a link between replicas. */
 const DIALER_AT = 4 + 4 + 1 + 32;
@@ -9,8 +10,19 @@ const DIALER_AT = 4 + 4 + 1 + 32;
 const EARLY_MS = 0.5;
 /** For one direction of a connection. The sender waits above it. */
 const UNDER_WAY_BYTES_MAX = 16 * 1_024 * 1_024;
+const PACKET_BYTES = 16 * 1_024;
 
 const routes = new Map<number, Route>();
+const bandwidth = new Bandwidth({
+  get nowUs() {
+    return performance.now() * 1_000;
+  },
+  after(delayUs, run) {
+    const timer = setTimeout(run, Math.max(0, Math.ceil(delayUs / 1_000)));
+    return { cancel: () => clearTimeout(timer) };
+  },
+});
+let sentBytes = 0;
 
 /** One direction of a connection. Null stands for its end. */
 class Line {
@@ -18,17 +30,34 @@ class Line {
   readonly #target: Socket;
   readonly #delayMs: number;
   readonly #underWay: { readonly chunk: Buffer | null; readonly dueMs: number }[] = [];
+  readonly #path: Flow;
   #bytes = 0;
 
-  constructor(source: Socket, target: Socket, delayMs: number) {
+  constructor(source: Socket, target: Socket, delayMs: number, path: Flow) {
+    this.#path = path;
     this.#source = source;
     this.#target = target;
     this.#delayMs = delayMs;
     source.on("data", (chunk: Buffer) => this.take(chunk)).on("close", () => this.take(null));
-    target.on("drain", () => this.#flow());
+    target.on("drain", () => this.#flow()).on("close", () => bandwidth.drop(path));
   }
 
   take(chunk: Buffer | null): void {
+    const path = this.#path;
+    if (chunk === null) {
+      bandwidth.send(path, 0, () => this.#delay(null));
+      return;
+    }
+    const step = bandwidth.limits(path.from, path.to) ? PACKET_BYTES : chunk.length;
+    for (let at = 0; at < chunk.length; at += step) {
+      const packet = chunk.subarray(at, at + step);
+      bandwidth.send(path, packet.length, () => this.#delay(packet));
+    }
+    this.#flow();
+  }
+
+  #delay(chunk: Buffer | null): void {
+    if (this.#path.from !== OUTSIDE) sentBytes += chunk?.length ?? 0;
     this.#bytes += chunk?.length ?? 0;
     if (this.#underWay.push({ chunk, dueMs: performance.now() + this.#delayMs }) === 1) this.#deliver();
     else this.#flow();
@@ -50,34 +79,38 @@ class Line {
   }
 
   #flow(): void {
-    if (this.#bytes > UNDER_WAY_BYTES_MAX || this.#target.writableNeedDrain) this.#source.pause();
+    const full = this.#bytes > UNDER_WAY_BYTES_MAX || bandwidth.queuedBytes(this.#path) > 0;
+    if (full || this.#target.writableNeedDrain) this.#source.pause();
     else this.#source.resume();
   }
 }
 
 /** Both systems send their greeting in one piece, and the dialer speaks first. */
-function roundTripFor({ roundTripMs, dialers }: Route, first: Buffer): number {
-  if (!dialers) return roundTripMs;
+function dialerOf({ roundTripMs, dialers }: Route, first: Buffer): Dialer {
+  const outsider = { member: OUTSIDE, roundTripMs };
+  if (!dialers) return outsider;
   const dialer =
     dialers.system === "etcd"
       ? Number(/^x-peerurls: .*:(\d+)/im.exec(first.toString("latin1"))?.[1])
       : first.length >= DIALER_AT + 4 && first.readUInt32BE(DIALER_AT);
-  return (dialer === false ? undefined : dialers.roundTripsMs[dialer]) ?? roundTripMs;
+  return (dialer === false ? undefined : dialers.known[dialer]) ?? outsider;
 }
 
 function join(near: Socket, port: number): void {
   near.on("error", () => {});
   near.once("data", (first: Buffer) => {
-    const delayMs = roundTripFor(routes.get(port) as Route, first) / 2;
+    const route = routes.get(port) as Route;
+    const { member, roundTripMs } = dialerOf(route, first);
     const far = connect({ host: BACK_HOST, port, noDelay: true }).on("error", () => {});
-    new Line(far, near, delayMs);
-    new Line(near, far, delayMs).take(first);
+    new Line(far, near, roundTripMs / 2, new Flow(route.member, member));
+    new Line(near, far, roundTripMs / 2, new Flow(member, route.member)).take(first);
   });
 }
 
 async function serve(wanted: readonly Route[]): Promise<void> {
   for (const route of wanted) {
-    const { port } = route;
+    const { port, member, mbit } = route;
+    if (mbit !== null) bandwidth.limit(member, mbit);
     const listens = routes.has(port);
     routes.set(port, route);
     if (listens) continue;
@@ -88,8 +121,9 @@ async function serve(wanted: readonly Route[]): Promise<void> {
 
 process.on("disconnect", () => process.exit(0));
 process.on("message", (wanted: Route[]) => {
+  const answer = (problem: string): unknown => process.send?.({ problem, sentBytes } satisfies ProxyAnswer);
   serve(wanted).then(
-    () => process.send?.(""),
-    (error: Error) => process.send?.(error.message),
+    () => answer(""),
+    (error: Error) => answer(error.message),
   );
 });

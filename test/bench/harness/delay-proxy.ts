@@ -1,6 +1,6 @@
 /**
  * Distance on loopback: a server listens at `BACK_HOST`, and a proxy at the address that it announces. The proxy is a process of its own, so
- * that a busy benchmark adds no delay. It ends with this process. It delays bytes only: TCP's handshake and windows see no distance.
+ * that a busy benchmark adds no delay. It ends with this process. It delays and paces bytes only: TCP's handshake and windows see no distance.
  */
 import type { ChildProcess } from "node:child_process";
 import { once } from "node:events";
@@ -12,11 +12,27 @@ export const FRONT_HOST = "127.0.0.1";
 /** Linux has all of 127.0.0.0/8. On macOS: `sudo ifconfig lo0 alias 127.0.0.2`. */
 export const BACK_HOST = "127.0.0.2";
 
+/** Who is at the near end of a connection. */
+export interface Dialer {
+  readonly member: number;
+  readonly roundTripMs: number;
+}
+
+/** The `member` of clients, and of dialers that are not recognized. */
+export const OUTSIDE = -1;
+
 export interface Route {
   readonly port: number;
+  readonly member: number;
+  readonly mbit: number | null;
   readonly roundTripMs: number;
-  /** Other times for some dialers: by the id in Quorate's HELLO, or by the port in etcd's header X-PeerURLs. */
-  readonly dialers?: { readonly system: System; readonly roundTripsMs: Readonly<Record<number, number>> };
+  /** By the id in Quorate's HELLO, or by the port in etcd's header X-PeerURLs. */
+  readonly dialers?: { readonly system: System; readonly known: Readonly<Record<number, Dialer>> };
+}
+
+export interface ProxyAnswer {
+  readonly problem: string;
+  readonly sentBytes: number;
 }
 
 export type System = "quorate" | "etcd";
@@ -29,8 +45,9 @@ export interface ProxiedMember {
 
 export class DelayProxy {
   readonly #child: ChildProcess;
+  readonly #exited: Promise<[ProxyAnswer]>;
   readonly #system: System;
-  readonly #sites: Sites;
+  #sites: Sites;
   #members: readonly ProxiedMember[] = [];
 
   constructor(system: System, sites: Sites) {
@@ -38,26 +55,44 @@ export class DelayProxy {
     this.#sites = sites;
     const program = fileURLToPath(new URL("delay-proxy-main.ts", import.meta.url));
     this.#child = startProgram([program], ["ignore", "ignore", "inherit", "ipc"]);
+    this.#exited = once(this.#child, "exit").then(([code]) => [{ problem: `exit code ${code}`, sentBytes: 0 }]);
   }
 
   /** Resolves when the proxy listens in front of these members, too. @throws Error when a port is taken */
   async add(members: readonly ProxiedMember[]): Promise<void> {
     this.#members = [...this.#members, ...members];
+    await this.#configure();
+  }
+
+  /** Also applies to open connections. */
+  async limit(mbit: number): Promise<void> {
+    this.#sites = this.#sites.withMbit(mbit);
+    await this.#configure();
+  }
+
+  /** What all members have sent so far. */
+  async sentBytes(): Promise<number> {
+    return (await this.#configure()).sentBytes;
+  }
+
+  async #configure(): Promise<ProxyAnswer> {
     this.#child.send(this.#members.flatMap((member) => this.#routesTo(member)));
-    const [problem] = await Promise.race([once(this.#child, "message"), once(this.#child, "exit")]);
-    if (problem !== "") throw new Error(`the delaying proxy does not listen: ${problem}`);
+    const [answer] = (await Promise.race([once(this.#child, "message"), this.#exited])) as [ProxyAnswer];
+    if (answer.problem !== "") throw new Error(`the delaying proxy does not listen: ${answer.problem}`);
+    return answer;
   }
 
   #routesTo({ id, clientPort, peerPort }: ProxiedMember): Route[] {
     const system = this.#system;
-    const times = this.#members.map((from) => [
+    const known = this.#members.map((from) => [
       system === "etcd" ? from.peerPort : from.id,
-      this.#sites.between(from.id, id),
+      { member: from.id, roundTripMs: this.#sites.between(from.id, id) },
     ]);
-    const dialers = { system, roundTripsMs: Object.fromEntries(times) };
+    const dialers = { system, known: Object.fromEntries(known) };
+    const site = { member: id, mbit: this.#sites.mbit };
     return [
-      { port: clientPort, roundTripMs: this.#sites.toClients(id) },
-      { port: peerPort, roundTripMs: this.#sites.usualMs, dialers },
+      { ...site, port: clientPort, roundTripMs: this.#sites.toClients(id) },
+      { ...site, port: peerPort, roundTripMs: this.#sites.usualMs, dialers },
     ];
   }
 

@@ -18,10 +18,13 @@ const VARIABLE = "BENCH_SITES";
 const ROUND_TRIP_MS_MAX = 10_000;
 
 export class Sites {
+  /** Of each member, in each direction. Null if it is unlimited, as that of clients always is. */
+  readonly mbit: number | null;
   readonly #table: readonly (readonly number[])[];
   readonly #clientSite: number;
 
-  constructor(table: readonly (readonly number[])[], clientSite = 0) {
+  constructor(table: readonly (readonly number[])[], clientSite = 0, mbit: number | null = null) {
+    this.mbit = mbit;
     this.#table = table;
     this.#clientSite = clientSite;
   }
@@ -49,18 +52,24 @@ export class Sites {
     return new Sites(table);
   }
 
-  /** What `--rtt` or `--sites` of `npm run bench` has chosen; null without them. */
+  /** What `--rtt`, `--sites` or `--mbit` of `npm run bench` has chosen; null without them. */
   static chosen(): Sites | null {
-    const table = process.env[VARIABLE];
-    return table === undefined ? null : new Sites(JSON.parse(table) as number[][]);
+    const text = process.env[VARIABLE];
+    if (text === undefined) return null;
+    const { table, mbit } = JSON.parse(text) as { table: number[][]; mbit: number | null };
+    return new Sites(table, 0, mbit);
   }
 
   choose(): void {
-    process.env[VARIABLE] = JSON.stringify(this.#table);
+    process.env[VARIABLE] = JSON.stringify({ table: this.#table, mbit: this.mbit });
   }
 
   withClientsAt(site: number): Sites {
-    return new Sites(this.#table, site);
+    return new Sites(this.#table, site, this.mbit);
+  }
+
+  withMbit(mbit: number | null): Sites {
+    return new Sites(this.#table, this.#clientSite, mbit);
   }
 
   between(one: number, other: number): number {
@@ -85,9 +94,18 @@ function roundTripIn(text: string | undefined, what: string): number {
   return ms;
 }
 
-/** Takes `--rtt MS` and `--sites FILE` out of a command line. @throws Error when one is wrong */
+/** Takes `--rtt MS`, `--sites FILE` and `--mbit N` out of a command line. @throws Error when one is wrong */
 export function sitesIn(args: readonly string[]): { sites: Sites | null; rest: string[] } {
-  const words = args.flatMap((word) => /^(--rtt|--sites)=(.*)$/.exec(word)?.slice(1) ?? word);
+  const words = args.flatMap((word) => /^(--rtt|--sites|--mbit)=(.*)$/.exec(word)?.slice(1) ?? word);
+  const at = words.indexOf("--mbit");
+  if (at < 0) return distancesIn(words);
+  const mbit = Number(words.splice(at, 2)[1]);
+  if (!(mbit > 0 && Number.isFinite(mbit))) throw new Error("--mbit must be a number above 0");
+  const { sites, rest } = distancesIn(words);
+  return { sites: (sites ?? Sites.even(0)).withMbit(mbit), rest };
+}
+
+function distancesIn(words: string[]): { sites: Sites | null; rest: string[] } {
   const places = words.flatMap((word, at) => (word === "--rtt" || word === "--sites" ? at : []));
   const [at] = places;
   if (at === undefined) return { sites: null, rest: words };

@@ -13,6 +13,8 @@ test("--rtt and --sites are taken out of a command line", () => {
   expect([even.sites?.between(1, 3), even.sites?.toClients(0), even.sites?.usualMs]).toEqual([50, 50, 50]);
   const { sites } = sitesIn(["--sites", fileURLToPath(new URL("../../bench/sites.txt", import.meta.url))]);
   expect([sites?.between(1, 3), sites?.between(4, 2), sites?.toClients(3)]).toEqual([150, 20, 160]);
+  expect(sitesIn(["--mbit=20", "--rtt", "5"])).toMatchObject({ sites: { mbit: 20, usualMs: 5 }, rest: [] });
+  expect(() => sitesIn(["--mbit", "0"])).toThrow("above 0");
   expect(sitesIn(["--json"]).sites).toBeNull();
   expect(() => sitesIn(["--rtt", "50ms"])).toThrow("--rtt must be 0 to 10000 milliseconds");
   expect(() => sitesIn(["--rtt", "5", "--sites", "x"])).toThrow("either");
@@ -34,7 +36,7 @@ test.skipIf(process.platform !== "linux")(
     await Promise.all(servers.map((server) => once(server.listen(0, FRONT_HOST), "listening")));
     const [clientPort = 0, peerPort = 0] = servers.map((server) => (server.address() as AddressInfo).port);
     await Promise.all(servers.map((server) => once(server.close(), "close")));
-    const proxy = new DelayProxy("quorate", Sites.even(20));
+    const proxy = new DelayProxy("quorate", Sites.even(20).withMbit(200));
     onTestFinished(async () => {
       back.close();
       await proxy.close();
@@ -44,6 +46,7 @@ test.skipIf(process.platform !== "linux")(
     const socket = connect(clientPort, FRONT_HOST);
     socket.write("hello");
     expect((await buffer(socket)).equals(sent)).toBe(true);
+    expect(await proxy.sentBytes()).toBe(sent.length);
   },
   60_000,
 );
