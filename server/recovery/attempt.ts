@@ -61,6 +61,7 @@ export class Attempt {
   readonly fetch: CheckpointFetch;
   readonly trial: Trial;
   readonly #options: AttemptOptions;
+  readonly #root: Digest;
   readonly #witnesses: Witnesses;
   /** "busy" while batches are executed on the staged state or its root is computed, "ready" between such steps. */
   #stage: "fetching" | "loading" | "ready" | "busy" = "fetching";
@@ -83,13 +84,14 @@ export class Attempt {
     this.#place = { instance, digest, timestampMs };
     this.#startedUs = port.nowUs();
     this.#progressUs = this.#startedUs;
+    this.#root = rootOf(crypto, genesis, header);
     this.fetch = new CheckpointFetch({
       crypto,
       view: view.id,
       port,
       donor,
       header,
-      root: rootOf(crypto, genesis, header),
+      root: this.#root,
       held,
       retain,
       stage: (chunks) => emit({ type: "stage", chunks }),
@@ -198,6 +200,10 @@ export class Attempt {
 
   #judgeRoots(): void {
     const { view, log, offers } = this.#options;
+    const { instance } = this.header;
+    // The chunks were checked against the checkpoint's root, so it need not be computed for a member that has the same.
+    if (this.#witnesses.at(instance).some((id) => offers.rootsOf(id).get(instance) === this.#root))
+      this.#witnesses.add(instance, this.#root);
     this.#witnesses.judge();
     // Without root witnesses (f = 0, or crash mode) the proven history must confirm the checkpoint, unless there is no
     // history above it yet.

@@ -55,6 +55,7 @@ export class Staging {
   /** Null while no root is being computed. */
   #builder: ImageBuilder | null = null;
   #unwrittenBytes = 0;
+  #loaded = false;
   #abandoned = false;
   #believed = false;
 
@@ -107,38 +108,52 @@ export class Staging {
     const applied = { instance, digest, timestampMs };
     const state = await this.#open.complete(applied);
     this.#state = state;
-    return this.#load(state);
+    return this.#newExecutor(state);
   }
 
-  async #load(state: StateStore): Promise<StagingReport | null> {
+  #newExecutor(state: StateStore): StagingReport {
     const { crypto, cluster, views, service, levelNewest, clientLimits: limits } = this.#options;
     const { applied } = state;
     // A state holds its view only after the first view change. Before that the executor needs the first view.
     const founding = foundingOf({ ...cluster, view: views.chain.genesis });
-    let executor: Executor;
+    this.#loaded = false;
     try {
-      executor = new Executor({ crypto, ...founding, stored: state, applied, service, levelNewest, limits });
+      this.#executor = new Executor({ crypto, ...founding, stored: state, applied, service, levelNewest, limits });
     } catch (error) {
       return isLevelUnknown(error) ? { type: "levelUnknown", error } : { type: "unusable", error };
     }
-    for await (const chunk of state.chunks({ from: "", to: KEYS_END })) {
-      try {
-        for (const [key, value] of chunk) executor.load(key, value);
-      } catch (error) {
-        return { type: "unusable", error };
+    return { type: "completed" };
+  }
+
+  /** Waits for the first batch, because a checkpoint that is confirmed at its own instance may need none. */
+  async #load(state: StateStore, executor: Executor): Promise<StagingReport | null> {
+    if (this.#loaded) return { type: "completed" };
+    // LevelDB itself would keep each table that it reads mapped into memory.
+    const snapshot = await state.snapshot();
+    try {
+      for await (const chunk of snapshot.chunks({ from: "", to: KEYS_END })) {
+        try {
+          for (const [key, value] of chunk) executor.load(key, value);
+        } catch (error) {
+          return { type: "unusable", error };
+        }
+        this.#options.fits?.();
+        if (this.#abandoned) return null;
+        if (this.#slices.due) await this.#slices.turn();
       }
-      this.#options.fits?.();
-      if (this.#abandoned) return null;
-      if (this.#slices.due) await this.#slices.turn();
+    } finally {
+      await snapshot.close();
     }
-    this.#executor = executor;
+    this.#loaded = true;
     return { type: "completed" };
   }
 
   async replay(batches: readonly ProvenBatch[]): Promise<StagingReport | null> {
     const { crypto } = this.#options;
     const executor = this.#executor;
-    if (this.#abandoned || !executor) return null;
+    if (this.#abandoned || !this.#state || !executor) return null;
+    const loaded = await this.#load(this.#state, executor);
+    if (loaded?.type !== "completed") return loaded;
     for (const { bytes, digest } of batches) {
       try {
         executor.execute(decodeBatch(crypto, bytes), digest);
@@ -167,6 +182,8 @@ export class Staging {
     const state = this.#state;
     const executor = this.#executor;
     if (this.#abandoned || !state || !executor) return null;
+    const loaded = await this.#load(state, executor);
+    if (loaded?.type !== "completed") return loaded;
     await this.#flush();
     this.#executor = null;
     let root: Digest | null = null;
@@ -183,11 +200,11 @@ export class Staging {
     return root === null ? null : this.#undone(state, { type: "tried", instance, root });
   }
 
-  /** Loads the state again, without the batch that was tried. */
-  async #undone(state: StateStore, report: StagingReport): Promise<StagingReport | null> {
-    const loaded = await this.#load(state);
-    if (loaded && "error" in loaded) throw loaded.error;
-    return loaded && report;
+  /** Forgets the batch that was tried. */
+  #undone(state: StateStore, report: StagingReport): StagingReport {
+    const made = this.#newExecutor(state);
+    if ("error" in made) throw made.error;
+    return report;
   }
 
   async #rootOf(snapshot: StateSnapshot): Promise<Digest | null> {
@@ -203,7 +220,7 @@ export class Staging {
 
   async #flush(): Promise<void> {
     this.#unwrittenBytes = 0;
-    const group = this.#executor?.takeGroup();
+    const group = this.#loaded && this.#executor?.takeGroup();
     if (!group) return;
     await this.#state?.write(group);
     this.#executor?.groupDurable();
@@ -225,6 +242,7 @@ export class Staging {
   /** Keeps the staged chunks unless a state was made from them, whose entries executed batches may have changed. */
   async discard(): Promise<StagingReport> {
     this.#abandoned = false;
+    this.#believed = false;
     if (this.#state) {
       await this.close();
       await this.open();

@@ -90,6 +90,9 @@ export interface BareStore extends Omit<ByteStore, "chunks" | "shrink"> {
 /** No key begins with 0xff. */
 export const WHOLE_STORE: KeyRange = { from: Buffer.from([0]), to: Buffer.from([0xff]) };
 
+/** Compacting this range only flushes the memtable. */
+export const NO_KEYS: KeyRange = { from: Buffer.from([0xff, 0xff]), to: Buffer.from([0xff, 0xff]) };
+
 const NUMBERED_KEY_BYTES = 9;
 
 /** The kind, then the number in eight bytes, big-endian. So keys of one kind sort by number. */

@@ -12,6 +12,7 @@ import {
   type Entry,
   failed,
   type KeyRange,
+  NO_KEYS,
   type PlainChange,
   type ReadLimits,
   type StoreName,
@@ -65,7 +66,6 @@ const SYNCED = { sync: true, keyEncoding: "buffer", valueEncoding: "buffer" } as
 
 /** The subdirectory for copies of the store's files. LevelDB ignores it. */
 export const COPIES = "copies";
-const BEYOND_KEYS = Buffer.from([0xff, 0xff]);
 
 /** Those that a crash or an unclosed reader has left. */
 async function removeCopies(path: string): Promise<void> {
@@ -168,7 +168,7 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
 
   /** Copies the tables. Compacting an empty range first flushes the memtable, so they have all data. */
   async snapshot(): Promise<ByteSnapshot> {
-    await this.compact({ from: BEYOND_KEYS, to: BEYOND_KEYS });
+    await this.compact(NO_KEYS);
     const to = join(this.#path, COPIES, String(++this.#copies));
     try {
       return await copyTables({

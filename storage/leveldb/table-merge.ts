@@ -23,9 +23,9 @@ export async function* merged(tables: Runs, { from, to }: KeyRange): AsyncIterab
     let chunk: Entry[] = [];
     let bytes = 0;
     let last = NO_KEY;
-    for (let run = versions.next; run && Buffer.compare(run.key, to) < 0; run = versions.next) {
+    for (let run = versions.next; run && compare(run.key, to) < 0; run = versions.next) {
       const { key, value, deleted } = run;
-      const older = last.equals(key);
+      const older = compare(last, key) === 0;
       last = key;
       if (!older && !deleted) {
         chunk.push([key, value]);
@@ -59,7 +59,7 @@ export class Versions {
   async begin(): Promise<void> {
     const begun = this.#all.map(async (run) => {
       let more = await advance(run);
-      while (more && Buffer.compare(run.key, this.#from) < 0) more = await advance(run);
+      while (more && compare(run.key, this.#from) < 0) more = await advance(run);
       return more;
     });
     for (const [place, more] of (await Promise.all(begun)).entries())
@@ -73,7 +73,8 @@ export class Versions {
 
   /** Goes to the next version. If it returns false, blocks are needed first, and `read` must make the step. */
   step(): boolean {
-    const [run, second] = this.#runs;
+    const run = this.#runs[0];
+    const second = this.#runs[1];
     if (!run?.step()) return false;
     if (second && !precedes(run, second)) this.#insert(this.#runs.shift() as TableRun);
     return true;
@@ -101,7 +102,14 @@ async function advance(run: TableRun): Promise<boolean> {
   return true;
 }
 
+/** For keys, a loop is faster than the native call of `Buffer.compare`. */
+function compare(a: Uint8Array, b: Uint8Array): number {
+  const length = Math.min(a.length, b.length);
+  for (let at = 0; at < length; at++) if (a[at] !== b[at]) return (a[at] as number) - (b[at] as number);
+  return a.length - b.length;
+}
+
 function precedes(a: TableRun, b: TableRun): boolean {
-  const order = Buffer.compare(a.key, b.key);
+  const order = compare(a.key, b.key);
   return order < 0 || (order === 0 && a.sequence > b.sequence);
 }

@@ -21,7 +21,7 @@ interface TableIndex {
 export interface Table {
   readonly path: string;
   /** An upper bound for its keys. */
-  highest?: Buffer | undefined;
+  highest?: Uint8Array | undefined;
   /** Kept for the last table that was read and its neighbours, because the next range often begins there. */
   index?: TableIndex | undefined;
 }
@@ -40,6 +40,8 @@ export class TableRun {
   #blocksEnd = 0;
   /** No later block of the run can have an entry of the range. */
   #last = false;
+  /** The open table, once its last block was read. */
+  #readToEnd: Table | undefined;
   /** The blocks that were read last. */
   #piece: Buffer = Buffer.alloc(0);
   #inPiece: readonly BlockHandle[] = [];
@@ -85,6 +87,9 @@ export class TableRun {
   /** Reads the next blocks; false at the end of the run. @throws RangeError for an invalid table */
   async read(): Promise<boolean> {
     while (this.#block === this.#blocksEnd) {
+      // LevelDB shortens the bound of a table's last block, often to one byte. Later ranges could then skip no table.
+      if (this.#readToEnd) this.#readToEnd.highest = new Uint8Array(this.key);
+      this.#readToEnd = undefined;
       await this.close();
       const table = this.#last ? undefined : this.#tables[this.#next++];
       if (!table) return false;
@@ -97,6 +102,7 @@ export class TableRun {
     this.#inPiece = this.#blocks.slice(this.#block, next);
     this.#inPieceAt = 0;
     this.#block = next;
+    if (next === this.#blocks.length) this.#readToEnd = this.#tables[this.#next - 1];
     this.#pieceAt = first.offset;
     this.#piece = await this.#bytes(first.offset, endOf(this.#inPiece.at(-1) as BlockHandle) - first.offset);
     return true;
@@ -132,7 +138,7 @@ export class TableRun {
     const at = this.#next - 1;
     for (const [place, other] of this.#tables.entries()) if (Math.abs(place - at) > 1) other.index = undefined;
     table.index = { blocks, highest };
-    table.highest = Buffer.from(highest.at(-1) ?? []);
+    table.highest ??= new Uint8Array(highest.at(-1) ?? []);
     return table.index;
   }
 

@@ -12,10 +12,22 @@ import { assert } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { ChunkBuilder } from "../../protocol/ordering/image.ts";
-import type { ByteStore, Change } from "../base/byte-store.ts";
+import { type ByteStore, type Change, type Entry, NO_KEYS } from "../base/byte-store.ts";
 import type { StagedChunk, StagedState } from "../base/contract.ts";
 import { WriteQueue } from "../base/write-queue.ts";
-import { entryKey, nameIn, orDamagedState, RANGE, readInstallNote, sealed, unseal } from "./records.ts";
+import {
+  entryKey,
+  formatOf,
+  nameIn,
+  orDamagedState,
+  RANGE,
+  readInstallNote,
+  reusedEntryKey,
+  STATE_FORMAT_FILES,
+  sealed,
+  sealedWithCrc,
+  unseal,
+} from "./records.ts";
 import { StoredState, standing } from "./state.ts";
 
 /** `retain` deletes whole chunks, in writes of about this many changes. */
@@ -95,6 +107,9 @@ export class StoredStaging implements StagedState {
   async complete(applied: Position): Promise<StoredState> {
     assert(this.#state === null, "a state is completed once");
     await this.#queue.push(async () => {
+      if (formatOf(this.#store, this.#crypto, "staging") < STATE_FORMAT_FILES) await this.#sealWithDigests();
+      // A table with the last entries and the group record would overlap all others, and LevelDB would rewrite them.
+      await this.#store.compact(NO_KEYS);
       const parts = { store: this.#store, crypto: this.#crypto, name: "staging" } as const;
       this.#state = await StoredState.begin(parts, { applied, changes: [] });
     });
@@ -147,10 +162,34 @@ export class StoredStaging implements StagedState {
   *#added(chunks: readonly StagedChunk[]): Iterable<Change> {
     for (const chunk of chunks) {
       for (const [name, value] of chunk.entries) {
-        const key = entryKey(name);
-        yield [key, sealed(this.#crypto, key, value)];
+        const key = reusedEntryKey(name);
+        yield [key, sealedWithCrc(key, value)];
       }
     }
+  }
+
+  /** Chunks are written in the newest format, because the level is known only at the end. This converts them back. */
+  async #sealWithDigests(): Promise<void> {
+    for await (const entries of this.#store.chunks({ ...RANGE.entries, entriesMax: Number.POSITIVE_INFINITY })) {
+      await this.#store.write(this.#withDigests(entries));
+    }
+  }
+
+  *#withDigests(entries: readonly Entry[]): Iterable<Change> {
+    for (const [key, stored] of entries) {
+      const value = orDamagedState("staging", "an entry", () => unseal(this.#crypto, key, stored));
+      yield [key, sealed(this.#crypto, key, value)];
+    }
+  }
+}
+
+/** Reads a snapshot, because LevelDB would keep each table that it reads mapped into memory. */
+async function* entriesOf(store: ByteStore): AsyncIterable<readonly Entry[]> {
+  const snapshot = await store.snapshot();
+  try {
+    yield* snapshot.chunks(RANGE.entries);
+  } finally {
+    await snapshot.close();
   }
 }
 
@@ -164,7 +203,7 @@ async function chunksIn(store: ByteStore, crypto: Crypto): Promise<Map<Digest, C
     const chunk = builder.take();
     if (chunk) notes.set(crypto.sha256(chunk), { bytes: chunk.length, span: { first: firstKey, last } });
   };
-  for await (const entries of store.chunks({ ...RANGE.entries, entriesMax: Number.POSITIVE_INFINITY })) {
+  for await (const entries of entriesOf(store)) {
     for (const [key, stored] of entries) {
       const value = orDamagedState("staging", "an entry", () => unseal(crypto, key, stored));
       last = nameIn(key);

@@ -26,6 +26,7 @@ import {
   type Entry,
   type FileValue,
   failed,
+  NO_KEYS,
   numberOf,
   type StoreName,
 } from "../base/byte-store.ts";
@@ -173,7 +174,7 @@ export class StoredState implements StateStore {
     const key = groupKey(0);
     const format = formatOf(parts.store, parts.crypto, parts.name);
     await parts.store.write([...changes, [key, seal(parts.crypto, key, encodeApplied(applied, format))]]);
-    await parts.store.compact(RANGE.groups);
+    await parts.store.compact(NO_KEYS);
     return new StoredState({ ...parts, group: 0, applied, notes: new Map(), installNote: null, format });
   }
 
@@ -283,7 +284,7 @@ export class StoredState implements StateStore {
     await this.#put(INSTALL_KEY, encodeInstallNote(note, this.#format), () => {
       this.#installNote = note;
     });
-    await this.#store.compact({ from: INSTALL_KEY, to: RANGE.contents.to });
+    await this.#store.compact(NO_KEYS);
   }
 
   removeInstallNote(): Promise<void> {

@@ -21,6 +21,8 @@ export class KeyTable {
   readonly #deleted = newTree<number>();
   /** Deleted keys that are still in `#order`. `settle` moves them in bulk, which is faster. */
   #retired: number[] = [];
+  /** Keys of `load` that are only in `#recent` so far. Inserting them in order avoids most cache misses. */
+  #loaded: string[] = [];
   readonly #recent = new Map<string, number>();
   readonly #names: string[] = [];
   readonly #free: number[] = [];
@@ -45,7 +47,7 @@ export class KeyTable {
   readonly leases = new Map<number, string>();
 
   get size(): number {
-    return this.#order.size + this.#deleted.size;
+    return this.#order.size + this.#deleted.size + this.#loaded.length;
   }
 
   get heldBytes(): number {
@@ -89,9 +91,27 @@ export class KeyTable {
 
   /** Returns the slot. The key must be new. */
   add(key: string): number {
+    const slot = this.#allot(key);
+    this.#order.set(key, slot);
+    return slot;
+  }
+
+  /** Like `add`, for many keys in random order. The next `settle` may take long. */
+  load(key: string): number {
+    const slot = this.#allot(key);
+    this.#loaded.push(key);
+    return slot;
+  }
+
+  #insertLoaded(): void {
+    if (this.#loaded.length === 0) return;
+    for (const key of this.#loaded.sort()) this.#order.set(key, this.#recent.get(key) as number);
+    this.#loaded = [];
+  }
+
+  #allot(key: string): number {
     const slot = this.#free.pop() ?? this.#names.length;
     this.#names[slot] = key;
-    this.#order.set(key, slot);
     this.#keyBytes += key.length;
     this.#lastKey = "";
     this.#used(key, slot);
@@ -128,6 +148,7 @@ export class KeyTable {
 
   /** Runs at least once per batch, so that it never takes long. */
   settle(): void {
+    this.#insertLoaded();
     if (this.#retired.length === 0) return;
     const keys = sortedKeys(this.#retired.map((slot) => this.key(slot)));
     this.#retired = [];
@@ -154,7 +175,10 @@ export class KeyTable {
   }
 
   #used(key: string, slot: number): void {
-    if (this.#recent.size >= RECENT_KEYS_MAX) this.#recent.clear();
+    if (this.#recent.size >= RECENT_KEYS_MAX) {
+      this.#insertLoaded();
+      this.#recent.clear();
+    }
     this.#recent.set(key, slot);
   }
 }

@@ -8,8 +8,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "6: no snapshot of LevelDB is open while the state is written",
     foundBy: "test/unit/storage/leveldb/older-versions.test.ts",
     file: "storage/leveldb/store.ts",
-    find: "await this.compact({ from: BEYOND_KEYS,",
-    replace: "this.#level.snapshot(); await this.compact({ from: BEYOND_KEYS,",
+    find: "await this.compact(NO_KEYS)",
+    replace: "this.#level.snapshot(); await this.compact(NO_KEYS)",
   },
   {
     name: "entries-read-during-writes",
