@@ -5,7 +5,8 @@ export type BulkType = "PROPOSE" | "SYNC" | "BATCH" | "FORWARD" | "HISTORY" | "M
 
 /** `bytes` more of an unfinished message have arrived. Its content may still turn out to be invalid. */
 export interface Progress {
-  readonly type: BulkType;
+  /** Null for a peer of an earlier release: the bytes are those of an unfinished frame, and not authenticated. */
+  readonly type: BulkType | null;
   readonly bytes: number;
 }
 

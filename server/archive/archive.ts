@@ -10,7 +10,7 @@ import type { Certificate, Message, MessageOf, SignedRoot } from "../../protocol
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { Alarm, CheckpointStatus } from "../../protocol/status.ts";
 import type { StateSnapshot, Storage } from "../../storage/base/contract.ts";
-import type { ImageRequest, OfferFacts } from "../consensus/state/contract.ts";
+import type { ConsensusOptions, ImageRequest, OfferFacts } from "../consensus/state/contract.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverObserver } from "../ports/observer.ts";
 import type { Verifier } from "../ports/verifier.ts";
@@ -38,6 +38,7 @@ export interface ArchiveParts {
   readonly executor: Pick<Executor, "applied" | "space">;
   readonly checkpointPeriod: number;
   readonly settledFrom: number;
+  readonly options: Pick<ConsensusOptions, "bandwidthMbitMin">;
   readonly clock: Clock;
   readonly verifier: Verifier;
   readonly observer: DriverObserver;
@@ -80,6 +81,7 @@ export class Archive {
     this.#replica = replica;
     const { crypto, self, signer, storage, executor, settledFrom, clock, verifier, observer } = parts;
     const { view } = parts.cluster;
+    const { bandwidthMbitMin } = parts.options;
     const { journal, state } = storage;
     const busy = (): boolean => clock.nowUs() < this.#busyUntilUs;
     const failed = (error: unknown): void => replica.failed(error);
@@ -116,6 +118,7 @@ export class Archive {
       state,
       period: parts.checkpointPeriod,
       settledFrom,
+      bandwidthMbitMin,
       clock,
       port: {
         executed: () => executor.applied.instance,
@@ -126,7 +129,7 @@ export class Archive {
         failed,
       },
     });
-    this.reclaim = new Reclaim({ storage, checkpoints: this.#checkpoints, executor, clock });
+    this.reclaim = new Reclaim({ storage, checkpoints: this.#checkpoints, executor, clock, bandwidthMbitMin });
     this.#images = new ImageServer({ images: this.#checkpoints.images, clock, port: serving });
     this.#scrub = new Scrub({
       crypto,

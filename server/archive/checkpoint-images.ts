@@ -5,6 +5,7 @@
  * unless it is the last that some receiver has used: otherwise a faulty member could end the transfers of all others.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 import type { Image } from "./image-builder.ts";
@@ -12,9 +13,12 @@ import type { PaceClock } from "./pause.ts";
 
 const PIN_IDLE_US_MAX = 60_000_000;
 const PINS_MAX = 2;
-/** Time to finish fetching a superseded checkpoint: this much, plus its size at `PIN_BYTES_PER_SECOND_MIN`. */
-const PIN_GRACE_US = 600_000_000;
-const PIN_BYTES_PER_SECOND_MIN = 1024 * 1024;
+const FETCH_GRACE_US = 600_000_000;
+
+/** How long a receiver may take for a state of this size: writes can use half of its bandwidth. */
+export function fetchUsMax(bytes: number, bandwidthMbitMin: number = BANDWIDTH_MBIT_MIN): number {
+  return FETCH_GRACE_US + (2 * 8 * bytes) / bandwidthMbitMin;
+}
 
 export class HeldImage {
   readonly image: Image;
@@ -36,12 +40,6 @@ export class HeldImage {
 
   get instance(): number {
     return this.image.header.instance;
-  }
-
-  /** When a superseded checkpoint is dropped, unless a new chunk is requested before. */
-  get pinnedUntilUs(): number {
-    const sinceUs = this.supersededUs + PIN_GRACE_US + (this.image.header.bytes / PIN_BYTES_PER_SECOND_MIN) * 1_000_000;
-    return Math.min(this.lastUsedUs + PIN_IDLE_US_MAX, sinceUs);
   }
 
   /** Records the request. True if it is the receiver's first for this chunk. */
@@ -82,8 +80,10 @@ export class HeldImages {
   #held: HeldImage[] = [];
   readonly #lastUsed = new Map<ReplicaId, number>();
   #cancelTimer: (() => void) | null = null;
+  readonly #bandwidthMbitMin: number | undefined;
 
-  constructor(clock: PaceClock, unpinned: () => void) {
+  constructor(clock: PaceClock, unpinned: () => void, bandwidthMbitMin?: number) {
+    this.#bandwidthMbitMin = bandwidthMbitMin;
     this.#clock = clock;
     this.#unpinned = unpinned;
   }
@@ -121,7 +121,7 @@ export class HeldImages {
 
   /** Whether another replica may be fetching a checkpoint. */
   get inUse(): boolean {
-    return this.#held.some((held) => held.pinnedUntilUs > this.#clock.nowUs());
+    return this.#held.some((held) => this.#pinnedUntilUs(held) > this.#clock.nowUs());
   }
 
   close(): void {
@@ -130,20 +130,28 @@ export class HeldImages {
     for (const held of this.#held.splice(0)) held.drop();
   }
 
+  /** When a superseded checkpoint is dropped, unless a new chunk is requested before. */
+  #pinnedUntilUs({ lastUsedUs, supersededUs, image }: HeldImage): number {
+    return Math.min(
+      lastUsedUs + PIN_IDLE_US_MAX,
+      supersededUs + fetchUsMax(image.header.bytes, this.#bandwidthMbitMin),
+    );
+  }
+
   #dropUnpinned(): void {
     const nowUs = this.#clock.nowUs();
     const [newest, ...older] = this.#held;
     if (!newest) return;
     const fetched = new Set(this.#lastUsed.values());
     const pinned = older
-      .filter((held) => held.pinnedUntilUs > nowUs)
+      .filter((held) => this.#pinnedUntilUs(held) > nowUs)
       .filter((held, at) => at < PINS_MAX || fetched.has(held.instance));
     this.#held = [newest, ...pinned];
     for (const held of older) if (!pinned.includes(held)) held.drop();
     this.#cancelTimer?.();
     this.#cancelTimer = null;
     if (pinned.length === 0) return;
-    const endsUs = Math.min(...pinned.map((held) => held.pinnedUntilUs));
+    const endsUs = Math.min(...pinned.map((held) => this.#pinnedUntilUs(held)));
     this.#cancelTimer = this.#clock.at(endsUs, () => {
       this.#dropUnpinned();
       this.#unpinned();

@@ -65,6 +65,7 @@ export interface CheckpointsParts {
   readonly period: number;
   /** No root is computed below this instance, where the state may be wrong (decision 021). */
   readonly settledFrom: number;
+  readonly bandwidthMbitMin?: number | undefined;
   readonly clock: PaceClock;
   readonly port: CheckpointsPort;
 }
@@ -96,7 +97,7 @@ export class Checkpoints {
     const { crypto, view, clock, port, state } = parts;
     this.#position = positionOf(view, parts.self);
     this.#builder = new ImageBuilder({ crypto, view: parts.genesis, clock, busy: () => port.busy() });
-    this.images = new HeldImages(clock, () => this.#truncate());
+    this.images = new HeldImages(clock, () => this.#truncate(), parts.bandwidthMbitMin);
     const note = state.note(NOTE);
     const roots = note ? decoded(() => decodeRoots(note)) : [];
     this.#roots = isRejection(roots) ? [] : roots.map((root) => ({ ...root, signature: this.#signatureOf(root) }));

@@ -5,6 +5,7 @@
  */
 import type { Storage } from "../../storage/base/contract.ts";
 import type { ServiceSpaceUse } from "../service/contract.ts";
+import { fetchUsMax } from "./checkpoint-images.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import type { PaceClock } from "./pause.ts";
 
@@ -19,8 +20,6 @@ const LOG_BYTES_KEPT = 2 * MIB;
 const LOOKS_KEPT = 10;
 /** At a start the state is assumed to have shrunk if the waste exceeds this plus four times the state. */
 const START_WASTE_BYTES = 64 * MIB;
-/** A pass waits this long, plus a second per MiB, for replicas that fetch a checkpoint: a liar could fetch for ever. */
-const FETCH_US = 600_000_000;
 const PAUSE_US_MIN = 5_000_000;
 const PAUSE_TIMES = 4;
 
@@ -28,6 +27,7 @@ export interface ReclaimParts {
   readonly storage: Pick<Storage, "journal" | "diskUse" | "shrink">;
   readonly checkpoints: Pick<Checkpoints, "renew" | "status"> & { readonly images: { readonly inUse: boolean } };
   readonly executor: { readonly space: ServiceSpaceUse | null; readonly applied: { readonly instance: number } };
+  readonly bandwidthMbitMin?: number | undefined;
   readonly clock: Pick<PaceClock, "nowUs">;
 }
 
@@ -103,7 +103,8 @@ export class Reclaim {
   #mustWait(storedBytes: number, low: boolean): boolean {
     const { checkpoints, clock } = this.#parts;
     this.#waitsSinceUs ??= clock.nowUs();
-    const isPatient = !low && clock.nowUs() < this.#waitsSinceUs + FETCH_US + (storedBytes / MIB) * 1_000_000;
+    const isPatient =
+      !low && clock.nowUs() < this.#waitsSinceUs + fetchUsMax(storedBytes, this.#parts.bandwidthMbitMin);
     return checkpoints.status.computing || (isPatient && checkpoints.images.inUse);
   }
 

@@ -73,6 +73,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     service,
     levelNewest,
     clientLimits,
+    bandwidthMbitMin: parts.options.bandwidthMbitMin,
     fits: heap?.require,
     clock,
     verifier,
@@ -101,6 +102,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
   links = await openLinks(
     {
       onMessage,
+      onProgress: (from, progress) => transfer.onProgress(from, progress),
       onConnected: (peer) => transfer.onConnected(peer),
       onDisconnected: (peer) => transfer.onDisconnected(peer),
     },

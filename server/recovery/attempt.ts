@@ -8,14 +8,18 @@
  * 3. Chunks or batches that trickle in cannot prolong the attempt without bound while there is another donor.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
-import { CheckpointFetch, type FetchFailure } from "./checkpoint-fetch.ts";
+import { allowedUs } from "./answer-timeout.ts";
+import { CheckpointFetch } from "./checkpoint-fetch.ts";
+import type { FetchFailure } from "./chunk-source.ts";
 import type { DonorChoice } from "./donor-choice.ts";
 import type { DonorSearch } from "./donor-search.ts";
+import type { LogFetch } from "./log-fetch.ts";
 import type { Offers } from "./offers.ts";
 import type { ProvenLog } from "./proven-log.ts";
 import { timestampMsOf } from "./segments.ts";
@@ -41,7 +45,7 @@ export interface AttemptOptions {
   readonly donors: DonorSearch;
   readonly log: ProvenLog;
   readonly held: ReadonlyMap<Digest, number>;
-  readonly retain: (digests: ReadonlySet<Digest>) => void;
+  readonly logFetch: Pick<LogFetch, "receivedBytes" | "plentiful">;
   readonly emit: (effect: TransferEffect) => void;
 }
 
@@ -69,6 +73,10 @@ export class Attempt {
   #believed = false;
   readonly #startedUs: number;
   #progressUs: number;
+  /** The bytes of log that had arrived by then. */
+  #progressBytes = 0;
+  /** How much of `#logWaitUs` a slow link explains. */
+  #logAllowedUs = 0;
   /** The total time in which only log was missing. Unlike `#progressUs`, no batch resets it. */
   #logWaitUs = 0;
   #logWaitSinceUs: number | null = null;
@@ -76,7 +84,7 @@ export class Attempt {
   #provenEnd: number | null = null;
 
   constructor({ donor, header }: DonorChoice, options: AttemptOptions) {
-    const { view, genesis, self, crypto, port, offers, held, retain, emit } = options;
+    const { view, genesis, self, crypto, port, offers, held, donors, emit } = options;
     const { instance, digest, timestampMs } = header;
     this.donor = donor;
     this.header = header;
@@ -89,11 +97,15 @@ export class Attempt {
       crypto,
       view: view.id,
       port,
-      donor,
-      header,
-      root: this.#root,
+      donor: { member: donor, header, root: this.#root },
+      others: () => donors.closestTo(header),
+      secondariesMax: Math.max(1, view.weakQuorum - 1),
       held,
-      retain,
+      lied: (member, code) => {
+        donors.lied(member);
+        port.blame(member, code, true);
+      },
+      retain: (digests) => emit({ type: "retain", digests }),
       stage: (chunks) => emit({ type: "stage", chunks }),
     });
     this.#witnesses = new Witnesses({
@@ -140,6 +152,14 @@ export class Attempt {
 
   progressed(): void {
     this.#progressUs = this.#options.port.nowUs();
+    this.#progressBytes = this.#options.logFetch.receivedBytes;
+  }
+
+  /** Log that only faulty members may have earns no time, because they would set the pace. */
+  onLog(bytes: number): void {
+    const { logFetch, port } = this.#options;
+    this.progressed();
+    if (logFetch.plentiful) this.#logAllowedUs += allowedUs(port, bytes);
   }
 
   onReport(report: Extract<StagingReport, { type: "completed" | "replayed" | "root" | "tried" }>): void {
@@ -168,7 +188,7 @@ export class Attempt {
     this.#logWaitUs += nowUs - (this.#logWaitSinceUs ?? nowUs);
     const waits = this.#stage === "ready" && this.#witnesses.next(this.#place.instance, this.#reachable) !== null;
     this.#logWaitSinceUs = waits ? nowUs : null;
-    return waits && donors.outwaited(this.donor, this.#logWaitUs);
+    return waits && donors.outwaited(this.donor, this.#logWaitUs - this.#logAllowedUs);
   }
 
   /** A fault code if the proven log contradicts the checkpoint below it. */
@@ -245,8 +265,9 @@ export class Attempt {
 
   /** No step is possible. After a while another donor is tried, whether or not this one is at fault. */
   #stalled(): Ending | null {
-    const { view, donors, port } = this.#options;
-    const stalledUs = port.nowUs() - this.#progressUs;
+    const { view, donors, port, logFetch } = this.#options;
+    const arriving = Math.min(logFetch.receivedBytes - this.#progressBytes, HISTORY_BYTES_MAX);
+    const stalledUs = port.nowUs() - this.#progressUs - allowedUs(port, arriving);
     if (stalledUs < LOG_STALL_US) return null;
     const { instance } = this.#place;
     const needsRoots = view.rootWitnesses > 0;

@@ -20,6 +20,7 @@ import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { certificateChecksAt, type SignatureCheck, type ViewAt } from "../../protocol/ordering/certificate.ts";
 import type { Certificate, Message, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { Claims, type Status } from "./claims.ts";
 import { type Course, GapPace, type LogProgress } from "./log-progress.ts";
@@ -30,6 +31,7 @@ import {
   anchoredCount,
   type ProvenBatch,
   provenCount,
+  type Range,
   type Segment as Received,
   rangeOf,
   segmentOf,
@@ -61,6 +63,7 @@ export interface CatchUpContext {
   readonly crypto: Crypto;
   readonly options: { readonly emptyLagMax: number; readonly outOfReachMs?: number };
   readonly nowUs: number;
+  readonly linkBytesPerSMin: number;
   send(to: ReplicaId, message: Message): void;
   verify(checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void): void;
   emit(effect: CatchUpEffect): void;
@@ -97,7 +100,7 @@ export class CatchUp {
   readonly #segments = new Map<number, Segment>();
   #anchor: Anchor | null = null;
   #end: HistoryPoint | null = null;
-  #verifying = 0;
+  readonly #verifying = new Set<Segment>();
   #lastAsked: ReplicaId = -1;
   /** When the last instance was decided. */
   #movedUs = 0;
@@ -116,13 +119,17 @@ export class CatchUp {
     this.#context = context;
     this.#regency = regency;
     this.#chain = chain;
-    this.#requests = new LogRequests({ nowUs: () => context.nowUs, send: (to, message) => context.send(to, message) });
+    this.#requests = new LogRequests({
+      linkBytesPerSMin: context.linkBytesPerSMin,
+      nowUs: () => context.nowUs,
+      send: (to, message) => context.send(to, message),
+    });
     this.#claims = new Claims(context.view);
     this.#others = new OtherHistories(context, chain);
   }
 
   get active(): boolean {
-    return this.#requests.open.size > 0 || this.#verifying > 0 || this.#segments.size > 0;
+    return this.#requests.open.size > 0 || this.#verifying.size > 0 || this.#segments.size > 0;
   }
 
   /** Of any one member, so it may be a lie. */
@@ -216,6 +223,7 @@ export class CatchUp {
       this.#others.movedTo(instance);
     }
     this.#requests.expire();
+    this.#requests.replaceSlow(this.#context.view);
     this.#others.compareBehind(this.#claims.statuses, instance, nowUs);
     this.#follow();
     this.#advance();
@@ -244,11 +252,10 @@ export class CatchUp {
     if (gap <= SMALL_GAP && nowUs - this.#movedUs < PATIENCE_US) return;
     if (this.#chain.awaitsBatch?.()) return;
     for (;;) {
-      const from = this.#nextWanted(instance);
+      const { from, to } = this.#nextWanted(instance);
       if (from > instance + AHEAD_MAX || (from > instance + 1 && this.#waitingBytes > WAITING_BYTES_MAX)) return;
       const source = this.#nextSource(from);
       if (source === null) return;
-      const to = from + RANGE_INSTANCES - 1;
       this.#lastAsked = source;
       this.#requests.ask(source, { view: this.#context.view.id, regency: this.#regency.number }, { from, to });
     }
@@ -260,13 +267,14 @@ export class CatchUp {
     return bytes;
   }
 
-  /** The lowest instance above the last decided one that has neither arrived nor been asked for. */
-  #nextWanted(instance: number): number {
+  /** The lowest range above the last decided instance that has neither arrived nor been asked for. */
+  #nextWanted(instance: number): Range {
     let next = instance + 1;
-    const spans = [...this.#requests.open.values(), ...[...this.#segments.values()].map(rangeOf)];
+    const spans = [...this.#requests.open.values(), ...[...this.#segments.values(), ...this.#verifying].map(rangeOf)];
     spans.sort((a, b) => a.from - b.from);
     for (const { from, to } of spans) if (from <= next) next = Math.max(next, to + 1);
-    return next;
+    const above = spans.find(({ from }) => from > next)?.from ?? Number.POSITIVE_INFINITY;
+    return { from: next, to: Math.min(above, next + RANGE_INSTANCES) - 1 };
   }
 
   /** Round robin, in the order of the view. */
@@ -340,6 +348,10 @@ export class CatchUp {
 
   // ---- answers
 
+  onProgress(from: ReplicaId, progress: Progress): void {
+    this.#requests.onProgress(from, progress);
+  }
+
   onHistory(from: ReplicaId, message: MessageOf<"HISTORY">): Rejection | null {
     if (!this.#requests.answered(from, message)) return null;
     if (message.batches.length === 0) {
@@ -367,9 +379,9 @@ export class CatchUp {
       this.#keep(segment);
       return null;
     }
-    this.#verifying++;
+    this.#verifying.add(segment);
     this.#context.verify(checks, (valid) => {
-      this.#verifying--;
+      this.#verifying.delete(segment);
       if (valid.includes(false)) {
         this.#requests.avoid(from);
         this.#context.emit({ type: "misbehaved", replica: from, code: "HISTORY_CERTIFICATE" });
@@ -454,9 +466,9 @@ export class CatchUp {
       if (batch.instance <= this.#chain.lastDecided.instance) return false;
       const { members, checks } = statusChecks(view, this.#claims.statuses, batch);
       if (checks.length < view.weakQuorum) continue;
-      this.#verifying++;
+      this.#verifying.add(segment);
       this.#context.verify(checks, (valid) => {
-        this.#verifying--;
+        this.#verifying.delete(segment);
         members.forEach((replica, at) => {
           if (!valid[at]) this.#context.emit({ type: "misbehaved", replica, code: "STATUS_SIGNATURE" });
         });

@@ -7,8 +7,8 @@ import { CHUNKS_MAX } from "../../protocol/base/limits.ts";
 import type { ImageHeader } from "../../protocol/ordering/image.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
-/** Less log than this is executed faster than a newer checkpoint is made. */
-const STALE_BYTES = 32 * 1024 * 1024;
+/** Less log than this is not worth a newer checkpoint, even on a slow link. */
+const STALE_BYTES = 2 * 1024 * 1024;
 /** A checkpoint may claim this many times the W-th largest size, a bound that f liars cannot raise. */
 const SIZE_TOLERANCE = 1.25;
 /** Always allowed, because a small state can grow severalfold in one instance. */
@@ -33,6 +33,8 @@ export interface DonorQuestion {
   servesLog(member: ReplicaId, from: number): boolean;
   /** The member lied, or does not have this checkpoint any more. */
   excluded(member: ReplicaId, header: ImageHeader): boolean;
+  /** Its uplink is the busiest, so it is avoided among equals. */
+  readonly leader?: ReplicaId;
   /** Earlier donors. They are chosen again only after all others. */
   readonly tried: ReadonlySet<ReplicaId>;
 }
@@ -81,7 +83,7 @@ export function chooseDonor(question: DonorQuestion): DonorChoice | null {
       const witnessed = [reachable, reachable + 1].filter(
         (upTo) => witnesses(question, donor, header.instance, upTo) >= view.rootWitnesses,
       ).length;
-      const rank = [fresh, witnessed, header.instance, -donor];
+      const rank = [fresh, witnessed, header.instance, Number(donor !== question.leader), -donor];
       if (best === null || higher(rank, best.rank)) best = { donor, header, witnessed: witnessed > 0, rank };
     }
   }

@@ -4,10 +4,11 @@
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { rootOf } from "../../protocol/ordering/image.ts";
-import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
+import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import type { OfferedCheckpoint } from "./chunk-source.ts";
 import { chooseDonor, type DonorChoice, isStale } from "./donor-choice.ts";
-import type { Offers } from "./offers.ts";
+import type { Offer, Offers } from "./offers.ts";
 
 /** How long to wait for the OFFERs of all members before choosing among those that came. */
 const OFFERS_PATIENCE_US = 1_000_000;
@@ -15,8 +16,9 @@ const OFFERS_PATIENCE_US = 1_000_000;
 const NO_DONOR_US = 5_000_000;
 /** How long the search lasts if the missing log may do instead. */
 const OPTIONAL_US = 20_000_000;
-/** How long to wait for a newer checkpoint before using a stale one. */
+/** How long to wait for a newer checkpoint before using a stale one, plus the time to compute it at this rate. */
 const YOUNGER_PATIENCE_US = 10_000_000;
+const IMAGE_BYTES_PER_US = 20;
 /** How long a trickle is endured. It doubles with each slow attempt, so a transfer over a slow link ends too. */
 const SLOW_PATIENCE_US = 60_000_000;
 
@@ -67,9 +69,37 @@ export class DonorSearch {
   /** While there is no donor, the instance from which members are asked for roots; 0 for none. */
   get rootsFrom(): number {
     if (this.#youngerFrom > 0) return this.#youngerFrom;
-    if (this.#searchedUs < OFFERS_PATIENCE_US) return 0;
+    if (this.#searchedUs < OFFERS_PATIENCE_US && !(this.beginning && this.#offersAreIn())) return 0;
     const above = this.#position + 1;
     return this.#searchedUs < NO_DONOR_US ? above : Math.max(above, this.#options.offers.target);
+  }
+
+  /** No donor was dropped yet, and one can be expected soon. */
+  get beginning(): boolean {
+    return this.#tried.size === 0 && this.#options.nowUs() - this.#startedUs < YOUNGER_PATIENCE_US;
+  }
+
+  /** The W-th highest claim, which f liars cannot raise. */
+  #credible(claim: (offer: Offer) => number): number {
+    const { offers, view } = this.#options;
+    return [...offers.all.values()].map(claim).sort((a, b) => b - a)[view.weakQuorum - 1] ?? 0;
+  }
+
+  get #leader(): ReplicaId {
+    const regency = this.#credible((offer) => offer.regency);
+    return leaderOf(this.#options.view, regency, this.#options.offers.target);
+  }
+
+  /** Each member's checkpoint that should share the most chunks with this one. The leader's comes last. */
+  closestTo({ instance }: ImageHeader): OfferedCheckpoint[] {
+    const { crypto, genesis, offers } = this.#options;
+    const distance = (header: ImageHeader): number => Math.abs(header.instance - instance);
+    const found = [...offers.all].flatMap(([member, { checkpoints }]) => {
+      const [header] = checkpoints.toSorted((a, b) => distance(a) - distance(b));
+      return header && !this.#liars.has(member) ? [{ member, header, root: rootOf(crypto, genesis, header) }] : [];
+    });
+    const leader = this.#leader;
+    return found.sort((a, b) => Number(a.member === leader) - Number(b.member === leader) || a.member - b.member);
   }
 
   get #searchedUs(): number {
@@ -161,13 +191,16 @@ export class DonorSearch {
         member === withoutThis ||
         this.#liars.has(member) ||
         (this.#gone.get(member)?.has(rootOf(crypto, genesis, header)) ?? false),
+      leader: this.#leader,
       tried: this.#tried,
     });
   }
 
   /** If the chosen checkpoint is stale, waits a while and asks all members for a new one. */
   #awaitsYounger({ donor, header }: DonorChoice): boolean {
-    if (this.#searchedUs >= YOUNGER_PATIENCE_US) return false;
+    if (this.#youngerFrom > 0 && header.instance >= this.#youngerFrom) return false;
+    const logBytes = this.#credible((offer) => offer.logBytes);
+    if (this.#searchedUs >= YOUNGER_PATIENCE_US + logBytes / IMAGE_BYTES_PER_US) return false;
     const { target } = this.#options.offers;
     const offer = this.#options.offers.of(donor);
     if (!offer || !isStale(header, offer, target)) return false;

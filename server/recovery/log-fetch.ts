@@ -10,6 +10,7 @@
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { certificateChecksAt, type ViewAt } from "../../protocol/ordering/certificate.ts";
 import type { Certificate, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { LogRequests, RANGE_INSTANCES } from "./log-requests.ts";
 import type { Offers } from "./offers.ts";
@@ -38,7 +39,7 @@ export interface LogFetchOptions {
   readonly offers: Offers;
   readonly log: ProvenLog;
   /** An answer has proven something new: missing batches, or the history digest of the state's last instance. */
-  readonly proven: (from: ReplicaId) => void;
+  readonly proven: (from: ReplicaId, bytes: number) => void;
 }
 
 export class LogFetch {
@@ -49,6 +50,8 @@ export class LogFetch {
   /** The instance below which a member has shown that it lacks the log. */
   readonly #lacksBelow = new Map<ReplicaId, number>();
   readonly #liars = new Set<ReplicaId>();
+  /** The mean in the last proven segment. */
+  #batchBytes = 0;
 
   constructor(options: LogFetchOptions) {
     this.#options = options;
@@ -58,6 +61,30 @@ export class LogFetch {
   /** As far as is known. */
   serves(member: ReplicaId, from: number): boolean {
     return !this.#liars.has(member) && from >= (this.#lacksBelow.get(member) ?? 0);
+  }
+
+  get receivedBytes(): number {
+    return this.#requests.receivedBytes;
+  }
+
+  /** An estimate. */
+  get missingBytes(): number {
+    const { offers, log } = this.#options;
+    return Math.max(0, (offers.target - log.base - log.size) * this.#batchBytes - this.#requests.partialBytes);
+  }
+
+  /** W members, and so a correct one, offer the next batch. */
+  get plentiful(): boolean {
+    const { offers, log, view } = this.#options;
+    const next = log.base + 1;
+    const able = [...offers.all].filter(
+      ([id, { logFirst }]) => logFirst > 0 && logFirst <= next && this.serves(id, next),
+    );
+    return able.length >= view.weakQuorum;
+  }
+
+  onProgress(from: ReplicaId, progress: Progress): void {
+    this.#requests.onProgress(from, progress);
   }
 
   connected(peer: ReplicaId): void {
@@ -72,6 +99,7 @@ export class LogFetch {
   ask(target: number, donor: ReplicaId | null): void {
     const { view, log } = this.#options;
     this.#requests.expire();
+    if (donor === null) this.#requests.replaceSlow(view);
     const { open } = this.#requests;
     for (;;) {
       const range = log.gap(target, RANGE_INSTANCES, [...open.values(), ...this.#checking.values()]);
@@ -152,8 +180,16 @@ export class LogFetch {
   }
 
   #add(from: ReplicaId, segment: Segment): void {
-    if (this.#options.log.add(segment)) this.#options.proven(from);
-    else this.#requests.avoid(from, NOTHING_NEW_US);
+    const { log, proven } = this.#options;
+    const before = log.bytes;
+    if (!log.add(segment)) {
+      this.#requests.avoid(from, NOTHING_NEW_US);
+      return;
+    }
+    const { batches } = segment;
+    if (batches.length > 0)
+      this.#batchBytes = batches.reduce((sum, { bytes }) => sum + bytes.length, 0) / batches.length;
+    proven(from, log.bytes - before);
   }
 
   #lied(from: ReplicaId, code: string): void {

@@ -6,14 +6,20 @@
  * 2. A member that does not deliver is not asked again for a while.
  * 3. A member that delivers far more slowly than another is asked only for what the other cannot send. So neither
  *    trickling nor reconnecting holds up the log.
+ * 4. A range that is arriving is requested from a second member only while this replica's link is far from full.
+ * 5. An answer is still used after its request was given up, and its sender is not asked again while it arrives.
  */
+
+import { HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
+import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { type AnswerClock, AnswerTimeout } from "./answer-timeout.ts";
 import type { Range } from "./segments.ts";
 
-/** Instances per request. */
+/** The most instances per request. */
 export const RANGE_INSTANCES = 256;
-const REQUEST_TIMEOUT_US = 1_000_000;
+export const HISTORY_ANSWER = { type: "HISTORY", bytesMax: HISTORY_BYTES_MAX, silenceUs: 1_000_000 } as const;
 const BACK_OFF_US = 3_000_000;
 /** A member's *rate* is the bytes per time of its last answer. It is measured again after this long. */
 const RATE_KEPT_US = 10_000_000;
@@ -21,17 +27,31 @@ const RATE_KEPT_US = 10_000_000;
 const BATCH_BYTES = 1_024;
 const ANSWER_US = 10_000;
 const OUTPACED_TIMES = 4;
+/** The bytes from all members are compared with what the link can carry once in this time. */
+const INFLOW_US = 2_000_000;
+/** The resolution of the clock, which must not make a link look fast. */
+const TICK_US = 100_000;
 
-export interface LogRequestsPort {
-  nowUs(): number;
+export interface LogRequestsPort extends AnswerClock {
   send(to: ReplicaId, message: Message): void;
 }
 
+interface OpenRequest extends Range {
+  readonly timeout: AnswerTimeout;
+}
+
 export class LogRequests {
+  /** Including unfinished answers. Not verified. */
+  receivedBytes = 0;
   readonly #port: LogRequestsPort;
-  readonly #open = new Map<ReplicaId, Range & { readonly askedUs: number }>();
+  readonly #open = new Map<ReplicaId, OpenRequest>();
+  readonly #givenUp = new Map<ReplicaId, OpenRequest>();
   readonly #rates = new Map<ReplicaId, { readonly rate: number; readonly atUs: number }>();
+  /** By each member's last answer: the least that its link carries, and how many batches fit into one. */
+  readonly #bytesPerS = new Map<ReplicaId, number>();
+  readonly #fitting = new Map<ReplicaId, number>();
   readonly #avoidUntilUs = new Map<ReplicaId, number>();
+  #inflow = { sinceUs: 0, bytes: 0 };
 
   constructor(port: LogRequestsPort) {
     this.#port = port;
@@ -41,23 +61,52 @@ export class LogRequests {
     return this.#open;
   }
 
-  ask(member: ReplicaId, place: { readonly view: number; readonly regency: number }, { from, to }: Range): void {
-    this.#open.set(member, { from, to, askedUs: this.#port.nowUs() });
+  get partialBytes(): number {
+    return [...this.#open.values()].reduce((sum, { timeout }) => sum + timeout.bytes, 0);
+  }
+
+  /** Asks only for what is likely to fit into one answer, so that other members can send the rest meanwhile. */
+  ask(member: ReplicaId, place: { readonly view: number; readonly regency: number }, range: Range): void {
+    const { from } = range;
+    const to = Math.min(range.to, from + (this.#fitting.get(member) ?? RANGE_INSTANCES) - 1);
+    if (this.#open.size === 0) this.#inflow = { sinceUs: this.#port.nowUs(), bytes: this.receivedBytes };
+    this.#givenUp.delete(member);
+    this.#open.set(member, { from, to, timeout: new AnswerTimeout(this.#port, HISTORY_ANSWER) });
     this.#port.send(member, { type: "FETCH_HISTORY", ...place, from, to });
   }
 
-  /** Closes the member's open request. False if the answer does not belong to it. */
-  answered(member: ReplicaId, { from, batches }: MessageOf<"HISTORY">): boolean {
-    return this.#open.get(member)?.from === from && this.#close(member, batches);
+  onProgress(member: ReplicaId, progress: Progress): void {
+    this.receivedBytes += this.#requestTo(member)?.timeout.onProgress(progress) ?? 0;
   }
 
-  #close(member: ReplicaId, batches: readonly Uint8Array[]): boolean {
-    const request = this.#open.get(member);
-    if (!request) return false;
+  #requestTo(member: ReplicaId): OpenRequest | undefined {
+    return this.#open.get(member) ?? this.#givenUp.get(member);
+  }
+
+  /** Closes the member's request. False if the answer does not belong to it. */
+  answered(member: ReplicaId, { from, batches }: MessageOf<"HISTORY">): boolean {
+    const request = this.#requestTo(member);
+    if (request?.from !== from) return false;
     const atUs = this.#port.nowUs();
-    const bytes = batches.reduce((sum, { length }) => sum + length + BATCH_BYTES, 0);
-    this.#rates.set(member, { rate: bytes / (atUs - request.askedUs + ANSWER_US), atUs });
-    return this.#open.delete(member);
+    const tookUs = atUs - request.timeout.sinceUs;
+    const bytes = batches.reduce((sum, { length }) => sum + length, 0);
+    this.receivedBytes += Math.max(0, bytes - request.timeout.bytes);
+    this.#rates.set(member, { rate: (bytes + batches.length * BATCH_BYTES) / (tookUs + ANSWER_US), atUs });
+    this.#bytesPerS.set(member, (bytes * 1_000_000) / (tookUs + TICK_US));
+    if (bytes > 0) this.#fitting.set(member, Math.max(1, Math.floor((batches.length * HISTORY_BYTES_MAX) / bytes)));
+    this.#open.delete(member);
+    this.#givenUp.delete(member);
+    return true;
+  }
+
+  #giveUp(member: ReplicaId): void {
+    const request = this.#open.get(member);
+    if (!request) return;
+    this.#open.delete(member);
+    this.#givenUp.set(member, request);
+    this.#rates.set(member, { rate: 0, atUs: this.#port.nowUs() });
+    this.#bytesPerS.delete(member);
+    this.avoid(member);
   }
 
   /** Which of the members that can send a range may be asked for it now, in the given order but unmeasured ones first. */
@@ -72,9 +121,25 @@ export class LogRequests {
   }
 
   expire(): void {
+    for (const [member, { timeout }] of this.#open) if (timeout.expired) this.#giveUp(member);
+  }
+
+  /**
+   * Gives up the oldest request if all answers together arrive at less than half the least bandwidth of a site, or far
+   * more slowly than an idle member's last one. Only while nothing else is being fetched.
+   */
+  replaceSlow({ n }: { readonly n: number }): void {
     const nowUs = this.#port.nowUs();
-    for (const [member, { askedUs }] of [...this.#open])
-      if (nowUs - askedUs >= REQUEST_TIMEOUT_US) this.disconnected(member);
+    const { sinceUs, bytes } = this.#inflow;
+    if (nowUs - sinceUs < INFLOW_US) return;
+    this.#inflow = { sinceUs: nowUs, bytes: this.receivedBytes };
+    const [oldest] = this.#open;
+    if (!oldest || oldest[1].timeout.sinceUs > sinceUs) return;
+    const bytesPerS = ((this.receivedBytes - bytes) * 1_000_000) / (nowUs - sinceUs);
+    const quicker = [...this.#bytesPerS].find(([id, rate]) => !this.#open.has(id) && rate > OUTPACED_TIMES * bytesPerS);
+    // A measurement counts once, because it may be outdated or faked.
+    if (quicker) this.#bytesPerS.delete(quicker[0]);
+    if (quicker || bytesPerS < (this.#port.linkBytesPerSMin * (n - 1)) / 2) this.#giveUp(oldest[0]);
   }
 
   avoid(member: ReplicaId, forUs: number = BACK_OFF_US): void {
@@ -82,17 +147,20 @@ export class LogRequests {
   }
 
   avoids(member: ReplicaId): boolean {
+    const late = this.#givenUp.get(member)?.timeout;
+    if (late && late.silentUs < HISTORY_ANSWER.silenceUs) return true;
     return (this.#avoidUntilUs.get(member) ?? 0) > this.#port.nowUs();
   }
 
   /** An earlier request may be lost, so the member can be asked again. */
   connected(member: ReplicaId): void {
-    this.#close(member, []);
+    this.disconnected(member);
     this.#avoidUntilUs.delete(member);
   }
 
   /** Gives up the open request, and backs off. */
   disconnected(member: ReplicaId): void {
-    if (this.#close(member, [])) this.avoid(member);
+    this.#giveUp(member);
+    this.#givenUp.delete(member);
   }
 }

@@ -55,6 +55,10 @@ export class ProvenLog {
     return this.bytes >= this.#bytesMax;
   }
 
+  get size(): number {
+    return this.#runs.reduce((sum, run) => sum + run.batches.length, 0);
+  }
+
   get bytes(): number {
     return this.#runs.reduce((sum, run) => sum + run.bytes, 0);
   }

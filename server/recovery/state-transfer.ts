@@ -1,7 +1,7 @@
 /**
  * The decisions of a state transfer (protocol section 6, "Large gap"), without I/O: `step(input)` returns effects. The
  * steps, each with its effect and the input that reports its end:
- * 1. All members are asked every second what they offer: `FETCH_OFFER`, answered by `OFFER` (offers.ts).
+ * 1. All members are asked repeatedly what they offer: `FETCH_OFFER`, answered by `OFFER` (offers.ts).
  * 2. One member is chosen as the donor of a checkpoint (donor-search.ts).
  * 3. Its chunks are fetched (checkpoint-fetch.ts) and written: `stage`, then `staged`. Meanwhile the log above the
  *    checkpoint is fetched from the other members (log-fetch.ts).
@@ -24,6 +24,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { SignatureCheck, ViewAt } from "../../protocol/ordering/certificate.ts";
 import { ROUTES } from "../../protocol/ordering/message-routes.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
+import { linkBytesPerSMin } from "../../protocol/ordering/progress.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { Attempt, type Ending } from "./attempt.ts";
 import type { DonorChoice } from "./donor-choice.ts";
@@ -34,6 +35,8 @@ import { ProvenLog } from "./proven-log.ts";
 import type { StagingReport, TransferEffect, TransferInput, TransferPort, TransferState } from "./transfer-contract.ts";
 
 const OFFER_INTERVAL_US = 1_000_000;
+/** Until the first donor is chosen. Members answer at most every 100 ms. */
+const FIRST_OFFER_INTERVAL_US = 200_000;
 const LOG_BUFFER_BYTES_MAX = 32 * 1024 * 1024;
 
 export interface StateTransferOptions {
@@ -43,6 +46,7 @@ export interface StateTransferOptions {
   readonly genesis: View;
   readonly self: ReplicaId;
   readonly crypto: Crypto;
+  readonly bandwidthMbitMin?: number | undefined;
   readonly logBufferBytesMax?: number;
 }
 
@@ -70,6 +74,7 @@ export class StateTransfer {
     this.#options = options;
     const { view, self, crypto } = options;
     this.#port = {
+      linkBytesPerSMin: linkBytesPerSMin(options, view),
       nowUs: () => this.#nowUs,
       send: (to, message) => this.#effects.push({ type: "send", to, message }),
       verify: (checks, then) => this.#verify(checks, then),
@@ -94,9 +99,9 @@ export class StateTransfer {
       port: this.#port,
       offers: this.#offers,
       log: this.#log,
-      proven: (from) => {
+      proven: (from, bytes) => {
         this.#sources.add(from);
-        this.#attempt?.progressed();
+        this.#attempt?.onLog(bytes);
       },
     });
   }
@@ -104,15 +109,19 @@ export class StateTransfer {
   get state(): TransferState {
     const attempt = this.#attempt;
     const sources = this.#options.view.members.map(({ id }) => id).filter((id) => this.#sources.has(id));
+    const { bytes = 0, receivedBytes = 0, partialBytes = 0 } = attempt?.fetch ?? {};
+    const bytesTotal = attempt?.header.bytes ?? 0;
     return {
       phase: this.#finished && attempt ? "install" : (attempt?.phase ?? "offers"),
       donor: attempt?.donor ?? null,
       sources,
       instance: attempt?.place.instance ?? 0,
       target: this.#offers.target,
-      bytes: attempt?.fetch.bytes ?? 0,
-      bytesTotal: attempt?.header.bytes ?? 0,
-      receivedBytes: attempt?.fetch.receivedBytes ?? 0,
+      bytes,
+      bytesTotal,
+      receivedBytes: receivedBytes + partialBytes + this.#logFetch.receivedBytes,
+      missingBytes: Math.max(0, bytesTotal - bytes - partialBytes) + this.#logFetch.missingBytes,
+      replays: this.#offers.target > (attempt?.header.instance ?? 0),
       fetched: attempt?.fetch.complete ?? false,
     };
   }
@@ -122,7 +131,7 @@ export class StateTransfer {
     this.#effects = [];
     if (!this.#finished) {
       this.#take(input);
-      this.#advance();
+      if (input.type !== "progress") this.#advance();
     }
     return this.#effects;
   }
@@ -141,9 +150,14 @@ export class StateTransfer {
       case "message":
         this.#onMessage(input.from, input.message);
         return;
+      case "progress":
+        this.#logFetch.onProgress(input.from, input.progress);
+        this.#attempt?.fetch.onProgress(input.from, input.progress);
+        this.#attempt?.trial.onProgress(input.from, input.progress);
+        return;
       case "connected":
         this.#logFetch.connected(input.peer);
-        if (this.#attempt?.donor === input.peer) this.#attempt.fetch.reconnected();
+        this.#attempt?.fetch.reconnected(input.peer);
         this.#askOffer(input.peer);
         return;
       case "disconnected":
@@ -171,7 +185,6 @@ export class StateTransfer {
     attempt.progressed();
     switch (input.type) {
       case "staged":
-        for (const digest of input.digests) if (attempt.fetch.wants(digest)) this.#held.set(digest, 0);
         attempt.fetch.onStaged(input.digests);
         return;
       case "completed":
@@ -223,10 +236,8 @@ export class StateTransfer {
         if (!attempt?.onTrialBatch(from, message)) this.#logFetch.onHistory(from, message);
         return;
       case "MANIFEST":
-        if (attempt?.donor === from) this.#end(attempt, attempt.fetch.onManifest(message));
-        return;
       case "CHUNK":
-        if (attempt?.donor === from) this.#end(attempt, attempt.fetch.onChunk(message));
+        if (attempt) this.#end(attempt, attempt.fetch.onAnswer(from, message));
         return;
       default:
       // Votes and requests are for a replica that has a state.
@@ -252,16 +263,11 @@ export class StateTransfer {
       held: this.#held,
       donors: this.#donors,
       log: this.#log,
-      retain: (digests) => this.#retain(digests),
+      logFetch: this.#logFetch,
       emit: (effect) => this.#effects.push(effect),
     });
     this.#log.rebase(choice.header.instance);
     this.#effects.push({ type: "chosen", donor: choice.donor, header: choice.header });
-  }
-
-  #retain(digests: ReadonlySet<Digest>): void {
-    for (const digest of [...this.#held.keys()]) if (!digests.has(digest)) this.#held.delete(digest);
-    this.#effects.push({ type: "retain", digests });
   }
 
   #lied(code: string): void {
@@ -286,7 +292,8 @@ export class StateTransfer {
   // ---- one step after the other
 
   #advance(): void {
-    if (this.#nowUs - this.#offersAskedUs >= OFFER_INTERVAL_US) {
+    const intervalUs = !this.#attempt && this.#donors.beginning ? FIRST_OFFER_INTERVAL_US : OFFER_INTERVAL_US;
+    if (this.#nowUs - this.#offersAskedUs >= intervalUs) {
       this.#offersAskedUs = this.#nowUs;
       for (const member of this.#options.view.members) this.#askOffer(member.id);
     }

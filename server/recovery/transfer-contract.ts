@@ -8,8 +8,10 @@ import type { Position } from "../../protocol/base/position.ts";
 import type { SignatureCheck } from "../../protocol/ordering/certificate.ts";
 import type { ImageHeader } from "../../protocol/ordering/image.ts";
 import type { Certificate, Message } from "../../protocol/ordering/messages.ts";
+import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { TransferPhase } from "../../protocol/status.ts";
+import type { AnswerClock } from "./answer-timeout.ts";
 import type { ProvenBatch } from "./segments.ts";
 
 export type { ProvenBatch } from "./segments.ts";
@@ -35,6 +37,7 @@ export type TransferInput =
     }
   | { readonly type: "tick"; readonly nowUs: number }
   | { readonly type: "message"; readonly from: ReplicaId; readonly message: Message }
+  | { readonly type: "progress"; readonly from: ReplicaId; readonly progress: Progress }
   | { readonly type: "connected"; readonly peer: ReplicaId }
   | { readonly type: "disconnected"; readonly peer: ReplicaId }
   | { readonly type: "verified"; readonly ticket: number; readonly valid: readonly boolean[] }
@@ -84,7 +87,7 @@ export type StagingEffect =
   | { readonly type: "retain"; readonly digests: ReadonlySet<Digest> }
   /** Write these chunks to disk in one synced write. Answered by `staged`. */
   | { readonly type: "stage"; readonly chunks: readonly VerifiedChunk[] }
-  /** All chunks are staged. Load a state from them. Answered by `completed` or `unusable`. */
+  /** All chunks are staged. Make a state of them. Answered by `completed` or `unusable`. */
   | { readonly type: "complete"; readonly place: Position }
   /** Execute these batches in order. Answered by `replayed` or `unusable`. */
   | { readonly type: "replay"; readonly batches: readonly ProvenBatch[] }
@@ -116,14 +119,17 @@ export interface TransferState {
   readonly target: number;
   readonly bytes: number;
   readonly bytesTotal: number;
-  /** How many of `bytes` the donor sent; the rest was staged before. */
+  /** Of chunks and log, including unfinished messages. */
   readonly receivedBytes: number;
+  /** An estimate of the same. */
+  readonly missingBytes: number;
+  /** There is log to execute on the checkpoint. */
+  readonly replays: boolean;
   /** All chunks have arrived. */
   readonly fetched: boolean;
 }
 
-export interface TransferPort {
-  nowUs(): number;
+export interface TransferPort extends AnswerClock {
   send(to: ReplicaId, message: Message): void;
   verify(checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void): void;
   blame(replica: ReplicaId, code: string, final: boolean): void;

@@ -15,12 +15,14 @@ import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { AnswerTimeout } from "./answer-timeout.ts";
+import { HISTORY_ANSWER } from "./log-requests.ts";
 import { type ProvenBatch, segmentOf, timestampMsOf } from "./segments.ts";
 import type { TransferPort } from "./transfer-contract.ts";
 import type { Witnesses } from "./witnesses.ts";
 
-const REQUEST_TIMEOUT_US = 1_000_000;
 /** Time without progress before the first trial. */
 const PATIENCE_US = 3_000_000;
 
@@ -39,7 +41,7 @@ export class Trial {
    * Exponential backoff: otherwise a liar could cause one trial after another, and leave the others no time to answer.
    */
   #patienceUs = PATIENCE_US;
-  #asked: { readonly member: ReplicaId; readonly instance: number; readonly untilUs: number } | null = null;
+  #asked: { readonly member: ReplicaId; readonly instance: number; readonly timeout: AnswerTimeout } | null = null;
   /** Members that did not answer. They are asked again once all others have been silent, too. */
   readonly #silent = new Set<ReplicaId>();
   /** The member whose batch is being executed. */
@@ -71,15 +73,18 @@ export class Trial {
 
   #ask(members: readonly ReplicaId[], instance: number): void {
     const { port, view } = this.#options;
-    const nowUs = port.nowUs();
-    if (this.#asked && this.#asked.instance === instance && nowUs < this.#asked.untilUs) return;
+    if (this.#asked && this.#asked.instance === instance && !this.#asked.timeout.expired) return;
     if (this.#asked) this.#silent.add(this.#asked.member);
     if (members.every((id) => this.#silent.has(id))) this.#silent.clear();
     const member = members.find((id) => !this.#silent.has(id));
     this.#asked = null;
     if (member === undefined) return;
-    this.#asked = { member, instance, untilUs: nowUs + REQUEST_TIMEOUT_US };
+    this.#asked = { member, instance, timeout: new AnswerTimeout(port, HISTORY_ANSWER) };
     port.send(member, { type: "FETCH_HISTORY", view: view.id, regency: 0, from: instance, to: instance });
+  }
+
+  onProgress(from: ReplicaId, progress: Progress): void {
+    if (this.#asked?.member === from) this.#asked.timeout.onProgress(progress);
   }
 
   /** Whether this answers the last request and begins directly after `place`. */

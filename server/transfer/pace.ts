@@ -1,53 +1,52 @@
 /**
- * Measures how fast a checkpoint arrives, and estimates the time until the replica has caught up. What follows the last
- * chunk (loading, comparing roots, installing, executing the log decided meanwhile) was measured to take about as long
- * as the fetch, idle or under load.
+ * Measures how fast checkpoint and log arrive, and estimates the time until the replica votes: the missing bytes at that
+ * rate, plus the local work that follows. The time that writing the chunks took tells how fast this machine is.
  */
 import type { TransferState } from "../recovery/transfer-contract.ts";
 
 /** `bytesPerSecond` is the mean over this time. */
 const WINDOW_US = 5_000_000;
+const WINDOW_US_MIN = 1_000_000;
+/** Local work, in multiples of the time for writing the state. Executing log on it takes another load and a root. */
+const START_TIMES = 0.8;
+const REPLAY_TIMES = 1.1;
 
-type Fetched = Pick<TransferState, "bytes" | "bytesTotal" | "receivedBytes" | "fetched">;
+type Fetched = Pick<TransferState, "bytesTotal" | "receivedBytes" | "missingBytes" | "fetched" | "replays">;
 
 export class Pace {
-  #samples: { readonly atUs: number; readonly bytes: number }[] = [];
-  #state: Fetched = { bytes: 0, bytesTotal: 0, receivedBytes: 0, fetched: false };
-  /** When the last chunk arrived, and how long fetching all chunks takes. */
-  #end: { readonly atUs: number; readonly wholeUs: number } | null = null;
-  #nowUs = 0;
   bytesPerSecond = 0;
+  /** Null if there is no estimate. */
+  secondsLeft: number | null = null;
+  #samples: { readonly atUs: number; readonly bytes: number }[] = [];
+  #fetchedUs: number | null = null;
+  #writtenBytes = 0;
+  #writingUs = 0;
 
-  /** Fewer received bytes than before mean another donor, and the measurement begins again. */
-  sample(atUs: number, state: Fetched): void {
-    const { receivedBytes, bytesTotal, fetched } = state;
-    this.#nowUs = atUs;
-    if (receivedBytes < this.#state.receivedBytes || bytesTotal === 0) {
-      this.#samples = [];
-      this.#end = null;
-    }
-    this.#state = state;
-    if (bytesTotal === 0 || this.#end) {
-      this.bytesPerSecond = 0;
-      return;
-    }
-    this.#samples.push({ atUs, bytes: receivedBytes });
-    while ((this.#samples[1]?.atUs ?? atUs) <= atUs - WINDOW_US) this.#samples.shift();
-    const first = this.#samples[0];
-    const spanUs = first ? atUs - first.atUs : 0;
-    this.bytesPerSecond = first && spanUs > 0 ? ((receivedBytes - first.bytes) * 1_000_000) / spanUs : 0;
-    if (fetched && this.bytesPerSecond > 0) {
-      this.#end = { atUs, wholeUs: (bytesTotal / this.bytesPerSecond) * 1_000_000 };
-    }
+  wrote({ bytes, tookUs }: { readonly bytes: number; readonly tookUs: number }): void {
+    this.#writtenBytes += bytes;
+    this.#writingUs += tookUs;
   }
 
-  /** Null if there is no estimate. */
-  get secondsLeft(): number | null {
-    const { bytes, bytesTotal } = this.#state;
-    if (this.#end) {
-      const leftUs = this.#end.atUs + this.#end.wholeUs - this.#nowUs;
-      return leftUs > 0 ? Math.ceil(leftUs / 1_000_000) : null;
-    }
-    return this.bytesPerSecond > 0 ? Math.ceil((2 * bytesTotal - bytes) / this.bytesPerSecond) : null;
+  /** For each new donor. */
+  restart(): void {
+    this.#samples = [];
+    this.#fetchedUs = null;
+    this.bytesPerSecond = 0;
+    this.secondsLeft = null;
+  }
+
+  sample(atUs: number, { bytesTotal, receivedBytes, missingBytes, fetched, replays }: Fetched): void {
+    if (bytesTotal === 0) return;
+    if (fetched) this.#fetchedUs ??= atUs;
+    const last = { atUs, bytes: receivedBytes };
+    this.#samples.push(last);
+    while ((this.#samples[1]?.atUs ?? atUs) <= atUs - WINDOW_US) this.#samples.shift();
+    const [first = last] = this.#samples;
+    const spanUs = atUs - first.atUs;
+    this.bytesPerSecond = spanUs > 0 ? (Math.max(0, receivedBytes - first.bytes) * 1_000_000) / spanUs : 0;
+    const writeUs = (bytesTotal * this.#writingUs) / Math.max(1, this.#writtenBytes);
+    const localUs = writeUs * (START_TIMES + (replays ? REPLAY_TIMES : 0)) - (atUs - (this.#fetchedUs ?? atUs));
+    const seconds = (missingBytes > 0 ? missingBytes / this.bytesPerSecond : 0) + Math.max(0, localUs) / 1_000_000;
+    this.secondsLeft = spanUs >= WINDOW_US_MIN && seconds > 0 && Number.isFinite(seconds) ? Math.ceil(seconds) : null;
   }
 }

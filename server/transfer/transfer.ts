@@ -9,6 +9,7 @@ import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Certificate, Message } from "../../protocol/ordering/messages.ts";
+import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { TransferPhase, TransferProgress } from "../../protocol/status.ts";
 import type { Storage } from "../../storage/base/contract.ts";
@@ -37,6 +38,7 @@ export interface TransferParts {
   readonly clientLimits?: StagingOptions["clientLimits"];
   /** Throws if the heap is too small for the keys loaded so far. */
   readonly fits?: (() => void) | undefined;
+  readonly bandwidthMbitMin?: number | undefined;
   readonly clock: Clock;
   readonly verifier: Verifier;
   readonly logger: DriverLogger;
@@ -73,7 +75,8 @@ export class Transfer {
     const { cluster, views, self, crypto, storage, service, clock, levelNewest, clientLimits, fits } = parts;
     const { genesis } = views.chain;
     const viewAt = (instance: number): View => views.chain.at(instance);
-    this.#pure = new StateTransfer({ view: cluster.view, viewAt, genesis, self, crypto });
+    const { bandwidthMbitMin } = parts;
+    this.#pure = new StateTransfer({ view: cluster.view, viewAt, genesis, self, crypto, bandwidthMbitMin });
     this.#staging = new Staging({ crypto, cluster, views, storage, service, clock, levelNewest, clientLimits, fits });
     this.#startedMs = clock.wallMs();
   }
@@ -121,6 +124,10 @@ export class Transfer {
   /** `from` is authenticated. The message must not refer to memory that is reused. */
   onMessage(from: ReplicaId, message: Message): void {
     this.#input({ type: "message", from, message });
+  }
+
+  onProgress(from: ReplicaId, progress: Progress): void {
+    this.#input({ type: "progress", from, progress });
   }
 
   onConnected(peer: ReplicaId): void {
@@ -178,6 +185,7 @@ export class Transfer {
         return;
       }
       case "dropped":
+        this.#pace.restart();
         logger.warn(
           { donor: effect.donor, code: effect.code, reason: reasonOf(effect.code) },
           "no longer fetching from this replica",
@@ -232,7 +240,7 @@ export class Transfer {
       case "retain":
         return staging.retain(effect.digests);
       case "stage":
-        return staging.add(effect.chunks);
+        return this.#stage(effect);
       case "complete":
         return staging.complete(effect.place);
       case "replay":
@@ -248,6 +256,14 @@ export class Transfer {
       default:
         return assertNever(effect);
     }
+  }
+
+  async #stage({ chunks }: Extract<StagingEffect, { type: "stage" }>): Promise<StagingReport> {
+    const { clock } = this.#parts;
+    const sinceUs = clock.nowUs();
+    const report = await this.#staging.add(chunks);
+    this.#pace.wrote({ bytes: chunks.reduce((sum, { bytes }) => sum + bytes, 0), tookUs: clock.nowUs() - sinceUs });
+    return report;
   }
 
   async #accept({ certificate, place, settledFrom }: Extract<StagingEffect, { type: "accepted" }>): Promise<null> {
@@ -281,7 +297,7 @@ export class Transfer {
 
 /** The fault codes in plain words, for the log. */
 const REASONS: Readonly<Record<string, string>> = {
-  STALLED: "it delivered nothing for five seconds",
+  STALLED: "it delivered nothing for five seconds, or far less than bandwidthMbitMin",
   SLOW: "it delivered too little",
   LOG_MISSING: "nobody delivers the log above its checkpoint",
   ROOTS_MISSING: "nobody else has a root to compare its checkpoint with",

@@ -67,6 +67,11 @@ export class FrameSplitter {
     this.bytesMax = bytesMax;
   }
 
+  /** What has arrived of an unfinished body. */
+  get partialBytes(): number {
+    return this.#body === null ? 0 : this.#bodyBytes;
+  }
+
   /**
    * Passes complete bodies to `take`; one that is kept may keep its chunk alive. Stops at LINK_LENGTH or a fault of
    * `take`, after which the connection must be closed.

@@ -37,6 +37,7 @@ export class PacedLinks implements Links {
     this.#clock = clock;
     this.events = {
       onMessage: (from, payload) => this.#receive(from, payload),
+      onProgress: (from, progress) => events.onProgress?.(from, progress),
       onConnected: (peer) => {
         if (this.#inner.knows(peer, "PIECES")) this.#flows.set(peer, new Flow());
         events.onConnected(peer);

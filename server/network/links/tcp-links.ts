@@ -287,6 +287,10 @@ class TcpLinks implements Links {
     this.#events.onMessage(link.peer as ReplicaId, message);
   }
 
+  onPartial(peer: ReplicaId, bytes: number): void {
+    this.#events.onProgress?.(peer, { type: null, bytes });
+  }
+
   onClosed(link: TcpLink, fault: LinkFaultCode | null): void {
     this.#strangers.delete(link);
     const slot = link.peer === null ? this.#dialled(link) : this.#slots.get(link.peer);

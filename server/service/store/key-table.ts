@@ -21,8 +21,6 @@ export class KeyTable {
   readonly #deleted = newTree<number>();
   /** Deleted keys that are still in `#order`. `settle` moves them in bulk, which is faster. */
   #retired: number[] = [];
-  /** Keys of `load` that are only in `#recent` so far. Inserting them in order avoids most cache misses. */
-  #loaded: string[] = [];
   readonly #recent = new Map<string, number>();
   readonly #names: string[] = [];
   readonly #free: number[] = [];
@@ -47,7 +45,7 @@ export class KeyTable {
   readonly leases = new Map<number, string>();
 
   get size(): number {
-    return this.#order.size + this.#deleted.size + this.#loaded.length;
+    return this.#order.size + this.#deleted.size;
   }
 
   get heldBytes(): number {
@@ -91,31 +89,28 @@ export class KeyTable {
 
   /** Returns the slot. The key must be new. */
   add(key: string): number {
-    const slot = this.#allot(key);
-    this.#order.set(key, slot);
-    return slot;
-  }
-
-  /** Like `add`, for many keys in random order. The next `settle` may take long. */
-  load(key: string): number {
-    const slot = this.#allot(key);
-    this.#loaded.push(key);
-    return slot;
-  }
-
-  #insertLoaded(): void {
-    if (this.#loaded.length === 0) return;
-    for (const key of this.#loaded.sort()) this.#order.set(key, this.#recent.get(key) as number);
-    this.#loaded = [];
-  }
-
-  #allot(key: string): number {
     const slot = this.#free.pop() ?? this.#names.length;
+    this.#order.set(key, slot);
+    this.#name(slot, key);
+    this.#used(key, slot);
+    return slot;
+  }
+
+  /** The key's slot, which may be new. Unlike `slot` and `add`, it searches the tree once for a new key. */
+  load(key: string): number {
+    const known = this.#recent.get(key) ?? this.#deleted.get(key);
+    if (known !== undefined) return known;
+    const slot = this.#free.at(-1) ?? this.#names.length;
+    if (!this.#order.setIfNotPresent(key, slot)) return this.slot(key) as number;
+    this.#free.pop();
+    this.#name(slot, key);
+    return slot;
+  }
+
+  #name(slot: number, key: string): void {
     this.#names[slot] = key;
     this.#keyBytes += key.length;
     this.#lastKey = "";
-    this.#used(key, slot);
-    return slot;
   }
 
   remove(slot: number): void {
@@ -148,7 +143,6 @@ export class KeyTable {
 
   /** Runs at least once per batch, so that it never takes long. */
   settle(): void {
-    this.#insertLoaded();
     if (this.#retired.length === 0) return;
     const keys = sortedKeys(this.#retired.map((slot) => this.key(slot)));
     this.#retired = [];
@@ -175,10 +169,7 @@ export class KeyTable {
   }
 
   #used(key: string, slot: number): void {
-    if (this.#recent.size >= RECENT_KEYS_MAX) {
-      this.#insertLoaded();
-      this.#recent.clear();
-    }
+    if (this.#recent.size >= RECENT_KEYS_MAX) this.#recent.clear();
     this.#recent.set(key, slot);
   }
 }

@@ -365,7 +365,7 @@ export class KvStore implements Store, StoreHistory {
     if (revision < this.#revision || revision === this.#versions.founded) throw new Malformed("STORED_REVISION");
     if (isStampedChange(value)) this.#requireStamps();
     const content = readChangeHeader(value, revision);
-    const slot = this.#keys.slot(content.key) ?? this.#keys.load(content.key);
+    const slot = this.#keys.load(content.key);
     if (content.version === 0 && this.#keys.versions.get(slot) === 0) throw new Malformed("STORED_DELETION");
     this.#index.record({ slot, revision, index, bytes: value.length }, content);
     this.#revision = revision;

@@ -110,7 +110,7 @@ test("a nearly full disk is a reason, but not again and again", async () => {
 });
 
 test.each([
-  [false, 610],
+  [false, 642],
   [true, 0],
 ])("with low disk = %s, a pass waits %i s for a replica that fetches a checkpoint", async (low, seconds) => {
   const world = await started();

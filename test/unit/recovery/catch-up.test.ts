@@ -36,6 +36,7 @@ function catchUpWith(setting: Setting): CatchUp {
     self: 0,
     crypto: nodeCrypto,
     options: setting,
+    linkBytesPerSMin: 100_000,
     send,
     verify,
     get nowUs() {

@@ -11,6 +11,7 @@ import { heldChunks, Run } from "./run.ts";
 
 const IDLE_PORT: TransferPort = {
   nowUs: () => 0,
+  linkBytesPerSMin: 1,
   send: () => undefined,
   verify: () => undefined,
   blame: () => undefined,

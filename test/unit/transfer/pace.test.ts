@@ -1,68 +1,47 @@
-/** The time left that a transfer shows (docs/reference/status-and-metrics.md, `recovery`), against recoveries as they were measured. */
-import { describe, expect, it } from "vitest";
+/** The time left that a transfer shows (docs/reference/status-and-metrics.md, `recovery`). */
+import { expect, it } from "vitest";
 import { Pace } from "../../../server/transfer/pace.ts";
 
 const SECOND_US = 1_000_000;
-const TOTAL = 214_600_000;
+const TOTAL = 500_000_000;
 
-interface Run {
-  /** Seconds before a donor is chosen, of the fetch, and until the replica votes. */
-  readonly offers: number;
-  readonly fetch: number;
-  readonly votes: number;
-  /** Bytes that were here before. */
-  readonly held?: number;
+function after(
+  receivedBytes: number,
+  more: { missingBytes?: number; replays?: boolean } = {},
+): Parameters<Pace["sample"]>[1] {
+  const missingBytes = TOTAL - receivedBytes;
+  return { bytesTotal: TOTAL, receivedBytes, missingBytes, fetched: missingBytes === 0, replays: false, ...more };
 }
 
-/** What is shown each second, divided by what was left; null: nothing is shown. */
-function shown({ offers, fetch, votes, held = 0 }: Run): readonly (number | null)[] {
+it.each([
+  { name: "a slow link", fetch: 200, writing: 5, votes: 205, replays: false },
+  { name: "a fast link", fetch: 6, writing: 5, votes: 11, replays: false },
+  { name: "log to execute", fetch: 20, writing: 8, votes: 37, replays: true },
+])("the estimate is close with $name", ({ fetch, writing, votes, replays }) => {
   const pace = new Pace();
-  const ratios: (number | null)[] = [];
-  for (let second = 0; second < votes; second++) {
-    const share = Math.min(1, Math.max(0, (second - offers) / fetch));
-    const receivedBytes = Math.round((TOTAL - held) * share);
-    const chosen = second >= offers;
-    pace.sample(second * SECOND_US, {
-      bytes: chosen ? held + receivedBytes : 0,
-      bytesTotal: chosen ? TOTAL : 0,
-      receivedBytes,
-      fetched: share === 1,
-    });
-    ratios.push(pace.secondsLeft === null ? null : pace.secondsLeft / (votes - second));
+  pace.sample(0, after(0));
+  expect(pace.secondsLeft).toBeNull();
+  for (let second = 1; second < votes - 2; second++) {
+    if (second <= fetch) pace.wrote({ bytes: TOTAL / fetch, tookUs: (writing / fetch) * SECOND_US });
+    pace.sample(second * SECOND_US, after(TOTAL * Math.min(1, second / fetch), { replays }));
+    expect(Math.abs((pace.secondsLeft ?? Number.NaN) - (votes - second))).toBeLessThanOrEqual(2);
   }
-  return ratios;
-}
+});
 
-function withinTwo(ratios: readonly (number | null)[]): boolean {
-  return ratios.every((ratio) => ratio !== null && ratio >= 0.5 && ratio <= 2);
-}
+it("chunks that were staged before are neither received nor missing", () => {
+  const pace = new Pace();
+  pace.sample(0, after(0, { missingBytes: 10_000 }));
+  pace.sample(SECOND_US, after(1_000, { missingBytes: 9_000 }));
+  expect(pace.secondsLeft).toBe(9);
+});
 
-describe("6: the time left of a transfer", () => {
-  it("is right within a factor of two while a checkpoint is fetched under load, and after it", () => {
-    const ratios = shown({ offers: 2, fetch: 19, votes: 41 });
-    expect(ratios.slice(0, 3)).toEqual([null, null, null]);
-    expect(withinTwo(ratios.slice(3, 38))).toBe(true);
-  });
-
-  it("and in an idle cluster", () => {
-    expect(withinTwo(shown({ offers: 2, fetch: 6, votes: 15 }).slice(3, 12))).toBe(true);
-  });
-
-  it("chunks that were here before say nothing about the rate", () => {
-    // Half of it is here: nine seconds of fetching are left, and as long as ever after that.
-    const ratios = shown({ offers: 2, fetch: 9, votes: 31, held: TOTAL / 2 });
-    expect(withinTwo(ratios.slice(3, 28))).toBe(true);
-  });
-
-  it("another donor begins anew", () => {
-    const pace = new Pace();
-    const from = (atUs: number, receivedBytes: number) =>
-      pace.sample(atUs, { bytes: receivedBytes, bytesTotal: TOTAL, receivedBytes, fetched: false });
-    from(0, 0);
-    from(SECOND_US, 50_000_000);
-    from(2 * SECOND_US, 0);
-    expect(pace.secondsLeft).toBeNull();
-    from(3 * SECOND_US, 1_000_000);
-    expect(pace.bytesPerSecond).toBe(1_000_000);
-  });
+it("there is no estimate while nothing arrives, and another donor is measured anew", () => {
+  const pace = new Pace();
+  pace.sample(0, after(50_000_000));
+  pace.sample(SECOND_US, after(50_000_000));
+  expect(pace.secondsLeft).toBeNull();
+  pace.restart();
+  pace.sample(2 * SECOND_US, after(0));
+  pace.sample(3 * SECOND_US, after(1_000_000));
+  expect(pace.bytesPerSecond).toBe(1_000_000);
 });

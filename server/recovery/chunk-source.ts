@@ -1,0 +1,190 @@
+/**
+ * Requests the manifest and chunks of one member's checkpoint, and verifies them (protocol section 6).
+ *
+ * Invariants
+ * 1. A request is repeated only on a new connection, or while nothing arrives.
+ * 2. Two chunks are requested at a time, plus those that the link carries in `WINDOW_US`. So a member that is given up
+ *    has little left to send.
+ */
+import type { Digest } from "../../protocol/base/bytes.ts";
+import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { CHUNK_BYTES_MAX, MANIFEST_BYTES_MAX } from "../../protocol/base/limits.ts";
+import type { Crypto } from "../../protocol/crypto/contract.ts";
+import { type ChunkSummary, decodeChunk, decodeManifest, type ImageHeader } from "../../protocol/ordering/image.ts";
+import type { MessageOf } from "../../protocol/ordering/messages.ts";
+import type { Progress } from "../../protocol/ordering/progress.ts";
+import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { AnswerTimeout } from "./answer-timeout.ts";
+import type { TransferPort, VerifiedChunk } from "./transfer-contract.ts";
+
+const ASKED_MIN = 2;
+const ASKED_MAX = 8;
+const WINDOW_US = 500_000;
+const REPEAT_US = 2_000_000;
+const STALL_US = 5_000_000;
+/** A source is outpaced once it has taken this many times as long as another for a chunk. */
+const OUTPACED_TIMES = 4;
+
+export interface OfferedCheckpoint {
+  readonly member: ReplicaId;
+  readonly header: ImageHeader;
+  readonly root: Digest;
+}
+
+export interface SourceContext {
+  readonly crypto: Crypto;
+  readonly view: number;
+  readonly port: TransferPort;
+}
+
+/** "gone": the member has dropped the checkpoint or does not answer. "lied": its bytes prove that it lied. */
+export type FetchFailure = { readonly type: "gone" | "lied"; readonly code: string };
+
+const GONE: FetchFailure = { type: "gone", code: "CHECKPOINT_GONE" };
+
+function lie(code: string): FetchFailure {
+  return { type: "lied", code };
+}
+
+export class ChunkSource {
+  readonly checkpoint: OfferedCheckpoint;
+  manifest: readonly ChunkSummary[] | null = null;
+  /** Of verified chunks. */
+  receivedBytes = 0;
+  readonly #context: SourceContext;
+  readonly #asked = new Map<Digest, { readonly index: number; readonly atUs: number }>();
+  /** The next index to consider. */
+  #next = 0;
+  #recentUs: number[] = [];
+  /** From request to arrival, for the last chunk. */
+  #tookUs = Number.POSITIVE_INFINITY;
+  #timeout: AnswerTimeout;
+  /** Null if the open requests must be sent at once. */
+  #repeatedUs: number | null = null;
+
+  constructor(context: SourceContext, checkpoint: OfferedCheckpoint) {
+    this.#context = context;
+    this.checkpoint = checkpoint;
+    this.#timeout = new AnswerTimeout(context.port, {
+      type: "MANIFEST",
+      bytesMax: MANIFEST_BYTES_MAX,
+      silenceUs: STALL_US,
+    });
+  }
+
+  get idle(): boolean {
+    return this.manifest !== null && this.#asked.size === 0;
+  }
+
+  get stalled(): boolean {
+    return !this.idle && this.#timeout.expired;
+  }
+
+  /** Of the chunk that is arriving; not verified. */
+  get partialBytes(): number {
+    return this.#asked.size > 0 ? this.#timeout.bytes : 0;
+  }
+
+  owes(digest: Digest): boolean {
+    return this.#asked.has(digest);
+  }
+
+  /** Makes `ask` consider the chunks again that it has passed over. */
+  rewind(): void {
+    this.#next = 0;
+  }
+
+  /** Fills the window, in key order. */
+  ask(wanted: (digest: Digest) => boolean): void {
+    const nowUs = this.#context.port.nowUs();
+    this.#recentUs = this.#recentUs.filter((atUs) => nowUs - atUs < WINDOW_US);
+    while (this.#asked.size < Math.min(ASKED_MAX, ASKED_MIN + this.#recentUs.length)) {
+      const digest = this.manifest?.[this.#next]?.digest;
+      if (digest === undefined) return;
+      const index = this.#next++;
+      if (!wanted(digest)) continue;
+      if (this.idle) this.#awaitChunk();
+      this.#asked.set(digest, { index, atUs: nowUs });
+      this.#request(index);
+    }
+  }
+
+  /** The chunks for which this source is so late that `other` should send them too. */
+  outpacedBy(other: ChunkSource): Digest[] {
+    const beforeUs = this.#context.port.nowUs() - Math.max(REPEAT_US, OUTPACED_TIMES * other.#tookUs);
+    return [...this.#asked].flatMap(([digest, { atUs }]) => (atUs <= beforeUs ? [digest] : []));
+  }
+
+  /** Also sends the first request for the manifest. */
+  repeat(): void {
+    const nowUs = this.#context.port.nowUs();
+    if (this.#repeatedUs !== null && Math.min(nowUs - this.#repeatedUs, this.#timeout.silentUs) < REPEAT_US) return;
+    this.#repeatedUs = nowUs;
+    if (this.manifest === null) this.#request(null);
+    for (const { index } of this.#asked.values()) this.#request(index);
+  }
+
+  reconnected(): void {
+    this.#repeatedUs = null;
+  }
+
+  onProgress(progress: Progress): void {
+    this.#timeout.onProgress(progress);
+  }
+
+  /** Null if the answer was used or not requested. */
+  onManifest({ instance, root, manifest }: MessageOf<"MANIFEST">): FetchFailure | null {
+    if (this.manifest !== null || !this.#isOurs(instance, root)) return null;
+    const { crypto } = this.#context;
+    const { header } = this.checkpoint;
+    if (manifest.length === 0 && header.chunks > 0) return GONE;
+    if (crypto.sha256(manifest) !== header.manifest) return lie("MANIFEST_DIGEST");
+    const chunks = decoded(() => decodeManifest(manifest));
+    if (isRejection(chunks)) return lie("MANIFEST_MALFORMED");
+    const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0);
+    if (chunks.length !== header.chunks || bytes !== header.bytes) return lie("MANIFEST_SIZE");
+    // No two chunks of a correct manifest are equal, because the keys rise.
+    if (new Set(chunks.map((chunk) => chunk.digest)).size !== chunks.length) return lie("MANIFEST_TWICE");
+    this.manifest = chunks;
+    return null;
+  }
+
+  /** Null if the answer was not requested. */
+  onChunk({ instance, root, index, chunk }: MessageOf<"CHUNK">): VerifiedChunk | FetchFailure | null {
+    const summary = this.manifest?.[index];
+    const request = summary && this.#asked.get(summary.digest);
+    if (!summary || !request || !this.#isOurs(instance, root)) return null;
+    if (chunk.length === 0) return GONE;
+    const { crypto, port } = this.#context;
+    const { digest, bytes } = summary;
+    if (chunk.length !== bytes || crypto.sha256(chunk) !== digest) return lie("CHUNK_DIGEST");
+    const entries = decoded(() => decodeChunk(chunk));
+    if (isRejection(entries)) return lie("CHUNK_MALFORMED");
+    this.#asked.delete(digest);
+    this.#tookUs = port.nowUs() - request.atUs;
+    this.#recentUs.push(port.nowUs());
+    this.receivedBytes += bytes;
+    this.#awaitChunk();
+    return { digest, bytes, entries };
+  }
+
+  #awaitChunk(): void {
+    this.#timeout = new AnswerTimeout(this.#context.port, {
+      type: "CHUNK",
+      bytesMax: CHUNK_BYTES_MAX,
+      silenceUs: STALL_US,
+    });
+  }
+
+  #isOurs(instance: number, root: Digest): boolean {
+    return instance === this.checkpoint.header.instance && root === this.checkpoint.root;
+  }
+
+  /** Null stands for the manifest. */
+  #request(index: number | null): void {
+    const { view, port } = this.#context;
+    const { member, header, root } = this.checkpoint;
+    const place = { view, regency: 0, instance: header.instance, root };
+    port.send(member, index === null ? { type: "FETCH_MANIFEST", ...place } : { type: "FETCH_CHUNK", ...place, index });
+  }
+}
