@@ -37,6 +37,7 @@ import {
   segmentOf,
   statusChecks,
 } from "./segments.ts";
+import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../protocol/base/limits.ts";
 
 /** A gap this small is usually closed by votes, so it is fetched only after `PATIENCE_US` without a decision. */
 const SMALL_GAP = 8;
@@ -49,6 +50,10 @@ const SCARCE_PATIENCE_US = 10_000_000;
 const AHEAD_MAX = 4 * RANGE_INSTANCES;
 /** With more bytes waiting, only the very next batches are requested. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
+/** For each instance: PROPOSE, WRITE and ACCEPT. */
+const LEADER_MESSAGES = 3;
+/** Instances that may have been proposed before this replica was connected. */
+const UNDER_WAY = 1;
 
 type CatchUpEffect =
   | HistoryEffect
@@ -151,7 +156,7 @@ export class CatchUp {
     const { pace, ...course } = this.#course;
     const { instance } = this.#chain.lastDecided;
     const to = this.#claims.credible;
-    const secondsLeft = pace.secondsLeft(this.#context.nowUs, to - instance);
+    const secondsLeft = pace.secondsLeft(this.#context.nowUs, this.#missing(this.#course));
     return { ...course, sources: [...sources].sort((a, b) => a - b), instance, to, secondsLeft };
   }
 
@@ -236,8 +241,30 @@ export class CatchUp {
     }
     const { instance } = this.#chain.lastDecided;
     const nowUs = this.#context.nowUs;
-    this.#course ??= { from: instance, sinceUs: nowUs, bytes: 0, pace: new GapPace() };
-    this.#course.pace.sample(nowUs, this.#claims.credible - instance);
+    this.#course ??= { from: instance, to: this.#claims.credible, sinceUs: nowUs, bytes: 0, pace: new GapPace() };
+    // Before the first batch nothing tells how large they are.
+    if (instance > this.#course.from) this.#course.pace.sample(nowUs, this.#missing(this.#course));
+  }
+
+  /** In instances. What has arrived in part counts, or the estimate would jump with each large answer. */
+  #missing({ from, bytes }: Course): number {
+    const { instance } = this.#chain.lastDecided;
+    const arrived = bytes > 0 ? ((this.#waitingBytes + this.#requests.partialBytes) * (instance - from)) / bytes : 0;
+    return Math.max(1, Math.min(this.#claims.credible, this.#horizon) - instance - arrived);
+  }
+
+  /**
+   * Instances that began during catching up arrive as proposals. While these should fit into the buffer for future
+   * messages, they are fetched only if they are still missing at the end.
+   */
+  get #horizon(): number {
+    const { instance } = this.#chain.lastDecided;
+    if (!this.#course || instance >= this.#course.to) return Number.POSITIVE_INFINITY;
+    const { from, to, bytes } = this.#course;
+    const later = this.#claims.credible - to;
+    const laterBytes = (later * bytes) / Math.max(1, instance - from);
+    const fit = later * LEADER_MESSAGES <= FUTURE_MESSAGES_PER_SENDER_MAX && laterBytes <= FUTURE_BYTES_PER_SENDER_MAX;
+    return fit ? to + UNDER_WAY : Number.POSITIVE_INFINITY;
   }
 
   // ---- asking
@@ -254,7 +281,7 @@ export class CatchUp {
     for (;;) {
       const { from, to } = this.#nextWanted(instance);
       if (from > instance + AHEAD_MAX || (from > instance + 1 && this.#waitingBytes > WAITING_BYTES_MAX)) return;
-      const source = this.#nextSource(from);
+      const source = from <= to ? this.#nextSource(from) : null;
       if (source === null) return;
       this.#lastAsked = source;
       this.#requests.ask(source, { view: this.#context.view.id, regency: this.#regency.number }, { from, to });
@@ -274,7 +301,7 @@ export class CatchUp {
     spans.sort((a, b) => a.from - b.from);
     for (const { from, to } of spans) if (from <= next) next = Math.max(next, to + 1);
     const above = spans.find(({ from }) => from > next)?.from ?? Number.POSITIVE_INFINITY;
-    return { from: next, to: Math.min(above, next + RANGE_INSTANCES) - 1 };
+    return { from: next, to: Math.min(above, next + RANGE_INSTANCES, this.#horizon + 1) - 1 };
   }
 
   /** Round robin, in the order of the view. */

@@ -27,6 +27,8 @@ interface Sample {
 /** Where and when catching up began, and the bytes learned since. */
 export interface Course {
   readonly from: number;
+  /** What W members had decided by then. */
+  readonly to: number;
   readonly sinceUs: number;
   bytes: number;
   readonly pace: GapPace;

@@ -42,6 +42,8 @@ const LIMITS: LinkLimits = {
   unauthenticatedMax: 64,
 };
 
+/** A closed port raises the backoff only this often: the peer is probably starting, and a refused dial costs little. */
+const REFUSED_ATTEMPTS_MAX = 4;
 /** Checks within `silenceMs`. */
 const SILENCE_LOOKS = 4;
 /** A dialled member is reported as unreachable after this many checks without a link. */
@@ -322,7 +324,8 @@ class TcpLinks implements Links {
 
   #redialLater(slot: Slot): void {
     if (this.#closed || !slot.dials || slot.link || slot.dialling || slot.redial) return;
-    slot.redial = setTimeout(() => this.#dial(slot), this.#backoffMs(Math.max(slot.attempts, slot.offences)));
+    const attempts = slot.problem === "ECONNREFUSED" ? Math.min(slot.attempts, REFUSED_ATTEMPTS_MAX) : slot.attempts;
+    slot.redial = setTimeout(() => this.#dial(slot), this.#backoffMs(Math.max(attempts, slot.offences)));
   }
 
   /** Exponential backoff, with a jitter of up to half. */
