@@ -27,6 +27,10 @@ export class Audience {
   readonly #otherMembers: readonly ReplicaId[];
   readonly #removals: ReadonlyMap<ReplicaId, Removal>;
   readonly #statuses = new Map<ReplicaId, MessageOf<"STATUS">>();
+  /** Peers that fetch a checkpoint from here or from others. They ignore proposals, which would only fill their links. */
+  readonly #transferring = new Set<ReplicaId>();
+  /** Peers that have sent a STATUS on their connection, as a running replica does first. */
+  readonly #running = new Set<ReplicaId>();
 
   constructor(parts: Parts, links: () => Links | null) {
     const { view } = parts.cluster;
@@ -34,6 +38,23 @@ export class Audience {
     this.#links = links;
     this.#otherMembers = view.members.map(({ id }) => id).filter((id) => id !== parts.self);
     this.#removals = removalsUpTo(parts.views.chain, view);
+  }
+
+  connected(peer: ReplicaId): void {
+    this.#transferring.delete(peer);
+    this.#running.delete(peer);
+  }
+
+  #heard(from: ReplicaId, { type }: Message): void {
+    if (type === "FETCH_OFFER" && !this.#running.has(from)) this.#transferring.add(from);
+    if (type !== "STATUS") return;
+    this.#running.add(from);
+    this.#transferring.delete(from);
+  }
+
+  #say(peers: readonly ReplicaId[], message: Message): void {
+    const spares = this.#transferring.size > 0 && message.type === "PROPOSE";
+    say(this.#links(), spares ? peers.filter((peer) => !this.#transferring.has(peer)) : peers, message);
   }
 
   /** The last instance of the log that `replica` may get. */
@@ -45,6 +66,7 @@ export class Audience {
    * The message as it is to be handled, or null. A removed member cannot make this replica read or take checkpoints.
    */
   permitted(from: ReplicaId, message: Message): Message | null {
+    this.#heard(from, message);
     if (!this.#removals.has(from)) return message;
     if (message.type === "FETCH_OFFER") return { ...message, rootsFrom: 0 };
     return ROUTES[message.type].senders === "peers" ? message : null;
@@ -53,12 +75,12 @@ export class Audience {
   send(to: ReplicaId, message: Message): void {
     const removal = this.#removals.get(to);
     const shown = removal ? this.#shownTo(to, removal, message) : message;
-    if (shown) say(this.#links(), [to], shown);
+    if (shown) this.#say([to], shown);
   }
 
   /** To all other members. A STATUS also goes to future members, which follow the cluster by it, and to former ones. */
   broadcast(message: Message): void {
-    say(this.#links(), this.#otherMembers, message);
+    this.#say(this.#otherMembers, message);
     if (message.type !== "STATUS") return;
     for (const id of this.#links()?.connected() ?? []) {
       if (!memberOf(this.#parts.cluster.view, id)) this.send(id, message);

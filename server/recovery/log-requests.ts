@@ -68,7 +68,8 @@ export class LogRequests {
   /** Asks only for what is likely to fit into one answer, so that other members can send the rest meanwhile. */
   ask(member: ReplicaId, place: { readonly view: number; readonly regency: number }, range: Range): void {
     const { from } = range;
-    const to = Math.min(range.to, from + (this.#fitting.get(member) ?? RANGE_INSTANCES) - 1);
+    const count = this.#fitting.get(member) ?? Math.min(RANGE_INSTANCES, ...this.#fitting.values());
+    const to = Math.min(range.to, from + count - 1);
     if (this.#open.size === 0) this.#inflow = { sinceUs: this.#port.nowUs(), bytes: this.receivedBytes };
     this.#givenUp.delete(member);
     this.#open.set(member, { from, to, timeout: new AnswerTimeout(this.#port, HISTORY_ANSWER) });

@@ -279,6 +279,7 @@ export class Driver {
 
   onConnected(peer: ReplicaId): void {
     if (this.halted) return;
+    this.audience.connected(peer);
     this.input({ type: "connected", peer });
     this.archive.connected(peer);
   }

@@ -17,7 +17,7 @@ export class Pace {
   bytesPerSecond = 0;
   /** Null if there is no estimate. */
   secondsLeft: number | null = null;
-  #samples: { readonly atUs: number; readonly bytes: number }[] = [];
+  #samples: { readonly atUs: number; readonly bytes: number; readonly missingBytes: number }[] = [];
   #fetchedUs: number | null = null;
   #writtenBytes = 0;
   #writingUs = 0;
@@ -38,15 +38,18 @@ export class Pace {
   sample(atUs: number, { bytesTotal, receivedBytes, missingBytes, fetched, replays }: Fetched): void {
     if (bytesTotal === 0) return;
     if (fetched) this.#fetchedUs ??= atUs;
-    const last = { atUs, bytes: receivedBytes };
+    const last = { atUs, bytes: receivedBytes, missingBytes };
     this.#samples.push(last);
     while ((this.#samples[1]?.atUs ?? atUs) <= atUs - WINDOW_US) this.#samples.shift();
     const [first = last] = this.#samples;
     const spanUs = atUs - first.atUs;
     this.bytesPerSecond = spanUs > 0 ? (Math.max(0, receivedBytes - first.bytes) * 1_000_000) / spanUs : 0;
+    // New writes add to what is missing. It also jumps when the size of the log becomes known.
+    const shrinking = ((first.missingBytes - missingBytes) * 1_000_000) / spanUs;
+    const rate = shrinking > 0 ? Math.min(shrinking, this.bytesPerSecond) : this.bytesPerSecond;
     const writeUs = (bytesTotal * this.#writingUs) / Math.max(1, this.#writtenBytes);
     const localUs = writeUs * (START_TIMES + (replays ? REPLAY_TIMES : 0)) - (atUs - (this.#fetchedUs ?? atUs));
-    const seconds = (missingBytes > 0 ? missingBytes / this.bytesPerSecond : 0) + Math.max(0, localUs) / 1_000_000;
+    const seconds = (missingBytes > 0 ? missingBytes / rate : 0) + Math.max(0, localUs) / 1_000_000;
     this.secondsLeft = spanUs >= WINDOW_US_MIN && seconds > 0 && Number.isFinite(seconds) ? Math.ceil(seconds) : null;
   }
 }

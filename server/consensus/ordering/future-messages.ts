@@ -56,7 +56,8 @@ export class FutureMessages {
     const held = this.#byInstance.get(instance);
     if (!held) return [];
     this.#remove(instance, () => true);
-    return held;
+    // Votes overtake a large proposal. Replayed first, they would make the replica fetch the batch that it has.
+    return held.sort((a, b) => Number(b.message.type === "PROPOSE") - Number(a.message.type === "PROPOSE"));
   }
 
   dropBelow(instance: number): void {
