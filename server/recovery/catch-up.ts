@@ -16,12 +16,13 @@
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { type Rejection, reject } from "../../protocol/base/errors.ts";
+import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../protocol/base/limits.ts";
 import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { certificateChecksAt, type SignatureCheck, type ViewAt } from "../../protocol/ordering/certificate.ts";
 import type { Certificate, Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
-import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { Claims, type Status } from "./claims.ts";
 import { type Course, GapPace, type LogProgress } from "./log-progress.ts";
 import { LogRequests, RANGE_INSTANCES } from "./log-requests.ts";
@@ -37,7 +38,6 @@ import {
   segmentOf,
   statusChecks,
 } from "./segments.ts";
-import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../protocol/base/limits.ts";
 
 /** A gap this small is usually closed by votes, so it is fetched only after `PATIENCE_US` without a decision. */
 const SMALL_GAP = 8;
@@ -115,7 +115,7 @@ export class CatchUp {
   #scarceSinceUs: number | null = null;
   /** When the empty replica first heard that it is more than `emptyLagMax` behind. */
   #claimedUs: number | null = null;
-  /** Null while few instances are missing. */
+  /** Begins when many instances are missing, and ends when these are decided and few others are missing. */
   #course: Course | null = null;
   #beyondReach = false;
   readonly #others: OtherHistories;
@@ -235,11 +235,11 @@ export class CatchUp {
   }
 
   #follow(): void {
-    if (!this.behind) {
+    const { instance } = this.#chain.lastDecided;
+    if (!this.behind && instance >= Math.min(this.#course?.to ?? 0, this.#claims.credible)) {
       this.#course = null;
       return;
     }
-    const { instance } = this.#chain.lastDecided;
     const nowUs = this.#context.nowUs;
     this.#course ??= { from: instance, to: this.#claims.credible, sinceUs: nowUs, bytes: 0, pace: new GapPace() };
     // Before the first batch nothing tells how large they are.
@@ -249,7 +249,9 @@ export class CatchUp {
   /** In instances. What has arrived in part counts, or the estimate would jump with each large answer. */
   #missing({ from, bytes }: Course): number {
     const { instance } = this.#chain.lastDecided;
-    const arrived = bytes > 0 ? ((this.#waitingBytes + this.#requests.partialBytes) * (instance - from)) / bytes : 0;
+    let arrived = bytes > 0 ? (this.#requests.partialBytes * (instance - from)) / bytes : 0;
+    for (const range of [...this.#segments.values(), ...this.#verifying].map(rangeOf))
+      arrived += Math.max(0, range.to - Math.max(instance, range.from - 1));
     return Math.max(1, Math.min(this.#claims.credible, this.#horizon) - instance - arrived);
   }
 
@@ -306,13 +308,18 @@ export class CatchUp {
 
   /** Round robin, in the order of the view. */
   #nextSource(from: number): ReplicaId | null {
-    const ids = this.#context.view.members.map((member) => member.id);
+    const { view } = this.#context;
+    const ids = view.members.map((member) => member.id);
     const start = ids.indexOf(this.#lastAsked) + 1;
     const able = [...ids.slice(start), ...ids.slice(0, start)].filter((id) => {
       if (id === this.#context.self || this.#claims.of(id) < from) return false;
       return !this.#requests.avoids(id) && (this.#lacks.get(id) ?? 0) < from;
     });
-    return this.#requests.eligible(able)[0] ?? null;
+    const leader = leaderOf(view, this.#regency.number, this.#claims.credible);
+    const followers = able.filter((id) => id !== leader);
+    // The leader needs its link for proposals. Two followers are enough, unless both can be faulty.
+    const sparesLeader = this.#course !== null && followers.length >= Math.max(2, view.weakQuorum);
+    return this.#requests.eligible(sparesLeader ? followers : able)[0] ?? null;
   }
 
   /** A member has the digest `theirs` at an instance where this replica has `ours`. */

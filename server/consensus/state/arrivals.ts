@@ -31,6 +31,7 @@ export class Arrivals {
   }
 
   progressed(from: ReplicaId, { type, bytes }: Progress): void {
+    if (type === null) return;
     const { nowUs } = this.#clock;
     const dueUs = this.#of(from);
     const earnedUs = Math.max(dueUs[type] ?? 0, nowUs + GAP_US) + this.transferUs(bytes);

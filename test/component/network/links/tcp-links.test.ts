@@ -4,6 +4,7 @@ import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
 import { GCM_MARK } from "../../../../protocol/crypto/frame-cipher.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import type { Progress } from "../../../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../../../protocol/ordering/view.ts";
 import type { Links } from "../../../../server/network/base/contract.ts";
 import { FrameSplitter, framed, packMessages } from "../../../../server/network/links/frames.ts";
@@ -19,6 +20,23 @@ import { linksContract, Recorder } from "../../../unit/network/links/links-contr
 import { CLUSTER, TcpHarness, until } from "./tcp-harness.ts";
 
 linksContract("tcp", async (ids) => new TcpHarness(ids));
+
+test("reports the progress of a large frame from a peer that sends no pieces", async () => {
+  const harness = new TcpHarness([0, 1]);
+  const types = new Set<Progress["type"]>();
+  try {
+    const onProgress = (_: number, { type }: Progress): void => void types.add(type);
+    await harness.start(1, Object.assign(new Recorder(), { onProgress }));
+    const old = await harness.start(0, new Recorder(), { nonce: () => nodeCrypto.random(32) });
+    await until(() => old.connected().length > 0, "a link");
+    old.send(1, new Uint8Array(1_000_000));
+    old.flush();
+    await until(() => types.size > 0, "progress");
+    expect([...types]).toEqual([null]);
+  } finally {
+    for (const links of harness.opened) await links.close();
+  }
+});
 
 const VICTIM = 2;
 const LIAR = 1;

@@ -1,5 +1,5 @@
 /** The formats that keep an earlier release from opening what it cannot read (protocol section 9). */
-import { rm } from "node:fs/promises";
+import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Level } from "level";
 import { afterEach, beforeEach, describe, expect, it } from "vitest";
@@ -81,6 +81,26 @@ describe("9.6: on disk", () => {
     storage = await openStorage({ directory, founding: FOUNDING });
     expect(await formats()).toEqual({ journal: 2, state: 2 });
     expect(storage.state.applied).toEqual(appliedAt(5));
+  });
+
+  it.each([
+    { level: LEVEL_1, newest: false },
+    { level: LEVEL_5, newest: true },
+  ])("a fetched state has CRCs and value files only from level 5 on: $newest", async ({ level, newest }) => {
+    const large = Buffer.alloc(100_000, 7);
+    const staged = await storage.stage();
+    await staged.add([{ digest: "c".repeat(32), bytes: 10, entries: [["klarge", large]] }]);
+    await staged.add([{ digest: "d".repeat(32), bytes: 10, entries: [[LEVEL_ENTRY, level]] }]);
+    await staged.complete(appliedAt(5));
+    await storage.install(null);
+    const path = join(directory, "state");
+    const raw = new Level<Buffer, Buffer>(path, { valueEncoding: "buffer", compression: false });
+    const values = await raw.values().all();
+    await raw.close();
+    expect(values.some((value) => value.toString("latin1", 0, 4) === "CRC1")).toBe(newest);
+    expect((await readdir(path)).some((name) => name.endsWith(".values"))).toBe(newest);
+    storage = await openStorage({ directory, founding: FOUNDING });
+    expect(large.equals(storage.state.get("klarge") ?? level)).toBe(true);
   });
 
   it("the UPGRADE to level 5 raises the journal's format again, and no later UPGRADE lowers it", async () => {

@@ -1,9 +1,9 @@
 /** Ranges of a copy of the tables hold exactly the entries between their ends, wherever tables and blocks end (decision 050). */
-import { rm } from "node:fs/promises";
+import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
-import type { ByteSnapshot } from "../../../../storage/base/byte-store.ts";
-import { LevelStore } from "../../../../storage/leveldb/store.ts";
+import { type ByteSnapshot, NO_KEYS } from "../../../../storage/base/byte-store.ts";
+import { COPIES, LevelStore } from "../../../../storage/leveldb/store.ts";
 import { temporary } from "../directories.ts";
 
 const KEYS = 12_000;
@@ -44,6 +44,20 @@ it("a range has all of its entries, each in its newest version, and no others", 
     parts.push(...(await entriesBetween(snapshot, from, Math.min(KEYS, from + 37))));
   }
   expect(parts).toEqual(expected);
+  await snapshot.close();
+  await store.close();
+});
+
+it("after one pass, a range does not open the tables below it", async () => {
+  const store = await LevelStore.open("state", join(directory, "state"), MEMTABLE_BYTES);
+  await store.write([[keyOf(0), Buffer.from("first")]]);
+  await store.compact(NO_KEYS);
+  await store.write([[keyOf(1), Buffer.from("second")]]);
+  const snapshot = await store.snapshot();
+  expect(await entriesBetween(snapshot, 0, 2)).toHaveLength(2);
+  const copy = join(directory, "state", COPIES, "1");
+  await rm(join(copy, (await readdir(copy)).sort()[0] as string));
+  expect(await entriesBetween(snapshot, 1, 2)).toEqual([`${keyOf(1)} second`]);
   await snapshot.close();
   await store.close();
 });
