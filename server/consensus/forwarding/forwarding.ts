@@ -252,13 +252,14 @@ export class Forwarding implements Listener {
     const { nowUs, view } = this.#context;
     const { timeoutUs } = this.#suspicion;
     const forwardAfterUs = this.#suspicion.forwardAfterUs(this.#ordering.acting, nowUs);
-    const late = this.#queue.overdue(nowUs, forwardAfterUs, PER_TICK_MAX);
+    const leads = this.#ordering.acting === this.#context.self;
+    const late = this.#queue.overdue(nowUs, forwardAfterUs, PER_TICK_MAX, leads);
     for (const entry of late) this.#countForwards(entry);
     const unseen = this.#queue.unseenToForward(nowUs, nowUs - timeoutUs * UNSEEN_SHARE);
     this.announcer.toAll([...late, ...unseen]);
     for (const digest of this.#arrivedInBatch.splice(0)) this.missing.forget(digest);
     this.missing.fetch();
     this.#queue.dropSettled(nowUs - 2 * timeoutUs, (request) => this.#isSettled(request), SETTLED_CHECKS_MAX);
-    this.#queue.dropHopeless(nowUs - HOPELESS_TIMEOUTS * timeoutUs, view.witnesses);
+    this.#queue.dropHopeless(nowUs - HOPELESS_TIMEOUTS * timeoutUs, view.witnesses, leads);
   }
 }

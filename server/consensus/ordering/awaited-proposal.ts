@@ -2,7 +2,7 @@
  * Votes overtake a large PROPOSE, so a follower may learn of a decision while the batch is still arriving. It then waits
  * instead of fetching a second copy (protocol section 4, "Limited bandwidth").
  *
- * Invariant: waits that the size of the batch does not justify take at most a fifth of the time.
+ * Invariant: waits that the size of the batch does not justify take at most about a fifth of the time.
  */
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { PACED_BATCH_BYTES_MIN } from "../../../protocol/ordering/progress.ts";
@@ -11,14 +11,16 @@ import { proposedBytes } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { RunningInstance } from "../state/running-instance.ts";
 
-const PENALTY_TIMES = 4;
+const PENALTY_TIMES = 5;
+/** Forgives a second of such waits, because a link with a correct leader can pause too. */
+const TOLERANCE_US = PENALTY_TIMES * 1_000_000;
 
 export class AwaitedProposal {
   readonly #context: CoreContext;
   /** The instance of each member's last large PROPOSE. These arrive in order. */
   readonly #last = new Map<ReplicaId, number>();
   #wait: { readonly sinceUs: number; readonly untilUs: number } | null = null;
-  #distrustedUntilUs = 0;
+  #distrustedUntilUs = Number.NEGATIVE_INFINITY;
 
   constructor(context: CoreContext) {
     this.#context = context;
@@ -44,7 +46,8 @@ export class AwaitedProposal {
     if (!this.#wait) return;
     const { nowUs, arrivals } = this.#context;
     const justifiedUs = proposal ? arrivals.transferUs(proposedBytes(proposal.candidate, proposal.envelopes)) : 0;
-    this.#distrustedUntilUs = nowUs + PENALTY_TIMES * (this.#wait.untilUs - this.#wait.sinceUs - justifiedUs);
+    const wastedUs = Math.max(0, this.#wait.untilUs - this.#wait.sinceUs - justifiedUs);
+    this.#distrustedUntilUs = Math.max(this.#distrustedUntilUs, nowUs - TOLERANCE_US) + PENALTY_TIMES * wastedUs;
     this.#wait = null;
   }
 }

@@ -65,13 +65,18 @@ export class Lateness {
     this.#usPerRequest = this.#usPerRequest === 0 ? usEach : 0.8 * this.#usPerRequest + 0.2 * usEach;
   }
 
+  /** A leader that had the request would have ordered it by now, however long the backlog. */
+  hadTurn({ queue, fairTime }: PendingRequest): boolean {
+    return this.#served - queue.passedOver >= fairTime;
+  }
+
   dueUs(entry: PendingRequest): number {
-    const { dueUs, fairTime, arrivedUs, request } = entry;
+    const { dueUs, arrivedUs, request } = entry;
     const queue = this.#clients.get(request.client);
     if (!queue) return dueUs;
-    const { passedOver, paidUs, headUs } = queue;
+    const { paidUs, headUs } = queue;
     const turnUsMax = queue.debtor ? Math.max(DEBTOR_TURN_US_MAX, queue.count * 1_000 * DEBT_MS_MAX) : TURN_US_MAX;
-    const turnUs = this.#served - passedOver >= fairTime ? dueUs : Math.min(this.#servedAtUs, arrivedUs + turnUsMax);
+    const turnUs = this.hadTurn(entry) ? dueUs : Math.min(this.#servedAtUs, arrivedUs + turnUsMax);
     // The client's other requests may be served first and cause new debts, so its oldest one has its own bound.
     return Math.max(dueUs, turnUs, queue.oldest === entry ? Math.min(paidUs, headUs + turnUsMax) : paidUs);
   }

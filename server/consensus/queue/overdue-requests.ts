@@ -42,9 +42,9 @@ export class OverdueRequests {
 
   /**
    * Marks the returned requests as forwarded. While the queue is crowded, an overdue request that its client did not
-   * send again is dropped, unless it is urgent: the leader has refused it too.
+   * send again is dropped, unless it is urgent: the leader has refused it too. The leader keeps what it can propose.
    */
-  take(nowUs: number, timeoutUs: number, max: number): PendingRequest[] {
+  take(nowUs: number, timeoutUs: number, max: number, leads: boolean): PendingRequest[] {
     if (this.#turnedAway) this.#turnedAwayUs = nowUs;
     this.#turnedAway = false;
     this.#crowded = nowUs - this.#turnedAwayUs < 2 * timeoutUs;
@@ -58,7 +58,7 @@ export class OverdueRequests {
       if (lateness.forwardUs(entry) > nowUs - timeoutUs) continue;
       if (entry.forwardedUs > nowUs - FORWARD_AGAIN_TIMEOUTS * timeoutUs) continue;
       if (this.#crowded && isIdle(entry) && entry.source === "client" && !entry.asked && entry.urgentUs === null) {
-        drop(entry);
+        if (!leads || entry.state === "unseen") drop(entry);
         continue;
       }
       if (entry.state === "unseen") continue;
@@ -78,9 +78,9 @@ export class OverdueRequests {
     if (!this.#crowded) return false;
     const { arrivals, lateness } = this.#parts;
     let unseen = 0;
-    for (const { arrivedUs, had } of arrivals) {
-      if (arrivedUs > nowUs - UNSEEN_AFTER_US) break;
-      if (had.size === 0) unseen++;
+    for (const entry of arrivals) {
+      if (entry.arrivedUs > nowUs - UNSEEN_AFTER_US) break;
+      if (entry.had.size === 0 && lateness.hadTurn(entry)) unseen++;
     }
     return unseen > pending / 2 && lateness.decidedSince(nowUs - UNSEEN_AFTER_US);
   }

@@ -437,8 +437,8 @@ export class RequestQueue {
     queue.urgent.add(entry);
   }
 
-  overdue(nowUs: number, timeoutUs: number, max: number): PendingRequest[] {
-    return this.#overdue.take(nowUs, timeoutUs, max);
+  overdue(nowUs: number, timeoutUs: number, max: number, leads = false): PendingRequest[] {
+    return this.#overdue.take(nowUs, timeoutUs, max, leads);
   }
 
   unseenToForward(nowUs: number, beforeUs: number): PendingRequest[] {
@@ -456,9 +456,10 @@ export class RequestQueue {
   }
 
   /** Drops old requests that no leader could order. An honest client sends them again. */
-  dropHopeless(beforeUs: number, witnesses: number): void {
+  dropHopeless(beforeUs: number, witnesses: number, leads = false): void {
     for (const entry of this.#arrivals) {
       if (entry.dueUs > beforeUs) break;
+      if (entry.state === "waiting" && (leads || this.lateness.forwardUs(entry) > beforeUs)) continue;
       const alone = isIdle(entry) && entry.had.size + 1 < witnesses;
       if (alone || entry.state === "barred") this.#drop(entry);
     }
