@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. Only members that announced a request are asked for it, and each only once.
- * 2. T/4 after the first, W of them are asked, so a faulty one cannot make a leader late.
+ * 2. A leader asks W of them T/4 after the first, so a faulty one cannot make it late.
  * 3. One member can cause only a bounded use of memory.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -102,7 +102,7 @@ export class MissingRequests {
 
   /** Whom to ask now. Null if nobody will send it. */
   #nextSources({ heardUs, announcers, asked, askedUs }: Missing): readonly ReplicaId[] | null {
-    const { nowUs, view, options, arrivals } = this.#context;
+    const { nowUs, view, options, arrivals, self } = this.#context;
     const { leader } = this.#ordering.chain;
     if (nowUs - heardUs > KEPT_US) return null;
     if (nowUs - askedUs < options.requestTimeoutMs * 1_000 * ANSWER_SHARE) return [];
@@ -111,7 +111,8 @@ export class MissingRequests {
     if (!isNeeded && arrivals.delivers(leader, "PROPOSE", heardUs)) return [];
     const left = [...announcers].filter((member) => !asked.has(member) && (isNeeded || member !== leader));
     if (asked.size === 0) return left.slice(0, 1);
-    if (asked.size < view.weakQuorum && left.length > 0) return left.slice(0, view.weakQuorum - asked.size);
+    const more = leader === self ? view.weakQuorum - asked.size : 0;
+    if (more > 0 && left.length > 0) return left.slice(0, more);
     if ([...asked].some((member) => arrivals.delivers(member, "FORWARD", askedUs))) return [];
     return left.length > 0 ? left.slice(0, 1) : null;
   }

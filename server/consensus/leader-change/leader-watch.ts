@@ -70,7 +70,8 @@ export class LeaderWatch implements Listener {
     const fetchedUs =
       oldestDueUs === null ? null : queue.lateness.oldestDueUs(witnesses, doubtUs, this.#context.fetchUs);
     this.#backlog.observe(fetchedUs);
-    const dueUs = Math.max(fetchedUs ?? 0, this.#backlog.heldUntilUs);
+    // A replica that lags far behind cannot tell which of its requests are still pending.
+    const dueUs = catchUp.behind ? nowUs : Math.max(fetchedUs ?? 0, this.#backlog.heldUntilUs);
     const reason = this.#suspicion.verdict({
       nowUs,
       synced: synchronization.delivered,

@@ -40,8 +40,8 @@ export class Batching {
   readonly distance: Distance;
   readonly #queue: RequestQueue;
   readonly #links: LinkCapacity;
-  /** As of the last batch. */
-  readonly #limits: { readonly batchRequestsMax: number; batchBytesMax: number };
+  /** A closed loop that exceeds the window is limited by bandwidth, so a wait for it would leave the links idle. */
+  readonly #loopLimits: { readonly batchRequestsMax: number; batchBytesMax: number };
   readonly #founding: Founding;
   readonly #options: ConsensusOptions;
   readonly #waitInstancesMax: number;
@@ -72,8 +72,8 @@ export class Batching {
     this.distance = new Distance(options.farUs);
     this.#queue = queue;
     this.#returning = new Returning(queue);
-    this.#limits = { batchRequestsMax: options.batchRequestsMax, batchBytesMax: options.batchBytesMax };
-    this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue, this.#limits);
+    this.#loopLimits = { batchRequestsMax: options.batchRequestsMax, batchBytesMax: options.batchBytesMax };
+    this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue, this.#loopLimits);
     this.#founding = founding;
     this.#options = options;
     this.#urgentWaitUs = options.requestTimeoutMs * 1_000 * (rotation > 0 ? URGENT_SHARE_IN_TURNS : URGENT_SHARE);
@@ -184,10 +184,10 @@ export class Batching {
     const first = this.#founding.take(at);
     if (first) return first;
     const windowBytes = this.#links.windowBytes();
-    this.#limits.batchBytesMax = Math.min(this.#options.batchBytesMax, BATCH_WINDOWS * windowBytes);
+    this.#loopLimits.batchBytesMax = Math.min(this.#options.batchBytesMax, windowBytes);
     const entries = this.#queue.take({
       requestsMax: this.#options.batchRequestsMax,
-      bytesMax: this.#limits.batchBytesMax,
+      bytesMax: Math.min(this.#options.batchBytesMax, BATCH_WINDOWS * windowBytes),
       sharedBytes: this.distance.far && Number.isFinite(windowBytes) ? SHARED_WINDOWS * windowBytes : 0,
       overheadBytes: BATCH_REQUEST_HEADER_BYTES,
       nowUs,
