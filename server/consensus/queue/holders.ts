@@ -43,8 +43,15 @@ export class Holders {
   }
 }
 
-/** Adds to a bounded set, and evicts the oldest entry. */
+/**
+ * Adds to a set that keeps its newest `max` entries, and at most 1/64 more. Eviction is batched because V8 walks over all
+ * deleted entries to find the oldest one.
+ */
 export function remember(known: Set<Digest>, digest: Digest, max: number): void {
-  if (!known.has(digest) && known.size >= max) known.delete(known.values().next().value as Digest);
   known.add(digest);
+  if (known.size <= max + max / 64) return;
+  for (const oldest of known) {
+    if (known.size <= max) return;
+    known.delete(oldest);
+  }
 }
