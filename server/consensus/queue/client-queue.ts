@@ -79,6 +79,8 @@ export class ClientQueue implements Standing {
   /** The cost that each other client was served while this one paid its debts. The leader is not blamed for it. */
   passedOver = 0;
   servedUs = 0;
+  /** Like `servedUs`, but also for requests that were not pending here. */
+  orderedUs = Number.NEGATIVE_INFINITY;
   /** Since when the oldest request has been the oldest; Infinity if that is not known. */
   headUs = Number.POSITIVE_INFINITY;
   /** Requests whose lot is below this are refused (admission.ts). */

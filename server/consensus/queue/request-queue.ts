@@ -18,7 +18,7 @@
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
-import { MUST_SIGN_MAX } from "../../../protocol/base/limits.ts";
+import { MUST_SIGN_MAX, QUEUE_CROWDED_BY_SESSIONS_MAX, QUEUE_US_MAX } from "../../../protocol/base/limits.ts";
 import { COLLECTOR, decodeEnvelope, type Request } from "../../../protocol/ordering/request.ts";
 import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -367,6 +367,7 @@ export class RequestQueue {
       costs.set(request.client, (costs.get(request.client) ?? 0) + each);
       const entry = this.#byKey.get(request.key);
       const queue = this.#clients.get(request.client);
+      if (queue) queue.orderedUs = nowUs;
       // After a dropped request, the wait of the next one counts from this decision.
       if (queue?.headUs === Number.POSITIVE_INFINITY) queue.headUs = nowUs;
       if (!entry) {
@@ -447,7 +448,17 @@ export class RequestQueue {
 
   /** Clients are refused because the queue is full of requests that nobody else has: a reason to be cautious. */
   keptOutByUnseen(nowUs: number): boolean {
-    return !this.cautious && this.#overdue.mostlyUnseen(nowUs, this.pending);
+    return !this.cautious && this.#overdue.mostlyUnseen(nowUs, this.pending) && !this.#isPlainOverload(nowUs);
+  }
+
+  /**
+   * Under overload a follower holds requests that the leader has shed. Clients that are being served could as well fill
+   * their shares with valid requests, so caution gains nothing while sessions that wait for each answer still have room.
+   */
+  #isPlainOverload(nowUs: number): boolean {
+    let served = 0;
+    for (const { seen, orderedUs } of this.#clients.values()) if (nowUs - orderedUs <= QUEUE_US_MAX) served += seen;
+    return served > this.pending / 2 && this.#cost <= (QUEUE_CROWDED_BY_SESSIONS_MAX - 1) * this.capacity;
   }
 
   forget(key: string): void {

@@ -1,0 +1,23 @@
+/** When a queue of requests that no other member has makes a replica cautious (protocol section 4, "Cautious mode"). */
+import { expect, test } from "vitest";
+import { EMPTY } from "../../../../protocol/base/bytes.ts";
+import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
+import { clientOf, requestOf } from "./queue-model.ts";
+
+const BYTES = 16 * 1024;
+const NOW_US = 1_500_000;
+
+test.for([
+  { name: "the client is being served", served: 1, fill: 1, cautious: false },
+  { name: "only another client is being served", served: 2, fill: 1, cautious: true },
+  { name: "the client is being served, but leaves others no room", served: 1, fill: 3, cautious: true },
+])("old requests of one client fill the queue: $name", ({ served, fill, cautious }) => {
+  const queue = new RequestQueue();
+  let sequence = 0;
+  while (queue.pendingCost < fill * queue.capacity) queue.add(requestOf(1, ++sequence, BYTES), EMPTY, 0, 0);
+  const ordered = Array.from({ length: sequence }, (_, at) => requestOf(served, sequence + 1 + at, BYTES));
+  queue.decided(ordered, NOW_US);
+  expect(queue.room({ client: clientOf(1), bytes: BYTES, cost: BYTES, lot: 0 }, "client")).toBe(false);
+  queue.overdue(NOW_US, 2 * NOW_US, 1);
+  expect(queue.keptOutByUnseen(NOW_US)).toBe(cautious);
+});
