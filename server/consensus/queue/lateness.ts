@@ -100,7 +100,7 @@ export class Lateness {
    */
   oldestDueUs(witnesses: number, doubtUs = Number.POSITIVE_INFINITY, fetchUs?: Judging["fetchUs"]): number | null {
     let oldest: number | null = null;
-    for (const entry of this.#witnessed(witnesses)) {
+    for (const entry of this.witnessed(witnesses)) {
       const dueUs = Math.max(this.dueUs(entry), (entry.witnessedUs ?? 0) - doubtUs);
       oldest = Math.min(oldest ?? Number.POSITIVE_INFINITY, dueUs + fetchTimeUs(entry, fetchUs));
     }
@@ -110,7 +110,7 @@ export class Lateness {
   /** Since when a client's oldest request has waited. A correct leader serves clients in turn, oldest request first. */
   neglectedSinceUs(witnesses: number): number | null {
     let since: number | null = null;
-    for (const entry of this.#witnessed(witnesses)) {
+    for (const entry of this.witnessed(witnesses)) {
       const queue = this.#clients.get(entry.request.client);
       if (queue?.oldest !== entry) continue;
       const waitingUs = Math.max(this.dueUs(entry), queue.servedUs, entry.witnessedUs ?? 0);
@@ -123,7 +123,7 @@ export class Lateness {
    * Unseen requests, and a debtor's other than its oldest, do not use up the scan: they wait long and would hide
    * others.
    */
-  *#witnessed(witnesses: number): Generator<PendingRequest> {
+  *witnessed(witnesses: number): Generator<PendingRequest> {
     let left = OLDEST_SCAN_MAX;
     for (const entry of this.#arrivals) {
       if (left <= 0) return;

@@ -484,6 +484,14 @@ export class RequestQueue {
       if (entry.dueUs > beforeUs) break;
       if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
     }
+    // Due times are not in order of arrival, so that scan can end before a request for which the leader would be blamed.
+    for (let pending = -1; pending !== this.pending; ) {
+      pending = this.pending;
+      for (const entry of this.lateness.witnessed(2)) {
+        if (entry.arrivedUs > beforeUs) break;
+        if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
+      }
+    }
   }
 
   #drop(entry: PendingRequest): void {

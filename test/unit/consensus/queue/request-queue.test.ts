@@ -53,6 +53,23 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.add(first, ENVELOPE, 0, 3), "after execution the client table answers").toBe(true);
   });
 
+  it.each([1, 3_000])("no leader is blamed for %i settled requests behind one that is not due yet", (count) => {
+    const queue = new RequestQueue();
+    const [first, head] = [requestOf(1, 1, 10), requestOf(1, 2, 10)];
+    // The first decision after an idle period overestimates the time for a request, and later ones correct that.
+    queue.decided([requestOf(3, 1, 10)], 1_000_000);
+    for (const each of [first, head]) queue.add(each, ENVELOPE, 0, 1_000_000);
+    for (let round = 0; round < 100; round++) queue.decided([first], 1_000_000);
+    for (let sequence = 1; sequence <= count; sequence++) {
+      const settled = requestOf(2, sequence, 10);
+      queue.add(settled, ENVELOPE, 0, 1_000_000);
+      for (const member of [1, 2]) queue.addHolder(settled.digest, member);
+    }
+    queue.dropSettled(1_500_000, (each) => each !== head, 256);
+    expect(queue.lateness.oldestDueUs(3)).toBeNull();
+    expect(queue.pending).toBe(1);
+  });
+
   it("pending counts what is not decided, also behind an older request that is not", () => {
     const queue = new RequestQueue();
     const requests = [1, 2, 3, 4].map((sequence) => request(sequence));
