@@ -169,6 +169,11 @@ export class CatchUp {
     return this.#claims.statuses;
   }
 
+  sourceOf(instance: number): ReplicaId | null {
+    for (const [member, { from, to }] of this.#requests.open) if (from <= instance && instance <= to) return member;
+    return null;
+  }
+
   statusOf(replica: ReplicaId): Status | undefined {
     return this.#claims.statuses.get(replica);
   }

@@ -112,6 +112,7 @@ export class Core {
     const vouching = new Vouching(context, queue, regency, holders, ordering);
     const caution = new Caution(context, queue, vouching, options.cautiousUntilUs ?? Number.NEGATIVE_INFINITY);
     const catchUp = new CatchUp(context, regency, ordering.chain);
+    ordering.chain.logSourceOf = (instance) => catchUp.sourceOf(instance);
     const wakeTime = new WakeTime(context, ordering, catchUp);
     const synchronization = new Synchronization(context, queue, regency, ordering, caution, catchUp, suspicion, start);
     this.#forwarding = new Forwarding(context, queue, regency, holders, ordering, vouching, suspicion);
@@ -368,7 +369,7 @@ export class Core {
       case "FORWARD":
         return this.#forwarding.onForward(from, message);
       case "ANNOUNCE":
-        this.#forwarding.onAnnounce(from, message);
+        if (!this.behind) this.#forwarding.onAnnounce(from, message);
         return null;
       case "FETCH_REQUESTS":
         this.#forwarding.announcer.onFetch(from, message.digests);

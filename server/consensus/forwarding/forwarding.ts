@@ -124,9 +124,12 @@ export class Forwarding implements Listener {
     if (this.#isOverdueUpgrade(request)) return;
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source)) return;
     const { digest } = request;
-    if (this.missing.size > 0) this.missing.forget(digest);
     this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind));
     const entry = this.#queue.authentic(digest);
+    if (entry && this.missing.size > 0) {
+      entry.announcedBeforeUs = this.missing.urgentUs(digest);
+      this.missing.forget(digest);
+    }
     if (entry) this.#countForwards(entry);
     this.#vouching.proven(digest);
     this.#ordering.vouched(digest);

@@ -133,16 +133,19 @@ export class LeaderWatch implements Listener {
     this.#suspicion.decided(this.#context.nowUs, this.#parts.catchUp.behind ? null : led);
   }
 
-  /** By cost. */
+  /** By cost. What this replica has forwarded may be urgent at the leader before it is here. */
   #shareUrgentBy(us: number, { requests }: Batch): number {
     const { queue, missing } = this.#parts;
     let all = 0;
     let urgent = 0;
     for (const request of requests) {
-      const urgentUs = queue.find(request.key)?.urgentUs ?? missing.urgentUs(request.digest);
+      const entry = queue.find(request.key);
+      const timesUs = entry
+        ? [entry.urgentUs, entry.announcedBeforeUs, entry.announcedUs, entry.relayedUs]
+        : [missing.urgentUs(request.digest)];
       const cost = costOf(request);
       all += cost;
-      if (urgentUs !== null && urgentUs <= us) urgent += cost;
+      if (timesUs.some((atUs) => atUs !== null && atUs <= us)) urgent += cost;
     }
     return urgent / Math.max(1, all);
   }

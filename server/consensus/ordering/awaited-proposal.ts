@@ -2,12 +2,11 @@
  * Votes overtake a large PROPOSE, so a follower may learn of a decision while the batch is still arriving. It then waits
  * instead of fetching a second copy (protocol section 4, "Limited bandwidth").
  *
- * Invariant: waits that the size of the batch does not justify take at most about a fifth of the time.
+ * Invariant: waits that the size of the proposals does not justify take at most about a fifth of the time.
  */
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { PACED_BATCH_BYTES_MIN } from "../../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { proposedBytes } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { RunningInstance } from "../state/running-instance.ts";
 
@@ -20,6 +19,8 @@ export class AwaitedProposal {
   /** The instance of each member's last large PROPOSE. These arrive in order. */
   readonly #last = new Map<ReplicaId, number>();
   #wait: { readonly sinceUs: number; readonly untilUs: number } | null = null;
+  /** Of proposals during the wait. Those of instances that were fetched meanwhile are queued in front. */
+  #receivedBytes = 0;
   #distrustedUntilUs = Number.NEGATIVE_INFINITY;
 
   constructor(context: CoreContext) {
@@ -28,6 +29,7 @@ export class AwaitedProposal {
 
   received(from: ReplicaId, { instance, batch }: MessageOf<"PROPOSE">): void {
     if (batch.length < PACED_BATCH_BYTES_MIN) return;
+    if (this.#wait && instance > (this.#last.get(from) ?? 0)) this.#receivedBytes += batch.length;
     this.#last.set(from, instance);
     this.#context.arrivals.completed(from, "PROPOSE");
   }
@@ -45,9 +47,10 @@ export class AwaitedProposal {
   decided({ ballot: { proposal } }: RunningInstance): void {
     if (!this.#wait) return;
     const { nowUs, arrivals } = this.#context;
-    const justifiedUs = proposal ? arrivals.transferUs(proposedBytes(proposal.candidate, proposal.envelopes)) : 0;
+    const justifiedUs = proposal ? arrivals.transferUs(this.#receivedBytes) : 0;
     const wastedUs = Math.max(0, this.#wait.untilUs - this.#wait.sinceUs - justifiedUs);
     this.#distrustedUntilUs = Math.max(this.#distrustedUntilUs, nowUs - TOLERANCE_US) + PENALTY_TIMES * wastedUs;
     this.#wait = null;
+    this.#receivedBytes = 0;
   }
 }

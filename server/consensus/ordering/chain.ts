@@ -73,6 +73,8 @@ export class Chain {
   readonly awaited: AwaitedProposal;
   readonly agreedTime: AgreedTime;
   readonly elapsedTime: ElapsedTime;
+  /** The member from whose log an instance is being fetched. Set once catching up exists. */
+  logSourceOf: (instance: number) => ReplicaId | null = () => null;
   #executionUs = 0;
   #upgradedAt = 0;
 
@@ -203,11 +205,16 @@ export class Chain {
     if (running.instance !== instance) return;
     const { nowUs, self, view } = this.#context;
     running.lacksBatch = true;
-    if (this.#awaitsProposal()) {
+    if (this.#awaitsProposal() || this.#awaitsLog()) {
       this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
       return;
     }
-    const next = nextFetch(running.fetch, { digest, sources, self, nowUs }, (fetch) => this.#isArriving(fetch));
+    // The leader would queue its answer behind its proposals.
+    const isBusy = (id: ReplicaId): number => Number(this.#context.arrivals.delivers(id, "PROPOSE", nowUs));
+    const idleFirst = sources.toSorted((a, b) => isBusy(a) - isBusy(b));
+    const next = nextFetch(running.fetch, { digest, sources: idleFirst, self, nowUs }, (fetch) =>
+      this.#isArriving(fetch),
+    );
     if (!next) return;
     running.fetch = next;
     this.#context.send(next.source, { type: "FETCH_BATCH", view: view.id, regency, instance, digest });
@@ -224,6 +231,12 @@ export class Chain {
     const { number, isSynced } = this.#regency;
     if (isSynced) return this.awaited.waits(this.#running, this.leader, "PROPOSE");
     return this.awaited.waits(this.#running, synchronizerOf(this.#context.view, number), "SYNC");
+  }
+
+  #awaitsLog(): boolean {
+    const { instance, sinceUs } = this.#running;
+    const source = this.logSourceOf(instance);
+    return source !== null && this.#context.arrivals.delivers(source, "HISTORY", sinceUs);
   }
 
   #isArriving({ source, atUs }: BatchFetch): boolean {

@@ -45,6 +45,8 @@ export interface PendingRequest {
   witnessedUs: number | null;
   /** Since when it is *urgent*: W members have forwarded it, so the leader may soon be blamed for it. */
   urgentUs: number | null;
+  /** When W members had announced it, if that was before it arrived. */
+  announcedBeforeUs: number | null;
   /** The client sent it again, so it still waits for the answer. */
   asked: boolean;
   /** Members that forwarded it. */

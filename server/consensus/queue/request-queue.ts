@@ -232,6 +232,7 @@ export class RequestQueue {
       relayedUs: null,
       witnessedUs: null,
       urgentUs: null,
+      announcedBeforeUs: null,
       asked: false,
       holders: NOBODY,
       had: NOBODY,
