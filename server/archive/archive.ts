@@ -17,6 +17,7 @@ import type { Verifier } from "../ports/verifier.ts";
 import type { Executor } from "../service/executor.ts";
 import type { SnapshotSource } from "../snapshot/access.ts";
 import { Checkpoints } from "./checkpoints.ts";
+import { type Collector, collected } from "./collected.ts";
 import { ImageServer } from "./image-server.ts";
 import { LogServer, type LogServerPort } from "./log-server.ts";
 import { Reclaim } from "./reclaim.ts";
@@ -39,6 +40,7 @@ export interface ArchiveParts {
   readonly checkpointPeriod: number;
   readonly settledFrom: number;
   readonly options: Pick<ConsensusOptions, "bandwidthMbitMin">;
+  readonly garbage?: Collector | undefined;
   readonly clock: Clock;
   readonly verifier: Verifier;
   readonly observer: DriverObserver;
@@ -122,7 +124,7 @@ export class Archive {
       clock,
       port: {
         executed: () => executor.applied.instance,
-        cut: (then) => replica.cut(then),
+        cut: (then) => replica.cut((snapshot) => then(collected(snapshot, parts.garbage))),
         busy,
         announce: (root) => this.#announce(root),
         completed: (checkpoint) => observer.checkpoint(checkpoint),

@@ -3,7 +3,7 @@
  * Requests beyond a few per receiver are dropped, and it repeats them. While clients are being served, all receivers
  * share one rate limit.
  */
-import { copyOf, EMPTY } from "../../protocol/base/bytes.ts";
+import { EMPTY } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
 import { CHUNK_BYTES_MAX, CHUNKS_MAX } from "../../protocol/base/limits.ts";
 import { ChunkBuilder } from "../../protocol/ordering/image.ts";
@@ -172,5 +172,5 @@ async function readChunk({ image, snapshot }: HeldImage, index: number): Promise
   }
   const chunk = builder.take();
   assert(chunk, "a chunk of an image holds entries");
-  return copyOf(chunk);
+  return chunk;
 }

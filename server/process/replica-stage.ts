@@ -114,7 +114,17 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
 async function opened(parts: HostParts, storage: Storage, trees: Trees): Promise<Recovered> {
   const listener = trees.isEmpty ? undefined : trees;
   const { crypto, cluster, service, levelNewest, clientLimits, heap, garbage } = parts;
-  const recovered = await recover({ crypto, cluster, storage, service, levelNewest, clientLimits, heap, listener });
+  const recovered = await recover({
+    crypto,
+    cluster,
+    storage,
+    service,
+    levelNewest,
+    clientLimits,
+    heap,
+    garbage,
+    listener,
+  });
   garbage?.collect();
   return recovered;
 }

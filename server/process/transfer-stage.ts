@@ -74,6 +74,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     levelNewest,
     clientLimits,
     bandwidthMbitMin: parts.options.bandwidthMbitMin,
+    garbage,
     fits: heap?.require,
     clock,
     verifier,

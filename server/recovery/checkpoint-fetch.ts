@@ -20,9 +20,9 @@ const MIB = 1024 * 1024;
 const UNSTAGED_BYTES_MAX = 8 * MIB;
 /** Chunks are written together once they have this many bytes. */
 const STAGE_BYTES = 4 * MIB;
-/** Secondary sources are added after a review period with fewer bytes. A busy donor sends half as much again. */
+/** Secondary sources are added after a review period with fewer bytes. At higher rates the CPU is often the limit. */
 const REVIEW_US = 5_000_000;
-const REVIEW_BYTES = 80 * MIB;
+const REVIEW_BYTES = 40 * MIB;
 const SLOW_WINDOW_US = 60_000_000;
 /** A donor that alone delivers less per window is slow, and is replaced if there is another. */
 const SLOW_WINDOW_BYTES = 32 * MIB;

@@ -7,6 +7,7 @@ import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Storage } from "../../storage/base/contract.ts";
+import { type Collector, collected } from "../archive/collected.ts";
 import { KEYS_END } from "../archive/image-builder.ts";
 import type { ServiceFactory } from "../service/contract.ts";
 import { Executor, type ExecutorOptions, foundingOf } from "../service/executor.ts";
@@ -21,6 +22,7 @@ export interface LoadOptions {
   readonly service: ServiceFactory;
   readonly levelNewest?: number | undefined;
   readonly clientLimits?: ExecutorOptions["limits"];
+  readonly garbage?: Collector | undefined;
   readonly heap?: Pick<Heap, "require" | "cacheBytesMax"> | undefined;
   /** For the trees: is told of the stored changes, and of all later ones. */
   readonly listener?: ChangeListener | undefined;
@@ -102,13 +104,13 @@ async function loadedWhole(options: LoadOptions, executor: Executor): Promise<Ex
 }
 
 async function load(
-  { storage: { state }, heap }: LoadOptions,
+  { storage: { state }, heap, garbage }: LoadOptions,
   executor: Executor,
   ranges: readonly { from: string; to: string }[],
 ): Promise<void> {
   const strays: string[] = [];
   // A snapshot reads the tables without LevelDB, in half the CPU time and without leaving memory behind.
-  const snapshot = await state.snapshot();
+  const snapshot = collected(await state.snapshot(), garbage);
   try {
     for (const range of ranges) {
       // A deleted entry can reappear on the disk (decision 050). Such a *stray* is not loaded, but deleted again.

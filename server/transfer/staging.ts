@@ -19,6 +19,7 @@ import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import type { StagedChunk, StagedState, StateSnapshot, StateStore, Storage } from "../../storage/base/contract.ts";
+import { type Collector, collected } from "../archive/collected.ts";
 import { ImageBuilder, KEYS_END } from "../archive/image-builder.ts";
 import { Slices } from "../archive/pause.ts";
 import type { Views } from "../membership/views.ts";
@@ -42,6 +43,7 @@ export interface StagingOptions {
   readonly clientLimits?: ExecutorOptions["limits"];
   /** Throws if the heap is too small for the keys loaded so far. */
   readonly fits?: (() => void) | undefined;
+  readonly garbage?: Collector | undefined;
   readonly clock: Clock;
 }
 
@@ -129,7 +131,7 @@ export class Staging {
   async #load(state: StateStore, executor: Executor): Promise<StagingReport | null> {
     if (this.#loaded) return { type: "completed" };
     // LevelDB itself would keep each table that it reads mapped into memory.
-    const snapshot = await state.snapshot();
+    const snapshot = collected(await state.snapshot(), this.#options.garbage);
     try {
       for await (const chunk of snapshot.chunks({ from: "", to: KEYS_END })) {
         try {
@@ -211,7 +213,7 @@ export class Staging {
     const { crypto, views, clock } = this.#options;
     this.#builder = new ImageBuilder({ crypto, view: views.chain.genesis, clock, busy: () => false });
     try {
-      return await this.#builder.rootOfState(snapshot);
+      return await this.#builder.rootOfState(collected(snapshot, this.#options.garbage));
     } finally {
       this.#builder = null;
       await snapshot.close();

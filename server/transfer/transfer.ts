@@ -39,6 +39,7 @@ export interface TransferParts {
   /** Throws if the heap is too small for the keys loaded so far. */
   readonly fits?: (() => void) | undefined;
   readonly bandwidthMbitMin?: number | undefined;
+  readonly garbage?: StagingOptions["garbage"];
   readonly clock: Clock;
   readonly verifier: Verifier;
   readonly logger: DriverLogger;
@@ -72,12 +73,11 @@ export class Transfer {
 
   constructor(parts: TransferParts) {
     this.#parts = parts;
-    const { cluster, views, self, crypto, storage, service, clock, levelNewest, clientLimits, fits } = parts;
+    const { cluster, views, self, crypto, clock, bandwidthMbitMin } = parts;
     const { genesis } = views.chain;
     const viewAt = (instance: number): View => views.chain.at(instance);
-    const { bandwidthMbitMin } = parts;
     this.#pure = new StateTransfer({ view: cluster.view, viewAt, genesis, self, crypto, bandwidthMbitMin });
-    this.#staging = new Staging({ crypto, cluster, views, storage, service, clock, levelNewest, clientLimits, fits });
+    this.#staging = new Staging(parts);
     this.#startedMs = clock.wallMs();
   }
 

@@ -1,0 +1,22 @@
+/** Frees the buffers of a scan while they are young. V8 alone would keep about 100 MiB of them, and then collect everything. */
+import type { Garbage } from "../../files/garbage.ts";
+import type { StateSnapshot } from "../../storage/base/contract.ts";
+
+/** `Garbage.read` expects each byte in several buffers, but a scan has one. */
+const WEIGHT = 1 / 2;
+
+export type Collector = Pick<Garbage, "read">;
+
+export function collected(snapshot: StateSnapshot, garbage: Collector | undefined): StateSnapshot {
+  if (!garbage) return snapshot;
+  return {
+    applied: snapshot.applied,
+    async *chunks(range) {
+      for await (const chunk of snapshot.chunks(range)) {
+        yield chunk;
+        garbage.read(WEIGHT * chunk.reduce((sum, [, value]) => sum + value.length, 0));
+      }
+    },
+    close: () => snapshot.close(),
+  };
+}
