@@ -12,7 +12,7 @@ import type { Ordering } from "../ordering/ordering.ts";
 import type { WakeTime } from "../ordering/wake-time.ts";
 import { costOf } from "../queue/client-queue.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { diskAllowanceUs, type Period, transferOf } from "../state/allowance.ts";
+import { congestedTransferOf, diskAllowanceUs, type Period } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
@@ -94,7 +94,7 @@ export class LeaderWatch implements Listener {
   get #transfer(): Period | null {
     const { ordering, regency } = this.#parts;
     const { running, previous } = ordering.chain;
-    const transfer = transferOf(this.#context, running.ballot);
+    const transfer = congestedTransferOf(this.#context, running);
     if (running.instance > (regency.syncInstance ?? running.instance) + 1 || regency.number === 0) return transfer;
     const batches = [...running.candidates.values(), ...(previous?.candidates.values() ?? [])];
     const bytes = Math.max(0, ...batches.map((candidate) => candidate.bytes.length));

@@ -293,7 +293,8 @@ export class Ordering implements Listener {
   onProgress(from: ReplicaId, { type, bytes }: Progress): void {
     const { ballot } = this.#running;
     if (from !== this.acting || ballot.proposal || (type !== "PROPOSE" && type !== "SYNC")) return;
-    ballot.arrival ??= { sinceUs: this.#context.nowUs, bytes: 0 };
+    ballot.arrival ??= { sinceUs: this.#context.nowUs, lastUs: 0, bytes: 0 };
+    ballot.arrival.lastUs = this.#context.nowUs;
     ballot.arrival.bytes += bytes;
   }
 

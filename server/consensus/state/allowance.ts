@@ -5,6 +5,7 @@
  * Invariant: it depends only on bytes that have arrived and on this replica's own disk, never on a claim.
  */
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
+import { leaderOf } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "./context.ts";
 import type { Ballot, Candidate, RunningInstance } from "./running-instance.ts";
 
@@ -30,7 +31,20 @@ export function transferOf({ arrivals }: CoreContext, { arrival, proposal }: Bal
   return { fromUs, untilUs: fromUs + (bytes > PACKET_BYTES ? arrivals.transferUs(bytes) : 0) };
 }
 
-export function proposedBytes({ bytes }: Candidate, envelopes: readonly Uint8Array[]): number {
+/**
+ * Like `transferOf`, but also while pieces keep arriving: clients may take most of this site's downlink. A faulty leader
+ * gains nothing from that, since it could as well send the largest batch. A leader leaves the verdict to its followers.
+ */
+export function congestedTransferOf(context: CoreContext, { ballot, instance }: RunningInstance): Period | null {
+  const period = transferOf(context, ballot);
+  if (!period || period.untilUs === period.fromUs) return period;
+  const { view, self, nowUs, arrivals } = context;
+  const lastUs = leaderOf(view, ballot.regency, instance) === self ? nowUs : (ballot.arrival?.lastUs ?? 0);
+  const { fromUs, untilUs } = period;
+  return { fromUs, untilUs: Math.min(Math.max(untilUs, lastUs), fromUs + arrivals.transferUsMax) };
+}
+
+function proposedBytes({ bytes }: Candidate, envelopes: readonly Uint8Array[]): number {
   return envelopes.reduce((sum, { length }) => sum + length, bytes.length);
 }
 
@@ -39,13 +53,15 @@ export function overlapUs(period: Period | null, fromUs: number, untilUs: number
 }
 
 /** For an instance that is decided now. A batch with no room for another request may take T, whatever its size. */
-export function excusedUs(context: CoreContext, { ballot, sinceUs }: RunningInstance, decided: Candidate): number {
+export function excusedUs(context: CoreContext, running: RunningInstance, decided: Candidate): number {
+  const { ballot, sinceUs } = running;
   const { nowUs, options, arrivals } = context;
   const { requests } = decided.batch;
   const [first] = requests;
   const fill = first && standsAlone(first) ? 1 : Math.min(1, requests.length / options.batchRequestsMax);
   const bytes = proposedBytes(decided, ballot.proposal?.envelopes ?? []);
-  const allowedUs = arrivals.transferUs(bytes) + fill * options.requestTimeoutMs * 1_000;
+  const transferUs = Math.max(arrivals.transferUs(bytes), overlapUs(congestedTransferOf(context, running), 0, nowUs));
+  const allowedUs = transferUs + fill * options.requestTimeoutMs * 1_000;
   const tookUs = nowUs - (ballot.arrival?.sinceUs ?? ballot.proposal?.sinceUs ?? sinceUs);
   return Math.min(nowUs - sinceUs, Math.min(tookUs, allowedUs) + diskAllowanceUs(context));
 }

@@ -16,6 +16,7 @@ const GAP_US = 250_000;
 export class Arrivals {
   /** At the minimum rate of a link. */
   readonly usPerByte: number;
+  readonly transferUsMax: number;
   readonly #clock: { readonly nowUs: number };
   /** When the next piece is due. */
   readonly #dueUs = new Map<ReplicaId, Partial<Record<BulkType, number>>>();
@@ -23,19 +24,16 @@ export class Arrivals {
   constructor(clock: { readonly nowUs: number }, bytesPerSMin: number) {
     this.#clock = clock;
     this.usPerByte = 1_000_000 / bytesPerSMin;
+    this.transferUsMax = REQUEST_BYTES_MAX * this.usPerByte;
   }
 
   /** The time allowed for a message. On a link this slow, a correct leader's batch has at most one large request. */
   transferUs(bytes: number): number {
-    return Math.min(bytes, REQUEST_BYTES_MAX) * this.usPerByte;
+    return Math.min(this.transferUsMax, bytes * this.usPerByte);
   }
 
-  progressed(from: ReplicaId, { type, bytes }: Progress): void {
-    if (type === null) return;
-    const { nowUs } = this.#clock;
-    const dueUs = this.#of(from);
-    const earnedUs = Math.max(dueUs[type] ?? 0, nowUs + GAP_US) + this.transferUs(bytes);
-    dueUs[type] = Math.min(earnedUs, nowUs + PAUSE_US);
+  progressed(from: ReplicaId, { type }: Progress): void {
+    if (type !== null) this.#of(from)[type] = this.#clock.nowUs + PAUSE_US;
   }
 
   /** Another message of this type may be queued behind the one that has arrived. */
@@ -46,7 +44,7 @@ export class Arrivals {
   /** Whether a wait for such a message, which began at `sinceUs`, should continue. */
   delivers(from: ReplicaId, type: BulkType, sinceUs: number): boolean {
     const { nowUs } = this.#clock;
-    return nowUs < (this.#dueUs.get(from)?.[type] ?? 0) && nowUs - sinceUs < this.transferUs(REQUEST_BYTES_MAX);
+    return nowUs < (this.#dueUs.get(from)?.[type] ?? 0) && nowUs - sinceUs < this.transferUsMax;
   }
 
   #of(from: ReplicaId): Partial<Record<BulkType, number>> {

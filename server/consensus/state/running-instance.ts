@@ -52,7 +52,7 @@ export class Ballot {
   readonly accepts = new VoteBox();
   proposal: Proposal | null = null;
   /** The pieces that came from the leader before the proposal was complete. */
-  arrival: { readonly sinceUs: number; bytes: number } | null = null;
+  arrival: { readonly sinceUs: number; lastUs: number; bytes: number } | null = null;
   executionUs = 0;
   /** The leader proposed an invalid batch, so its further proposals are ignored. */
   refused = false;
