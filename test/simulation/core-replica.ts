@@ -188,6 +188,7 @@ export function boot(options: BootOptions): SimulatedReplica {
       wantsFirstBatch: options.wantsFirstBatch ?? false,
       executedMs: () => executedAt.timestampMs,
       foundingUpgrades,
+      links: () => ({ knows: () => true, queuedBytes: () => 0 }),
       options: {
         batchRequestsMax: 8,
         batchBytesMax: 1_000_000,

@@ -62,6 +62,5 @@ export function excusedUs(context: CoreContext, running: RunningInstance, decide
   const bytes = proposedBytes(decided, ballot.proposal?.envelopes ?? []);
   const transferUs = Math.max(arrivals.transferUs(bytes), overlapUs(congestedTransferOf(context, running), 0, nowUs));
   const allowedUs = transferUs + fill * options.requestTimeoutMs * 1_000;
-  const tookUs = nowUs - (ballot.arrival?.sinceUs ?? ballot.proposal?.sinceUs ?? sinceUs);
-  return Math.min(nowUs - sinceUs, Math.min(tookUs, allowedUs) + diskAllowanceUs(context));
+  return Math.min(nowUs - sinceUs, allowedUs + diskAllowanceUs(context));
 }

@@ -1,10 +1,11 @@
 /** What FORWARDs do to the leader's queue (protocol section 5, "Timer", and section 8, "Urgent requests"). */
-import { expect, it } from "vitest";
+import { describe, expect, it } from "vitest";
 import {
   FORWARDED_BYTES_PER_CLIENT_MAX,
   PENDING_PER_CLIENT_MAX,
   SESSION_WINDOW,
 } from "../../../../protocol/base/limits.ts";
+import type { MessageFor } from "../../../../protocol/ordering/message-routes.ts";
 import {
   decodeRequest,
   encodeEnvelope,
@@ -13,6 +14,7 @@ import {
   type Request,
 } from "../../../../protocol/ordering/request.ts";
 import { encodeSpaceReport, LOW_DISK } from "../../../../protocol/ordering/space-report.ts";
+import type { Input } from "../../../../server/consensus/state/contract.ts";
 import { CoreCluster } from "../../../simulation/core-cluster.ts";
 import { CLIENT, CLUSTER, type SimulatedReplica } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
@@ -119,4 +121,72 @@ it("the leader has T for an old request that others have only just forwarded", (
   expect(core.state.wantedRegency).toBe(0);
   cluster.tick(0.1 * T_US);
   expect(core.state.wantedRegency).toBe(1);
+});
+
+describe("a large request", () => {
+  const LARGE = requestOf(1, { commands: [new Uint8Array(10_000)] });
+  const about = { view: 0, regency: 0, digests: [LARGE.digest] };
+  const ANNOUNCE = { type: "ANNOUNCE", ...about, decided: 0, echo: false } as const;
+  const FETCH = { type: "FETCH_REQUESTS", ...about } as const;
+
+  /** Its methods return what the replica sends about requests. */
+  function watched(id: number) {
+    const replica = replicaOf(id);
+    const step = (input: Input): string[] =>
+      replica.core.step(input).flatMap((effect) => {
+        if (!("message" in effect) || !/FORWARD|ANNOUNCE|FETCH_REQUESTS/.test(effect.message.type)) return [];
+        return `${effect.message.type} to ${"to" in effect ? effect.to : "all"}`;
+      });
+    return {
+      ...replica,
+      step,
+      hear: (from: number, message: MessageFor<"core">) => step({ type: "message", from, message }),
+      at: (us: number) => step({ type: "tick", nowUs: replica.cluster.nowUs + us, wallMs: replica.core.time.nowMs }),
+    };
+  }
+
+  it("is announced when it is late, and then sent once to a member that asks", () => {
+    const { send, at, hear } = watched(1);
+    send(LARGE);
+    expect(hear(0, FETCH)).toEqual([]);
+    expect(at(T_US)).toEqual(["ANNOUNCE to 0", "ANNOUNCE to 2", "ANNOUNCE to 3"]);
+    expect([hear(0, FETCH), hear(0, FETCH)]).toEqual([["FORWARD to 0"], []]);
+  });
+
+  it("becomes urgent by announcements, without being fetched", () => {
+    const { send, hear, queue } = watched(1);
+    send(LARGE);
+    expect([hear(2, ANNOUNCE), hear(3, ANNOUNCE)]).toEqual([[], []]);
+    expect(queue.find(LARGE.key)?.urgentUs).toEqual(expect.any(Number));
+  });
+
+  it.each([
+    ["the leader", 0, ["FETCH_REQUESTS to 2"]],
+    ["no follower", 1, []],
+  ])("is requested from a second member by %s while the first one trickles", (_, id, second) => {
+    const { hear, at, step, forward, queue } = watched(id);
+    expect([hear(3, ANNOUNCE), hear(2, ANNOUNCE)]).toEqual([["FETCH_REQUESTS to 3"], []]);
+    step({ type: "progress", from: 3, progress: { type: "FORWARD", bytes: 1 } });
+    expect(at(T_US / 4)).toEqual(second);
+    forward(LARGE, [2]);
+    expect(queue.find(LARGE.key)?.holders).toEqual(new Set([2, 3]));
+  });
+
+  it("is fetched from the leader only if that is cautious", () => {
+    const { hear, at } = watched(1);
+    expect(hear(0, ANNOUNCE)).toEqual([]);
+    hear(0, { type: "ASK", view: 0, regency: 0 });
+    expect(at(T_US / 4)).toEqual(["FETCH_REQUESTS to 0"]);
+  });
+
+  it("is echoed by digest once it is decided, and an echo gets no answer", () => {
+    const { cluster, send, hear, core } = watched(0);
+    send(LARGE);
+    cluster.settle();
+    expect(core.lastDecided).toBe(1);
+    expect(hear(2, ANNOUNCE)).toEqual(["ANNOUNCE to 2"]);
+    expect(hear(2, { ...ANNOUNCE, echo: true })).toEqual([]);
+    // A member that has seen that decision holds a new copy, which execution may not have settled.
+    expect(hear(2, { ...ANNOUNCE, decided: 1 })).toEqual(["FETCH_REQUESTS to 2"]);
+  });
 });

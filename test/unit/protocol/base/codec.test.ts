@@ -108,6 +108,14 @@ const messages: fc.Arbitrary<Message> = fc.oneof(
   }),
   fc.record({ type: fc.constant("ROOT" as const), ...place, instance: whole, root: digest, signature }),
   fc.record({ type: fc.constant("REPLY_MACS" as const), ...place, instance: whole, macs: bytes(80) }),
+  fc.record({
+    type: fc.constant("ANNOUNCE" as const),
+    ...place,
+    decided: whole,
+    echo: fc.boolean(),
+    digests: fc.array(digest),
+  }),
+  fc.record({ type: fc.constant("FETCH_REQUESTS" as const), ...place, digests: fc.array(digest) }),
   fc.record({ type: fc.constant("HEALTH" as const), ...place, votes: fc.boolean(), genesis: small }),
   fc.record({ type: fc.constant("TIMING" as const), ...place, nonce: small, echo: fc.boolean() }),
 );

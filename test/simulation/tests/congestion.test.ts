@@ -1,0 +1,77 @@
+/** Slow links, slow disks and backlogs cause backpressure, not leader changes (protocol section 5, "Slow links and disks"). */
+import { describe, expect, it } from "vitest";
+import type { Machine } from "../machine.ts";
+import { type CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { type Congestion, congested } from "../service/congestion.ts";
+
+const SLOW = { mbit: 5, rttMs: 10, valueBytes: 700_000, bystanderTimeoutMs: 20_000 };
+const CALM = { leaderChanges: 0, errors: {}, bystander: { failed: 0 } };
+
+describe("a correct leader stays", () => {
+  it.each<[string, Congestion, number]>([
+    ["one writer of large values", { mbit: 20, valueBytes: 700_000, seconds: 6 }, 0.8],
+    ["the same in crash mode", { mode: "cft", replicas: 3, mbit: 10, valueBytes: 500_000, seconds: 6 }, 0.75],
+    ["many writers", { mbit: 10, valueBytes: 100_000, writers: 20, seconds: 5 }, 0.8],
+    ["leaders in turn", { ...SLOW, rotation: 4, writers: 2 }, 0.6],
+    ["a lease and instances of several seconds", { ...SLOW, writers: 2, lease: true }, 0.7],
+  ])("and fills its link with %s", async (_, load, share) => {
+    const outcome = await congested(load);
+    expect(outcome).toMatchObject(CALM);
+    expect(outcome.suspicions).toEqual({});
+    expect(outcome.share).toBeGreaterThan(share);
+    expect(outcome.amplification).toBeLessThan(1.1);
+  });
+
+  it.each<[string, Congestion]>([
+    ["syncs of 2.5 s", { ...SLOW, valueBytes: 100, syncMs: 2_500, lease: true }],
+    [
+      "a slow member in every quorum",
+      { ...SLOW, mbit: 50, siteMbit: { 1: 4 }, stopped: 2, valueBytes: 1_400_000, seconds: 4 },
+    ],
+    ["a writer that cannot reach it", { ...SLOW, detour: true, seconds: 1 }],
+    [
+      "a backlog of 20 s in bytes",
+      { ...SLOW, valueBytes: 100, rttMs: 100, seconds: 1, crowd: { clients: 6, valueBytes: 700_000 } },
+    ],
+    [
+      "a backlog of 20 s in batches",
+      {
+        ...SLOW,
+        valueBytes: 100,
+        rttMs: 250,
+        consensus: { batchRequestsMax: 1 },
+        crowd: { clients: 60, valueBytes: 600 },
+        bystanderTimeoutMs: 60_000,
+      },
+    ],
+  ])("with %s", async (_, load) => {
+    const outcome = await congested(load);
+    expect(outcome).toMatchObject(CALM);
+    expect(outcome.suspicions).toEqual({});
+  });
+});
+
+describe("a leader in the middle of a large proposal", () => {
+  const cutOff = (world: CalmWorld) =>
+    world.network.block(
+      [1, 2, 3].map((other) => [0, other] as const),
+      60 * SECOND_US,
+    );
+  it.each<[string, number, (world: CalmWorld) => void]>([
+    ["crashes", 2.3, (world) => (world.machines[0] as Machine).crash({ keep: "all", linger: false })],
+    ["is cut off", 2.3, cutOff],
+    ["trickles", 15, (world) => world.network.bandwidth.limit(0, 0.4, 5)],
+  ])("that %s is replaced once, within %d s", async (_, seconds, fault) => {
+    let regency = 0;
+    const onLoad = async (world: CalmWorld): Promise<void> => {
+      await world.scheduler.sleep(1.5 * SECOND_US);
+      expect(world.links.queuedBytes(0, 1)).toBeGreaterThan(500_000);
+      fault(world);
+      await world.scheduler.sleep(seconds * SECOND_US);
+      regency = world.highestRegency;
+    };
+    const outcome = await congested({ ...SLOW, seconds: seconds + 2, onLoad });
+    expect(regency).toBe(1);
+    expect(outcome).toMatchObject({ ...CALM, leaderChanges: 1 });
+  });
+});

@@ -1,0 +1,170 @@
+/** Flow control (protocol section 2), between two ends whose wire the test moves by hand. */
+import { describe, expect, it } from "vitest";
+import { sameBytes } from "../../../../protocol/base/bytes.ts";
+import { LINK_QUEUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import { encodeMessage } from "../../../../protocol/ordering/messages.ts";
+import { MESSAGE_BYTES_MAX } from "../../../../server/network/links/frames.ts";
+import { PacedLinks } from "../../../../server/network/links/paced-links.ts";
+import { encodeRecord } from "../../../../server/network/links/pieces.ts";
+import { SendWindow } from "../../../../server/network/links/send-window.ts";
+import { randomBytes } from "../../../support/random.ts";
+
+const PLACE = { view: 0, regency: 0 };
+const BODY = randomBytes(300_000);
+const VOTE = encodeMessage({ type: "ASK", ...PLACE });
+const CHUNK = encodeMessage({ type: "CHUNK", ...PLACE, instance: 1, root: "r".repeat(32), index: 0, chunk: BODY });
+const propose = (instance: number, batch: Uint8Array = BODY) =>
+  encodeMessage({ type: "PROPOSE", ...PLACE, instance, batch, envelopes: [] });
+
+function pair({ pieces } = { pieces: true }) {
+  const clock = { us: 0, nowUs: () => clock.us, defer: () => undefined };
+  const end = () => {
+    const seen = {
+      wire: [] as Uint8Array[],
+      messages: [] as Uint8Array[],
+      faults: [] as string[],
+      progress: [] as unknown[],
+    };
+    const nothing = () => undefined;
+    const links = new PacedLinks(
+      {
+        onMessage: (_, payload) => seen.messages.push(payload),
+        onProgress: (_, { type }) => seen.progress.push(type),
+        onConnected: nothing,
+        onDisconnected: nothing,
+        onFault: nothing,
+      },
+      clock,
+    ).over({
+      send: (_, payload) => seen.wire.push(payload),
+      flush: nothing,
+      punish: (_, code) => seen.faults.push(code),
+      connected: () => [0],
+      knows: (_, feature) => pieces || feature !== "PIECES",
+      requireEncryption: nothing,
+      queuedBytes: () => 0,
+      close: async () => undefined,
+    });
+    links.events.onConnected(0);
+    return { links, ...seen };
+  };
+  const [a, b] = [end(), end()];
+  const deliver = () => {
+    while (a.wire.length > 0) {
+      for (const payload of a.wire.splice(0)) b.links.events.onMessage(0, payload);
+      b.links.flush();
+      for (const payload of b.wire.splice(0)) a.links.events.onMessage(0, payload);
+    }
+  };
+  /** The positions in `sent` of what arrives. */
+  const order = (sent: Uint8Array[], before = () => {}) => {
+    for (const payload of sent) a.links.send(0, payload);
+    before();
+    deliver();
+    return b.messages.splice(0).map((message) => sent.findIndex((payload) => sameBytes(payload, message)));
+  };
+  return { a, b, clock, deliver, order };
+}
+
+describe("paced links", () => {
+  it("let a vote overtake large messages, and a proposal overtake a chunk", () => {
+    const { order, a, b } = pair();
+    expect(order([CHUNK, propose(1, BODY.subarray(0, 20_000)), propose(2), VOTE])).toEqual([3, 1, 0, 2]);
+    expect(new Set(b.progress)).toEqual(new Set(["CHUNK", "PROPOSE"]));
+    expect(a.links.queuedBytes(0)).toBe(0);
+    expect(a.links.traffic(0).sentBytes).toBe(b.links.traffic(0).receivedBytes);
+  });
+
+  it("drop a copy only while the original is in flight", () => {
+    const { order } = pair();
+    const otherEnd = propose(1, Buffer.concat([BODY.subarray(0, -1), Uint8Array.of(~(BODY.at(-1) ?? 0))]));
+    expect(order([propose(1), propose(1), otherEnd])).toEqual([0, 2]);
+    expect(order([propose(1)])).toEqual([0]);
+  });
+
+  it("start afresh on a new connection", () => {
+    const { order, a, b } = pair();
+    a.links.send(0, CHUNK);
+    for (const payload of a.wire.splice(0).slice(0, 3)) b.links.events.onMessage(0, payload);
+    for (const { links } of [a, b]) {
+      links.events.onDisconnected(0);
+      links.events.onConnected(0);
+    }
+    expect(order([CHUNK])).toEqual([0]);
+  });
+
+  it("send whole messages in order to an earlier release", () => {
+    expect(pair({ pieces: false }).order([CHUNK, VOTE])).toEqual([0, 1]);
+  });
+
+  it("drop proposals that have waited for 10 s, but not the last two", () => {
+    const { order, clock } = pair();
+    const proposals = [1, 2, 3, 4, 5].map((instance) => propose(instance));
+    expect(
+      order(proposals, () => {
+        clock.us += 10_000_000;
+      }),
+    ).toEqual([0, 3, 4]);
+  });
+
+  it("throttle only batches, until the limit is lifted", () => {
+    const { order, a, b, deliver } = pair();
+    a.links.throttle(0, 20_000);
+    expect(order([propose(1), CHUNK])).toEqual([1]);
+    a.links.throttle(0, null);
+    deliver();
+    expect(b.messages).toHaveLength(1);
+  });
+
+  it("close the link to a peer that acknowledges nothing", () => {
+    const { a } = pair();
+    for (let at = 0; at * BODY.length <= LINK_QUEUE_BYTES_MAX; at++) a.links.send(0, propose(at));
+    expect(a.faults).toEqual(["LINK_QUEUE"]);
+  });
+
+  const header = (size: number) => encodeRecord({ type: "piece", lane: 1, size });
+  const start = CHUNK.subarray(0, 100);
+  it.each([
+    ["acknowledges what was not sent", [encodeRecord({ type: "acknowledgement", count: 1 })]],
+    ["announces too large a message", [header(MESSAGE_BYTES_MAX + 1)]],
+    ["sends a truncated record", [header(1).subarray(0, 3)]],
+    ["sends more than it announced", [header(150), start, header(150), start]],
+    ["changes the size", [header(300), start, header(200), start]],
+    ["sends an empty piece", [header(300), start, header(300), new Uint8Array()]],
+    ["sends a vote in pieces", [header(300), VOTE]],
+  ])("close the link to a peer that %s", (_, payloads) => {
+    const { b } = pair();
+    for (const payload of payloads) b.links.events.onMessage(0, payload);
+    expect(b).toMatchObject({ faults: ["LINK_LENGTH"], messages: [] });
+  });
+});
+
+describe("the send window", () => {
+  it.each([
+    [1, 1],
+    [20, 1],
+    [20, 200],
+    [1_000, 100],
+  ])(
+    "fills %d Mbit/s at a round trip of %d ms with a short queue, also after the link was ten times faster",
+    (mbit, roundTripMs) => {
+      const window = new SendWindow();
+      const acknowledgements: number[] = [];
+      let [nowUs, freeUs, sent, queuedUs] = [0, 0, 0, 0];
+      while (nowUs < 45e6) {
+        for (let bytes = window.room(nowUs); bytes > 0; bytes = window.room(nowUs)) {
+          window.sent(bytes, nowUs);
+          freeUs = Math.max(freeUs, nowUs) + (bytes * 8) / (nowUs < 3e6 ? 10 * mbit : mbit);
+          acknowledgements.push(freeUs + roundTripMs * 1_000);
+          if (nowUs < 15e6) continue;
+          sent += bytes;
+          queuedUs = Math.max(queuedUs, freeUs - nowUs);
+        }
+        nowUs = acknowledgements.shift() ?? Number.NaN;
+        window.acknowledged(nowUs);
+      }
+      expect((sent * 8) / 30e6 / mbit).toBeGreaterThan(0.95);
+      expect(queuedUs / 1_000).toBeLessThan(300 + roundTripMs);
+    },
+  );
+});
