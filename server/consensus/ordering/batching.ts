@@ -13,9 +13,9 @@ import { DOUBT_SHARE } from "../queue/lateness.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { ConsensusOptions } from "../state/contract.ts";
 import { lowerMedian } from "../state/median.ts";
+import { type Capacity, UNLIMITED } from "./capacity.ts";
 import { ClosedLoop } from "./closed-loop.ts";
 import { Distance } from "./distance.ts";
-import { type LinkCapacity, UNLIMITED } from "./link-capacity.ts";
 
 /** The longest wait, in durations of the last instance. It grows by a step with a full batch, and shrinks otherwise. */
 const WAIT_INSTANCES_MIN = 2;
@@ -33,13 +33,16 @@ const URGENT_SHARE_IN_TURNS = 1 / 4;
 const BATCH_WINDOWS = 3;
 /** Over distance, the clients may together fill so many windows, even if some of them send little. */
 const SHARED_WINDOWS = 2;
+/** With slower syncs, a client that just misses a batch waits twice as long. So the leader waits for this part of a sync. */
+const SLOW_SYNC_US = 500_000;
+const SYNC_WAIT_SHARE = 1 / 10;
 
 type Place = Pick<Batch, "instance" | "timestampMs" | "elapsedMs">;
 
 export class Batching {
   readonly distance: Distance;
   readonly #queue: RequestQueue;
-  readonly #links: LinkCapacity;
+  readonly #capacity: Capacity;
   /** A closed loop that exceeds the window is limited by bandwidth, so a wait for it would leave the links idle. */
   readonly #loopLimits: { readonly batchRequestsMax: number; batchBytesMax: number };
   readonly #founding: Founding;
@@ -66,9 +69,9 @@ export class Batching {
     options: ConsensusOptions,
     rotation: number,
     founding = new Founding([], 0),
-    links = UNLIMITED,
+    capacity = UNLIMITED,
   ) {
-    this.#links = links;
+    this.#capacity = capacity;
     this.distance = new Distance(options.farUs);
     this.#queue = queue;
     this.#returning = new Returning(queue);
@@ -110,7 +113,8 @@ export class Batching {
 
   /** Early proposals make more instances, and would split a closed loop into three groups. */
   get wantsEarly(): boolean {
-    return this.distance.far && this.#closedLoop?.suspected === false && !this.#links.congested();
+    const helps = this.distance.far && this.#closedLoop?.suspected === false;
+    return helps && !this.#capacity.congested() && this.#capacity.syncUs() < SLOW_SYNC_US;
   }
 
   /** When to propose: 0 means now, null that there is nothing. */
@@ -118,10 +122,14 @@ export class Batching {
     if (this.#founding.waits) return 0;
     const readyUs = this.#queue.readyUs(nowUs, sinceUs + this.#debtorWaitUs(level));
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
-    const waitedUs = nowUs - sinceUs;
-    const untilUs =
-      sinceUs + (this.distance.far ? this.#waitForLoopUs(waitedUs) : this.#waitForMostUs({ nowUs, waitedUs }));
+    const untilUs = sinceUs + this.#waitUs(nowUs, nowUs - sinceUs);
     return nowUs < untilUs ? untilUs : 0;
+  }
+
+  #waitUs(nowUs: number, waitedUs: number): number {
+    const syncUs = Math.min(this.#capacity.syncUs(), this.#instanceUs);
+    if (syncUs >= SLOW_SYNC_US) return this.#returning.back(nowUs) ? 0 : syncUs * SYNC_WAIT_SHARE;
+    return this.distance.far ? this.#waitForLoopUs(waitedUs) : this.#waitForMostUs({ nowUs, waitedUs });
   }
 
   /**
@@ -183,7 +191,7 @@ export class Batching {
     this.#emptyWanted = false;
     const first = this.#founding.take(at);
     if (first) return first;
-    const windowBytes = this.#links.windowBytes();
+    const windowBytes = this.#capacity.windowBytes();
     this.#loopLimits.batchBytesMax = Math.min(this.#options.batchBytesMax, windowBytes);
     const entries = this.#queue.take({
       requestsMax: this.#options.batchRequestsMax,

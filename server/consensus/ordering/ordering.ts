@@ -38,10 +38,10 @@ import { synchronizerOf } from "../state/selection.ts";
 import type { VoteBox } from "../state/votes.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import { Batching, Founding, type Taken } from "./batching.ts";
+import { type Capacity, capacityOf } from "./capacity.ts";
 import { Chain } from "./chain.ts";
 import { Equivocations } from "./equivocations.ts";
 import { FutureMessages, type OrderingMessage } from "./future-messages.ts";
-import { type LinkCapacity, linkCapacity } from "./link-capacity.ts";
 import { OwnMessages } from "./own-messages.ts";
 import { Permission } from "./permission.ts";
 import {
@@ -69,7 +69,7 @@ export class Ordering implements Listener {
   readonly #suspicion: Suspicion;
   readonly #future = new FutureMessages();
   readonly #batching: Batching;
-  readonly #links: LinkCapacity;
+  readonly #capacity: Capacity;
   readonly #quorumFirst: QuorumFirst;
   readonly #viewEnd: ViewEnd;
   readonly #own: OwnMessages;
@@ -96,8 +96,8 @@ export class Ordering implements Listener {
     this.#suspicion = suspicion;
     this.#equivocations = new Equivocations(context);
     const founding = new Founding(context.foundingUpgrades, context.view.n);
-    this.#links = linkCapacity(context);
-    this.#batching = new Batching(queue, context.options, context.view.rotation, founding, this.#links);
+    this.#capacity = capacityOf(context);
+    this.#batching = new Batching(queue, context.options, context.view.rotation, founding, this.#capacity);
     const progress = () => this.progress();
     this.#viewEnd = new ViewEnd(context, progress);
     this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {
@@ -534,7 +534,7 @@ export class Ordering implements Listener {
     const candidate = this.chain.hold(batch, requests);
     assert(!isRejection(candidate), "a proposal of our own is malformed");
     ballot.proposal = unquestioned(this.#context, message, candidate);
-    if (this.#queue.waiting === 0) this.#quorumFirst.proposing(batch.length, this.#links.windowBytes());
+    if (this.#queue.waiting === 0) this.#quorumFirst.proposing(batch.length, this.#capacity.windowBytes());
     this.#context.broadcast(message);
     this.progress();
   }

@@ -45,11 +45,16 @@ export class SendWindow {
   room(nowUs: number): number {
     const drains = this.#inFlightBytes > 0 && nowUs - this.#probedUs > 2 * ROUND_TRIP_KEPT_US;
     if (drains || this.#inFlightBytes >= this.#bytes) return 0;
+    if (this.#probes(nowUs)) return PIECE_BYTES_MIN;
     return Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES_MIN, Math.floor(this.#bytes / PIECES_PER_WINDOW)));
   }
 
+  #probes(nowUs: number): boolean {
+    return this.#inFlightBytes === 0 && nowUs - this.#probedUs > ROUND_TRIP_KEPT_US;
+  }
+
   sent(bytes: number, nowUs: number): void {
-    const probes = this.#inFlightBytes === 0 && nowUs - this.#probedUs > ROUND_TRIP_KEPT_US;
+    const probes = this.#probes(nowUs);
     if (probes) this.#probedUs = nowUs;
     this.#inFlightBytes += bytes;
     this.#inFlight.push({ bytes, inFlightBytes: this.#inFlightBytes, sentUs: nowUs, probes });

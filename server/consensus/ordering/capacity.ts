@@ -1,20 +1,25 @@
 /**
- * What the leader's links to a quorum carry (protocol section 4, "Limited bandwidth").
+ * What the leader's disk, and its links to a quorum, can carry (protocol section 4, "Limited bandwidth").
  *
  * Invariant: no f members can make batches smaller than the links to the correct members do.
  */
 import type { CoreContext } from "../state/context.ts";
 
-export interface LinkCapacity {
+export interface Capacity {
   /** About 100 ms plus one and a half round trips (server/network/links/send-window.ts). */
   windowBytes(): number;
   /** Too few links could begin to send another batch at once. */
   congested(): boolean;
+  syncUs(): number;
 }
 
-export const UNLIMITED: LinkCapacity = { windowBytes: () => Number.POSITIVE_INFINITY, congested: () => false };
+export const UNLIMITED: Capacity = {
+  windowBytes: () => Number.POSITIVE_INFINITY,
+  congested: () => false,
+  syncUs: () => 0,
+};
 
-export function linkCapacity(context: CoreContext): LinkCapacity {
+export function capacityOf(context: CoreContext): Capacity {
   const { view, self } = context;
   /** The value that the followers of a quorum reach. A link without flow control has an infinite window. */
   const ofQuorum = (measure: (windowBytes: number, queuedBytes: number) => number): number => {
@@ -29,5 +34,6 @@ export function linkCapacity(context: CoreContext): LinkCapacity {
   return {
     windowBytes: () => ofQuorum((windowBytes) => windowBytes),
     congested: () => ofQuorum((windowBytes, queuedBytes) => windowBytes - queuedBytes) <= 0,
+    syncUs: () => context.writes.syncUs(context.nowUs),
   };
 }
