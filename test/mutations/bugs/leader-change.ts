@@ -361,7 +361,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "5: at its first timeout a request is forwarded to all",
     foundBy: "test/scenario/scenario.test.ts",
     file: "server/consensus/forwarding/forwarding.ts",
-    find: "forwardAfterUs, PER_TICK_MAX);",
+    find: "forwardAfterUs, PER_TICK_MAX, leads);",
     replace: "forwardAfterUs, 0);",
   },
   {
