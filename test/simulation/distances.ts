@@ -10,9 +10,6 @@ const SALT = 0xd157;
 const LONGEST_US = [10_000, 25_000, 50_000, 125_000];
 /** The time-out must be far above a round trip (docs/operating/deploy.md). */
 const DELAYS_PER_TIMEOUT = 8;
-/** Beyond this delay, batches of one or two requests would order less than the workloads send. */
-const SMALL_BATCHES_US_MAX = 50_000;
-const BATCH_REQUESTS_MIN = 8;
 
 export interface Distances {
   /** One-way, from site to site. */
@@ -36,9 +33,7 @@ export function withDistances(plan: Plan): Plan {
   // The first endpoints are the machines. They fill all sites before any gets a second one.
   const first = random.below(count);
   const sites = Array.from({ length: 64 }, (_, at) => (at < plan.n ? (first + at) % count : random.below(count)));
-  const least = longestUs > SMALL_BATCHES_US_MAX ? BATCH_REQUESTS_MIN : 1;
-  const consensus = { ...plan.consensus, batchRequestsMax: Math.max(plan.consensus.batchRequestsMax, least) };
-  return { ...plan, consensus, distances: { delaysUs, sites } };
+  return { ...plan, distances: { delaysUs, sites } };
 }
 
 export function distanceUs({ delaysUs, sites }: Distances, from: Endpoint, to: Endpoint): number {

@@ -77,6 +77,8 @@ export interface Plan {
   readonly profile: Profile;
   /** Added to the delays of the profile. */
   readonly distances?: Distances;
+  /** By endpoint: the machines, then the correct clients. It stays after the healing. */
+  readonly siteMbit?: readonly number[];
   /** Mean virtual time between two faults of each enabled kind. */
   readonly everyUs: ReadonlyMap<Recurring, number>;
   readonly downUs: number;
@@ -135,6 +137,7 @@ const CLOCKS_SALT = 0xdef0;
 const RELEASE_SALT = 0x7e1ea5e;
 const PREVIOUS_LEVEL_SALT = 0x6707;
 const STEPS_SALT = 0x3c217;
+const BANDWIDTH_SALT = 0xba2d;
 const RELEASED_SHARE = 0.9;
 /** Beside f liars no disk may be lost, so some worlds go without them. */
 const LIAR_SHARE = 0.8;
@@ -151,11 +154,18 @@ export function drawPlan(seed: number): Plan {
     withProofs(withSteps(withLeaseTrouble(withPreviousLevel(plan, seed), seed), seed), seed),
     seed,
   );
-  const drawn = { ...troubled, shortages: drawShortages(seed) };
+  const drawn = { ...withBandwidth(troubled, seed), shortages: drawShortages(seed) };
   // Leases need their time, and so do steps that come after all upgrades. Only long runs cut their logs.
   return drawn.leases || (drawn.steps && !drawn.released) || random.chance(UNLIMITED_SHARE)
     ? drawn
     : { ...drawn, eventsMax: EVENTS_MAX };
+}
+
+function withBandwidth(plan: Plan, seed: number): Plan {
+  const random = seeded(seed ^ BANDWIDTH_SALT);
+  if (!plan.workload.largeShare || !random.chance(0.5)) return plan;
+  const length = plan.n + plan.joining + plan.clients;
+  return { ...plan, siteMbit: Array.from({ length }, () => random.pick([5, 20, 100])) };
 }
 
 /** The upgrade comes early, because most runs end after `EVENTS_MAX` events. */

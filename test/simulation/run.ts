@@ -30,6 +30,8 @@ import { MIRRORED } from "./proofs/plan.ts";
 import { Reconfigurer } from "./reconfigurer.ts";
 import { REGISTRAR_ENDPOINTS, Registrar } from "./registrar.ts";
 import { drawServicePlan, isServiceSeed, judgeService, kindsOfService, serviceWorld } from "./service/judge.ts";
+import { drawLimitedWrites, isLimitedSeed, judgeLimitedWrites } from "./service/limited-seeds.ts";
+import { limitedWorld } from "./service/limited-writes.ts";
 import { Shortages } from "./shortages.ts";
 import { STRANGERS_AT_ONCE, Strangers } from "./strangers.ts";
 import { SEEDS_BY, WITH_NOTES } from "./totals.ts";
@@ -95,7 +97,9 @@ export interface Report {
 
 export async function runSeed(options: RunOptions): Promise<Report> {
   const { seed, listener, distant } = options;
-  if (!options.plan && !options.attackers && !distant && isServiceSeed(seed)) return runService(options);
+  const free = !options.plan && !options.attackers && !distant;
+  if (free && isServiceSeed(seed)) return runService(options);
+  if (free && isLimitedSeed(seed)) return runLimited(options);
   const near = options.plan ?? drawPlan(seed);
   const plan = distant ? withDistances(near) : near;
   const { n, f, mode, clients, workload, consensus, checkpointPeriod, signedRequests, rights, rotation } = plan;
@@ -126,6 +130,7 @@ export async function runSeed(options: RunOptions): Promise<Report> {
   });
   const { distances } = plan;
   if (distances) world.network.distanceUs = (from, to) => distanceUs(distances, from, to);
+  for (const [endpoint, mbit] of plan.siteMbit?.entries() ?? []) world.network.bandwidth.limit(endpoint, mbit);
   const tactics = new Set<string>();
   const drawn = ({ rates }: Character): void => rates.forEach((_, name) => void tactics.add(name));
   const { attackers = [liars({ aboutClients: plan.liesAboutClients, drawn })] } = options;
@@ -154,6 +159,15 @@ function runService({ seed, listener }: RunOptions): Promise<Report> {
   return reportOf(seed, world, {
     run: () => judgeService(world, plan).then(() => 0),
     kinds: () => kindsOfService(plan),
+  });
+}
+
+function runLimited({ seed, listener }: RunOptions): Promise<Report> {
+  const plan = drawLimitedWrites(seed);
+  const world = limitedWorld({ ...plan, ...(listener ? { listener } : {}) });
+  return reportOf(seed, world, {
+    run: () => judgeLimitedWrites(world, plan).then(() => 0),
+    kinds: () => ["bandwidth: saturated, without faults"],
   });
 }
 
@@ -195,6 +209,7 @@ function kindsOf(plan: Plan, level: number, tactics: ReadonlySet<string>): strin
     `settings: ${settings}, ${liars}`,
     ...(plan.steps ? [`approved steps: ${plan.released ? "from the start" : "across the upgrades"}`] : []),
     ...(plan.distances ? ["delays: long and uneven"] : []),
+    ...(plan.siteMbit ? ["bandwidth: limited, with faults"] : []),
     ...(plan.shortages ? ["space: low at some replicas"] : []),
     ...(plan.moves ? ["leader: moved by administrators"] : []),
     ...(plan.workload.largeShare ? ["values: large"] : []),
@@ -317,11 +332,9 @@ async function founding(world: World, plan: Plan): Promise<void> {
   if (!done()) throw new Stall(`a new cluster without faults stays at level ${world.level}`);
 }
 
-function upgraderOf(world: World, { released, upgradeUs, storeUs, distances }: Plan): Upgrader | null {
-  const delayUs = Math.max(0, ...(distances?.delaysUs.flat() ?? []));
-  if (released)
-    return upgradeUs === null ? null : new Upgrader(world, { fromUs: upgradeUs, level: LEVEL_NEWEST, delayUs });
-  if (storeUs !== null) return new Upgrader(world, { fromUs: storeUs, level: LEVEL_NEWEST, delayUs });
+function upgraderOf(world: World, { released, upgradeUs, storeUs }: Plan): Upgrader | null {
+  if (released) return upgradeUs === null ? null : new Upgrader(world, { fromUs: upgradeUs, level: LEVEL_NEWEST });
+  if (storeUs !== null) return new Upgrader(world, { fromUs: storeUs, level: LEVEL_NEWEST });
   return upgradeUs === null ? null : new Upgrader(world, { fromUs: upgradeUs, level: 1 });
 }
 

@@ -9,8 +9,6 @@ import type { World } from "./world.ts";
 const REPEAT_US = 2_000_000;
 /** Several statements lead to the newest level, and clients use level 2 only then: so the next one comes soon. */
 const STORE_REPEAT_US = 300_000;
-/** Each statement needs an instance of its own. If they came more often than instances, stale ones would pile up before the next step. */
-const REPEAT_DELAYS = 6;
 
 export class Upgrader {
   readonly #world: World;
@@ -21,9 +19,8 @@ export class Upgrader {
   #stopped = false;
   #lastMs = 0;
 
-  /** `delayUs` is that of the longest path. */
-  constructor(world: World, { fromUs, level, delayUs = 0 }: { fromUs: number; level: number; delayUs?: number }) {
-    this.#repeatUs = level === 1 ? REPEAT_US : Math.max(STORE_REPEAT_US, REPEAT_DELAYS * delayUs);
+  constructor(world: World, { fromUs, level }: { fromUs: number; level: number }) {
+    this.#repeatUs = level === 1 ? REPEAT_US : STORE_REPEAT_US;
     this.#world = world;
     this.#administrator = new Administrator(world);
     this.#fromUs = fromUs;

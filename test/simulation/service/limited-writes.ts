@@ -58,13 +58,21 @@ export interface LimitedOutcome {
 const WRITER_TIMEOUT_MS = 30_000;
 const PAUSE_US = 200_000;
 
-export function limitedWrites(options: LimitedWrites): Promise<LimitedOutcome> {
+export function limitedWorld(options: LimitedWrites): CalmWorld {
   const plan = { ...LIMITED_WRITES, ...options };
   const { seed, replicas: n, mode = "bft", rotation, listener } = plan;
   const f = Math.floor((n - 1) / (mode === "bft" ? 3 : 2));
   const consensus = { ...RELEASE_CONSENSUS, ...plan.consensus };
   const world = new CalmWorld({ seed, n, f, mode, rotation, consensus, ...(listener ? { listener } : {}) });
   world.network.distanceUs = () => plan.rttMs * 500;
+  return world;
+}
+
+export function limitedWrites(
+  options: LimitedWrites,
+  world: CalmWorld = limitedWorld(options),
+): Promise<LimitedOutcome> {
+  const plan = { ...LIMITED_WRITES, ...options };
   return world.play(plan.seconds + 120, async () => {
     const [writer, other] = await Promise.all([world.connect("writer", 0), world.connect("bystander", 1)]);
     await Promise.all([writer.put("first", "1"), other.put("small", "0")]);
@@ -80,7 +88,7 @@ export function limitedWrites(options: LimitedWrites): Promise<LimitedOutcome> {
     plan.onLoad?.(world);
     const small = smallPuts(world, other, { untilUs, timeoutMs: plan.bystanderTimeoutMs });
     const { puts, errors } = await write(world, writer, { untilUs, ...plan });
-    const needed = puts * plan.valueBytes * (n - 1);
+    const needed = puts * plan.valueBytes * (plan.replicas - 1);
     const share = needed / (((world.nowUs - sinceUs) / SECOND_US) * plan.mbit * BYTES_PER_MBIT);
     const bystander = await small;
     const byType = Object.entries(sent).map(([type, bytes]) => [type, bytes / needed] as const);

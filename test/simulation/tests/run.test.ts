@@ -38,6 +38,12 @@ describe("seeds", () => {
     expect(totals.lines(1).join("\n")).toMatch(/[1-9]\d* instances decided, [1-9]\d* regency changes/);
   });
 
+  it("include some that saturate the links", async () => {
+    const report = await runSeed({ seed: 59 });
+    expect(explained(report)).toBe("clean");
+    expect(report.counts).toHaveProperty(["seeds by bandwidth: saturated, without faults"]);
+  });
+
   it("run twice give the same trace digest, and others give others", async () => {
     const digests = new Set<string>();
     const seeds = variants([3], [11, 17]);
