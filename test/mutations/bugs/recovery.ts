@@ -154,6 +154,15 @@ export const BUGS: readonly Mutation[] = [
     replace: '(crypto.sha256(chunk) === "")',
   },
   {
+    name: "answer-without-end",
+    breaks: "availability",
+    rule: "6: bytes extend a timeout only up to the largest correct answer",
+    foundBy: "test/unit/recovery/slow-links.test.ts",
+    file: "server/recovery/answer-timeout.ts",
+    find: "Math.min(bytes, this.#expected.bytesMax - this.bytes)",
+    replace: "bytes",
+  },
+  {
     name: "manifest-unchecked",
     breaks: "verification",
     rule: "6: the manifest is the one that the offered root commits to",
