@@ -187,6 +187,7 @@ export class Run {
         return;
       case "computeRoot":
         this.#later(() => {
+          if (effect.instance !== this.#place.instance) throw new Error("a root of another instance");
           const { root } = imageOf(this.#options.history.view, this.#place, this.#state as Entries);
           this.input({ type: "root", instance: effect.instance, root });
         });
