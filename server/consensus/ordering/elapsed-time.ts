@@ -44,6 +44,8 @@ export class ElapsedTime {
   #lagMs = 0;
   #sinceDecisionMs = 0;
   #stoodStill = false;
+  /** The lag includes excused time of own batches, which neither the followers nor the next leader have counted. */
+  #ledSlowly = false;
   #overdueSinceUs: number | null = null;
 
   constructor(context: Times) {
@@ -89,12 +91,14 @@ export class ElapsedTime {
     this.#moveOn();
     const slowMs = Math.max(0, excusedMs - UNSTATED_MS_MAX);
     if (!own && this.#sinceDecisionMs <= this.#gapMsMax) this.#sinceDecisionMs -= slowMs;
+    if (!own && this.#ledSlowly) this.#lagMs = Math.min(this.#lagMs, UNSTATED_MS_MAX);
     const toleranceMs = own ? 0 : elapsedMs * SPEED_TOLERANCE;
     this.#lagMs = this.#counts ? Math.max(0, this.#dueMs - elapsedMs - toleranceMs) : 0;
     this.#creditMs = Math.max(0, this.#creditMs - elapsedMs + toleranceMs);
     this.#sinceDecisionMs = 0;
     this.#stoodStill = false;
-    const overUs = 1_000 * (own && slowMs > 0 ? 0 : this.#lagMs - LAG_MS_MAX);
+    this.#ledSlowly = own && (slowMs > 0 || (this.#ledSlowly && this.#lagMs > UNSTATED_MS_MAX));
+    const overUs = 1_000 * (this.#ledSlowly ? 0 : this.#lagMs - LAG_MS_MAX);
     const sinceUs = this.#context.nowUs - overUs;
     this.#overdueSinceUs = overUs > 0 ? Math.min(this.#overdueSinceUs ?? sinceUs, sinceUs) : null;
   }

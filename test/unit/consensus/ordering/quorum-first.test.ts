@@ -1,0 +1,52 @@
+import { expect, it } from "vitest";
+import type { Chain } from "../../../../server/consensus/ordering/chain.ts";
+import { QuorumFirst } from "../../../../server/consensus/ordering/quorum-first.ts";
+import type { CoreContext } from "../../../../server/consensus/state/context.ts";
+
+const ORDINARY_US = 1_000_000;
+const TIMER_US = 50_000;
+const BATCHES = 200;
+
+/** The mean duration of an instance, relative to the ordinary one. After a failed attempt, the whole transfer is still to come. */
+function meanDuration(attemptUs: (attempt: number) => number): number {
+  const throttled = new Set<number>();
+  const context = {
+    nowUs: 0,
+    self: 0,
+    view: { n: 4, quorum: 3, rotation: 0, members: [0, 1, 2, 3].map((id) => ({ id })) },
+    arrivals: { usPerByte: 6 },
+    links: () => null,
+    emit: ({ peer, bytes }: { peer: number; bytes: number | null }) =>
+      bytes === null ? throttled.delete(peer) : throttled.add(peer),
+  };
+  const accepts = { of: () => [3, 1, 2].map((sender) => ({ sender })) };
+  const chain = {
+    previous: { ballot: { accepts } },
+    lastDecided: {},
+    running: { instance: 2, ballot: { regency: 0 } },
+  };
+  const sender = new QuorumFirst(context as unknown as CoreContext, chain as unknown as Chain);
+  for (let batch = 0, attempts = 0; batch < BATCHES; batch++) {
+    sender.proposing(1_000_000, 100_000);
+    if (throttled.size > 0) expect([...throttled]).toEqual([2]);
+    const untilUs = context.nowUs + (throttled.size > 0 ? attemptUs(attempts++) : 0);
+    while (throttled.size > 0 && context.nowUs < untilUs) {
+      context.nowUs += TIMER_US;
+      sender.onTimers();
+    }
+    if (throttled.size === 0) context.nowUs += ORDINARY_US;
+    sender.decided();
+    expect(throttled.size).toBe(0);
+  }
+  return context.nowUs / BATCHES / ORDINARY_US;
+}
+
+it("is used for almost all batches while it gains time", () => {
+  expect(meanDuration(() => 0.7 * ORDINARY_US)).toBeLessThan(0.73);
+});
+
+it.each([1, 2, 5, 17])("loses less than 5%% if a member of the quorum stalls one attempt in %d", (period) => {
+  expect(
+    meanDuration((attempt) => (attempt % period === 0 ? Number.POSITIVE_INFINITY : 0.9 * ORDINARY_US)),
+  ).toBeLessThan(1.05);
+});
