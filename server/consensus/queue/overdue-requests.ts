@@ -7,7 +7,7 @@ import { PENDING_STATEMENTS_MAX, UPGRADE_VALID_MS } from "../../../protocol/base
 import { upgradeIn } from "../../../protocol/ordering/administration.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { isIdle, type PendingRequest } from "./client-queue.ts";
-import type { Lateness } from "./lateness.ts";
+import { type Lateness, PUSHED_BYTES_MAX } from "./lateness.ts";
 
 const FORWARDED_PER_CLIENT_MAX = 64;
 /** A broken link loses messages, so a request is forwarded again after so many timeouts. */
@@ -80,7 +80,9 @@ export class OverdueRequests {
     let unseen = 0;
     for (const entry of arrivals) {
       if (entry.arrivedUs > nowUs - UNSEEN_AFTER_US) break;
-      if (entry.had.size === 0 && lateness.hadTurn(entry)) unseen++;
+      // A large request may be waiting for a slow link.
+      const isBacklog = entry.request.bytes.length > PUSHED_BYTES_MAX && !lateness.hadTurn(entry);
+      if (entry.had.size === 0 && !isBacklog) unseen++;
     }
     return unseen > pending / 2 && lateness.decidedSince(nowUs - UNSEEN_AFTER_US);
   }

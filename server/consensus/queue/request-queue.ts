@@ -469,9 +469,10 @@ export class RequestQueue {
 
   /** Drops old requests that no leader could order. An honest client sends them again. */
   dropHopeless(beforeUs: number, witnesses: number, leads = false): void {
+    const willPropose = leads && this.lateness.decidedSince(beforeUs);
     for (const entry of this.#arrivals) {
       if (entry.dueUs > beforeUs) break;
-      if (entry.state === "waiting" && (leads || this.lateness.forwardUs(entry) > beforeUs)) continue;
+      if (entry.state === "waiting" && (willPropose || this.lateness.forwardUs(entry) > beforeUs)) continue;
       const alone = isIdle(entry) && entry.had.size + 1 < witnesses;
       if (alone || entry.state === "barred") this.#drop(entry);
     }
