@@ -6,9 +6,11 @@
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, SINCE } from "../../../protocol/base/levels.ts";
+import { RESULTS_PACE } from "../../../protocol/base/limits.ts";
 import { attachesReady, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
+import { costOf } from "../queue/client-queue.ts";
 import { DOUBT_SHARE } from "../queue/lateness.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { ConsensusOptions } from "../state/contract.ts";
@@ -31,11 +33,16 @@ const URGENT_SHARE = 1 / 2;
 const URGENT_SHARE_IN_TURNS = 1 / 4;
 /** A batch may fill the links' window so often, so that they idle only briefly during the votes. */
 const BATCH_WINDOWS = 3;
-/** Over distance, the clients may together fill so many windows, even if some of them send little. */
+/** Over distant or slow links, the clients may together fill so many windows, even if some of them send little. */
 const SHARED_WINDOWS = 2;
 /** With slower syncs, a client that just misses a batch waits twice as long. So the leader waits for this part of a sync. */
 const SLOW_SYNC_US = 500_000;
 const SYNC_WAIT_SHARE = 1 / 10;
+/** The links are the bottleneck if a batch of this size took this many times as long as executing it. */
+const BULK_BYTES_MIN = 64 * 1024;
+const LINK_BOUND_TIMES = 4;
+/** Every wait then leaves them idle. This one is enough for a nearby client. */
+const LINK_BOUND_WAIT_US = 2_000;
 
 type Place = Pick<Batch, "instance" | "timestampMs" | "elapsedMs">;
 
@@ -62,6 +69,7 @@ export class Batching {
   #instanceUs = 0;
   #waitInstances = WAIT_INSTANCES_MIN;
   #emptyWanted = false;
+  #lastBulkWasSlow = false;
 
   /** `rotation` is 0 unless leaders take turns. */
   constructor(
@@ -105,10 +113,21 @@ export class Batching {
     if (this.#proposedUs === 0) this.#emptyWanted = false;
     else {
       this.distance.decided(requests, { tookUs: this.#instanceUs, nowUs });
+      this.#measureBulk(requests);
       if (this.distance.far) this.#closedLoop?.decided(requests);
     }
     this.#proposedUs = this.#proposedEarlyUs;
     this.#proposedEarlyUs = 0;
+  }
+
+  #measureBulk(requests: readonly Request[]): void {
+    if (requests.reduce((sum, { bytes }) => sum + bytes.length, 0) < BULK_BYTES_MIN) return;
+    const cost = requests.reduce((sum, request) => sum + costOf(request), 0);
+    this.#lastBulkWasSlow = this.#instanceUs / 1_000 > (LINK_BOUND_TIMES * cost) / RESULTS_PACE;
+  }
+
+  get #linkBound(): boolean {
+    return this.#lastBulkWasSlow && this.#queue.pendingBytes >= BULK_BYTES_MIN;
   }
 
   /** Early proposals make more instances, and would split a closed loop into three groups. */
@@ -129,7 +148,9 @@ export class Batching {
   #waitUs(nowUs: number, waitedUs: number): number {
     const syncUs = Math.min(this.#capacity.syncUs(), this.#instanceUs);
     if (syncUs >= SLOW_SYNC_US) return this.#returning.back(nowUs) ? 0 : syncUs * SYNC_WAIT_SHARE;
-    return this.distance.far ? this.#waitForLoopUs(waitedUs) : this.#waitForMostUs({ nowUs, waitedUs });
+    if (this.distance.far) return this.#waitForLoopUs(waitedUs);
+    const waitUs = this.#waitForMostUs({ nowUs, waitedUs });
+    return this.#linkBound ? Math.min(waitUs, LINK_BOUND_WAIT_US) : waitUs;
   }
 
   /**
@@ -196,7 +217,8 @@ export class Batching {
     const entries = this.#queue.take({
       requestsMax: this.#options.batchRequestsMax,
       bytesMax: Math.min(this.#options.batchBytesMax, BATCH_WINDOWS * windowBytes),
-      sharedBytes: this.distance.far && Number.isFinite(windowBytes) ? SHARED_WINDOWS * windowBytes : 0,
+      sharedBytes:
+        (this.distance.far || this.#linkBound) && Number.isFinite(windowBytes) ? SHARED_WINDOWS * windowBytes : 0,
       overheadBytes: BATCH_REQUEST_HEADER_BYTES,
       nowUs,
       timestampMs: at.timestampMs,
