@@ -8,7 +8,7 @@ import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { LinkFeature, Traffic } from "../../server/network/base/contract.ts";
 import type { PacedLinks } from "../../server/network/links/paced-links.ts";
-import { isRecord, laneOf } from "../../server/network/links/pieces.ts";
+import { bulkTypeOf } from "../../server/network/links/pieces.ts";
 import type { Vocabulary } from "../../server/network/links/vocabulary.ts";
 import { type Network, type Side, Stream } from "./network.ts";
 import { OTHER_END, pacedEnd } from "./paced-end.ts";
@@ -123,7 +123,7 @@ export class LinkHub {
       if (!pair.told[side] || pair.identities[1 - side] !== peer) continue;
       const { lossChance } = this.#network.profile;
       const singly = lossChance > 0 || this.#network.bandwidth.limits(...pair.machines);
-      if (singly || payloads.some((payload) => laneOf(payload) !== null)) {
+      if (singly || payloads.some((payload) => bulkTypeOf(payload) !== null)) {
         for (const payload of payloads) this.#sendOne(pair, side, payload);
         continue;
       }
@@ -135,7 +135,7 @@ export class LinkHub {
   /** Pieces need a reliable stream, so a lossy profile gets whole messages. */
   #sendOne(pair: Pair, side: Side, payload: Uint8Array): void {
     const paced = pair.paced[side];
-    if (paced && laneOf(payload) !== null && this.#network.profile.lossChance === 0) {
+    if (paced && bulkTypeOf(payload) !== null && this.#network.profile.lossChance === 0) {
       const before = paced.queuedBytes(OTHER_END);
       paced.send(OTHER_END, payload);
       paced.flush();
@@ -217,12 +217,16 @@ export class LinkHub {
       pair.told[side] = ports[side];
       ports[side].onConnected(pair.identities[1 - side] as ReplicaId);
     };
+    const pacedFrames = new WeakSet<Payloads>();
     const paced = (ports.every(({ vocabulary }) => vocabulary.has("PIECES")) ? SIDES : []).map((side) => {
       const peer = pair.identities[1 - side] as ReplicaId;
       return pacedEnd(this.#network.scheduler, {
         onMessage: (_, payload) => ports[side].onMessages(peer, [payload]),
         onProgress: (_, progress) => ports[side].onProgress?.(peer, progress),
-        transmit: (frame) => stream.send(side, frame, { lossy: false }),
+        transmit: (frame) => {
+          pacedFrames.add(frame);
+          stream.send(side, frame, { lossy: false });
+        },
         close: () => stream.break(),
       });
     });
@@ -230,7 +234,8 @@ export class LinkHub {
     const endOf = (side: Side) => ({
       receive: (payloads: Payloads) => {
         if (!pair.told[side]) tell(side);
-        if (payloads.some(isRecord)) for (const payload of payloads) paced[side]?.events.onMessage(OTHER_END, payload);
+        if (pacedFrames.has(payloads))
+          for (const payload of payloads) paced[side]?.events.onMessage(OTHER_END, payload);
         else ports[side].onMessages(pair.identities[1 - side] as ReplicaId, payloads);
       },
       closed: () => {

@@ -20,7 +20,7 @@ export interface LinkFault {
 
 export interface LinkEvents {
   onMessage(from: ReplicaId, payload: Uint8Array): void;
-  /** Not called for a message's last piece. */
+  /** Not called for the bytes that complete a message. */
   onProgress?(from: ReplicaId, progress: Progress): void;
   /** Messages that were queued before are lost, and must be sent again. */
   onConnected(peer: ReplicaId): void;

@@ -7,7 +7,8 @@
  * 3. Only the PROPOSE of a decided instance is ever dropped. The peer gets that batch from a log.
  */
 import { latin1, sameBytes } from "../../../protocol/base/bytes.ts";
-import { bulkTypeOf, type Lane } from "./pieces.ts";
+import type { BulkType } from "../../../protocol/ordering/progress.ts";
+import { LANES, type Lane, type PieceHeader } from "./pieces.ts";
 import { PIECE_BYTES_MIN, SendWindow } from "./send-window.ts";
 
 /** Enough to tell messages apart: their instance, index, or client and sequence. */
@@ -20,15 +21,12 @@ const UNDECIDED_MAX = 2;
 interface Queued {
   readonly key: string;
   readonly payload: Uint8Array;
-  readonly proposes: boolean;
+  readonly type: BulkType;
   readonly queuedUs: number;
   sentBytes: number;
 }
 
-export interface Piece {
-  readonly lane: Lane;
-  /** Of the whole message. */
-  readonly size: number;
+export interface Piece extends PieceHeader {
   readonly bytes: Uint8Array;
 }
 
@@ -52,15 +50,15 @@ export class BulkQueue {
     return this.#window.bytes;
   }
 
-  add(lane: Lane, payload: Uint8Array, nowUs: number): void {
+  add(type: BulkType, payload: Uint8Array, nowUs: number): void {
     const key = latin1(payload.subarray(0, KEY_BYTES));
     const known = this.#byKey.get(key);
     if (known && sameBytes(known.payload, payload)) return;
-    const queued: Queued = { key, payload, proposes: bulkTypeOf(payload) === "PROPOSE", queuedUs: nowUs, sentBytes: 0 };
+    const queued: Queued = { key, payload, type, queuedUs: nowUs, sentBytes: 0 };
     this.#byKey.set(key, queued);
-    this.#lanes[lane].push(queued);
+    this.#lanes[LANES[type]].push(queued);
     this.#bytes += payload.length;
-    if (queued.proposes) this.#proposals++;
+    if (type === "PROPOSE") this.#proposals++;
   }
 
   /** See `Links.throttle`. */
@@ -79,14 +77,15 @@ export class BulkQueue {
     this.#nextLane = other(lane);
     const { payload, sentBytes } = queued;
     const quotaBytes = lane === 0 ? this.#quotaBytes : null;
-    const bytes = payload.subarray(sentBytes, sentBytes + (quotaBytes === null ? room : PIECE_BYTES_MIN));
+    const most = sentBytes === 0 && this.#window.takesWhole(payload.length, nowUs) ? payload.length : room;
+    const bytes = payload.subarray(sentBytes, sentBytes + (quotaBytes === null ? most : PIECE_BYTES_MIN));
     if (quotaBytes !== null) this.#quotaBytes = quotaBytes - bytes.length;
     queued.sentBytes += bytes.length;
     const isLast = queued.sentBytes === payload.length;
     if (isLast) this.#shift(lane);
     this.#inFlight.push({ bytes: bytes.length, completes: isLast ? queued : null });
     this.#window.sent(bytes.length, nowUs);
-    return { lane, size: payload.length, bytes };
+    return { type: queued.type, size: payload.length, bytes };
   }
 
   /** False if fewer pieces are in flight. */
@@ -107,7 +106,7 @@ export class BulkQueue {
   #dropStale(nowUs: number): void {
     while (this.#proposals > UNDECIDED_MAX) {
       const [first] = this.#lanes[0];
-      if (!first?.proposes || first.sentBytes > 0 || nowUs - first.queuedUs < STALE_US) return;
+      if (first?.type !== "PROPOSE" || first.sentBytes > 0 || nowUs - first.queuedUs < STALE_US) return;
       this.#shift(0);
       this.#bytes -= first.payload.length;
       this.#byKey.delete(first.key);
@@ -115,7 +114,7 @@ export class BulkQueue {
   }
 
   #shift(lane: Lane): void {
-    if (this.#lanes[lane].shift()?.proposes) this.#proposals--;
+    if (this.#lanes[lane].shift()?.type === "PROPOSE") this.#proposals--;
   }
 }
 

@@ -9,7 +9,8 @@ import type { Clock } from "../../ports/clock.ts";
 import type { LinkEvents, LinkFeature, Links, Traffic } from "../base/contract.ts";
 import { BulkQueue } from "./bulk-queue.ts";
 import type { LinkFaultCode } from "./frames.ts";
-import { Assembly, decodeRecord, encodeRecord, isRecord, type Lane, laneOf } from "./pieces.ts";
+import { Assembly, bulkTypeOf, decodeRecord, encodeRecord, isRecord, LANES, type PieceHeader } from "./pieces.ts";
+import { PIECE_BYTES_MAX } from "./send-window.ts";
 
 type Timing = Pick<Clock, "nowUs" | "defer">;
 
@@ -18,7 +19,7 @@ class Flow {
   readonly queue = new BulkQueue();
   readonly assemblies = [new Assembly(), new Assembly()] as const;
   /** The header of the piece that comes next. */
-  header: { readonly lane: Lane; readonly size: number } | null = null;
+  header: PieceHeader | null = null;
   unacknowledged = 0;
 }
 
@@ -37,7 +38,10 @@ export class PacedLinks implements Links {
     this.#clock = clock;
     this.events = {
       onMessage: (from, payload) => this.#receive(from, payload),
-      onProgress: (from, progress) => events.onProgress?.(from, progress),
+      onProgress: (from, { bytes }) => {
+        const flow = this.#flows.get(from);
+        if (!flow || flow.header) events.onProgress?.(from, { type: flow?.header?.type ?? null, bytes });
+      },
       onConnected: (peer) => {
         if (this.#inner.knows(peer, "PIECES")) this.#flows.set(peer, new Flow());
         events.onConnected(peer);
@@ -59,12 +63,12 @@ export class PacedLinks implements Links {
 
   send(peer: ReplicaId, payload: Uint8Array): void {
     const flow = this.#flows.get(peer);
-    const lane = laneOf(payload);
-    if (!flow || lane === null) {
+    const type = bulkTypeOf(payload);
+    if (!flow || type === null) {
       this.#transmit(peer, payload);
       return;
     }
-    flow.queue.add(lane, payload, this.#clock.nowUs());
+    flow.queue.add(type, payload, this.#clock.nowUs());
     if (flow.queue.bytes > LINK_QUEUE_BYTES_MAX) this.#fail(peer, "LINK_QUEUE");
     else this.#pump(peer, flow);
   }
@@ -86,7 +90,9 @@ export class PacedLinks implements Links {
     for (let piece = queue.next(this.#clock.nowUs()); piece; piece = queue.next(this.#clock.nowUs())) {
       // Pieces in one frame would arrive together.
       if (sent) this.#inner.flush();
-      this.#transmit(peer, encodeRecord({ type: "piece", lane: piece.lane, size: piece.size }));
+      this.#transmit(peer, encodeRecord(piece));
+      // With the header in advance, the receiver knows what the bytes of the unfinished frame are.
+      if (piece.bytes.length > PIECE_BYTES_MAX) this.#inner.flush();
       this.#transmit(peer, piece.bytes);
       sent = true;
     }
@@ -107,14 +113,14 @@ export class PacedLinks implements Links {
   #receive(from: ReplicaId, payload: Uint8Array): void {
     this.#counters(from).receivedBytes += payload.length;
     const flow = this.#flows.get(from);
-    if (flow?.header) this.#onPiece(from, flow, flow.assemblies[flow.header.lane].add(flow.header.size, payload));
+    if (flow?.header) this.#onPiece(from, flow, flow.assemblies[LANES[flow.header.type]].add(flow.header, payload));
     else if (flow && isRecord(payload)) this.#onRecord(from, flow, payload);
     else this.#outer.onMessage(from, payload);
   }
 
   #onRecord(from: ReplicaId, flow: Flow, payload: Uint8Array): void {
     const record = decodeRecord(payload);
-    if (record?.type === "piece") flow.header = record;
+    if (record && "size" in record) flow.header = record;
     else if (!record || !flow.queue.acknowledged(record.count, this.#clock.nowUs())) this.#fail(from, "LINK_LENGTH");
     else if (this.#pump(from, flow)) this.#flushSoon();
   }

@@ -1,8 +1,8 @@
 /**
  * The records with which a link carries large messages in pieces (protocol section 2, "Flow control"). They travel like
  * messages, and begin with a byte with which no message begins.
- * - `0xff | 0 or 1 | size u32`: the next record is a piece of a message of this size, in this lane.
- * - `0xff | 2 | count u32`: this many more pieces have arrived.
+ * - `0xff | message number | size u32`: the next record is a piece of such a message of this size.
+ * - `0xff | 0 | count u32`: this many more pieces have arrived.
  */
 import { allocate } from "../../../protocol/base/bytes.ts";
 import { readU32, Writer } from "../../../protocol/base/layout.ts";
@@ -13,7 +13,7 @@ import { MESSAGE_BYTES_MAX } from "./frames.ts";
 /** Batches that wait for votes have a lane of their own, so that a transfer does not hold them up. */
 export type Lane = 0 | 1;
 
-const LANES: Readonly<Record<BulkType, Lane>> = {
+export const LANES: Readonly<Record<BulkType, Lane>> = {
   PROPOSE: 0,
   SYNC: 0,
   BATCH: 0,
@@ -27,24 +27,21 @@ const TYPES = new Map((Object.keys(LANES) as BulkType[]).map((type) => [MESSAGE_
 const BULK_BYTES_MIN = [PACED_BATCH_BYTES_MIN, 1024] as const;
 
 const MARK = 0xff;
-const ACKNOWLEDGEMENT = 2;
+const ACKNOWLEDGEMENT = 0;
 const RECORD_BYTES = 6;
 
-export type LinkRecord =
-  | { readonly type: "piece"; readonly lane: Lane; readonly size: number }
-  | { readonly type: "acknowledgement"; readonly count: number };
-
-/** A message is a short CBOR array that begins with its number. That of a bulk type takes one byte. */
-export function bulkTypeOf(payload: Uint8Array): BulkType | undefined {
-  return TYPES.get(payload[1] ?? 0);
+export interface PieceHeader {
+  readonly type: BulkType;
+  /** Of the whole message. */
+  readonly size: number;
 }
 
-/** Null for a message that is not sent in pieces. */
-export function laneOf(payload: Uint8Array): Lane | null {
-  const type = bulkTypeOf(payload);
-  if (type === undefined || payload.length > MESSAGE_BYTES_MAX) return null;
-  const lane = LANES[type];
-  return payload.length >= BULK_BYTES_MIN[lane] ? lane : null;
+export type LinkRecord = PieceHeader | { readonly type: "acknowledgement"; readonly count: number };
+
+/** Null for a message that is sent at once. A message is a short CBOR array that begins with its number. */
+export function bulkTypeOf(payload: Uint8Array): BulkType | null {
+  const type = TYPES.get(payload[1] ?? 0);
+  return type && payload.length >= BULK_BYTES_MIN[LANES[type]] && payload.length <= MESSAGE_BYTES_MAX ? type : null;
 }
 
 export function isRecord(payload: Uint8Array): boolean {
@@ -52,36 +49,36 @@ export function isRecord(payload: Uint8Array): boolean {
 }
 
 export function encodeRecord(record: LinkRecord): Uint8Array {
-  const [kind, value] = record.type === "piece" ? [record.lane, record.size] : [ACKNOWLEDGEMENT, record.count];
+  const [kind, value] =
+    "size" in record ? [MESSAGE_NUMBERS[record.type], record.size] : [ACKNOWLEDGEMENT, record.count];
   return new Writer(RECORD_BYTES).u8(MARK).u8(kind).u32(value).finish();
 }
 
 /** Null if it is malformed. */
 export function decodeRecord(payload: Uint8Array): LinkRecord | null {
   if (payload.length !== RECORD_BYTES) return null;
-  const [, kind] = payload;
+  const [, kind = 0] = payload;
   const value = readU32(payload, 2);
   if (kind === ACKNOWLEDGEMENT) return { type: "acknowledgement", count: value };
-  return (kind === 0 || kind === 1) && value <= MESSAGE_BYTES_MAX ? { type: "piece", lane: kind, size: value } : null;
+  const type = TYPES.get(kind);
+  return type && value <= MESSAGE_BYTES_MAX ? { type, size: value } : null;
 }
 
 /** Joins the pieces of one lane. */
 export class Assembly {
-  #partial: { readonly type: BulkType; readonly message: Uint8Array; filled: number } | null = null;
+  #partial: { readonly message: Uint8Array; filled: number } | null = null;
 
   /** Returns the message once it is complete, or null if the piece does not fit. */
-  add(size: number, piece: Uint8Array): Uint8Array | Progress | null {
+  add({ type, size }: PieceHeader, piece: Uint8Array): Uint8Array | Progress | null {
     if (this.#partial === null) {
       if (piece.length === size) return piece;
-      const type = bulkTypeOf(piece);
-      if (type === undefined) return null;
-      this.#partial = { type, message: allocate(size), filled: 0 };
+      this.#partial = { message: allocate(size), filled: 0 };
     }
     const partial = this.#partial;
     if (size !== partial.message.length || piece.length === 0 || partial.filled + piece.length > size) return null;
     partial.message.set(piece, partial.filled);
     partial.filled += piece.length;
-    if (partial.filled < size) return { type: partial.type, bytes: piece.length };
+    if (partial.filled < size) return { type, bytes: piece.length };
     this.#partial = null;
     return partial.message;
   }

@@ -17,8 +17,9 @@ const GROWTH_MAX = 4;
 const DECREASE_MAX = 3 / 4;
 const PIECES_PER_WINDOW = 4;
 export const PIECE_BYTES_MIN = 8 * KIB;
-/** The receiver sees progress only piece by piece, even if the link suddenly slows down. */
-const PIECE_BYTES_MAX = 128 * KIB;
+export const PIECE_BYTES_MAX = 128 * KIB;
+/** On a link with this window, joining pieces would cost more time than their transfer. */
+const FAST_BYTES = 2 * KIB * KIB;
 /** After this time, the round trip is measured again on an idle link. After twice the time, the link is drained for that. */
 const ROUND_TRIP_KEPT_US = 5_000_000;
 
@@ -47,6 +48,11 @@ export class SendWindow {
     if (drains || this.#inFlightBytes >= this.#bytes) return 0;
     if (this.#probes(nowUs)) return PIECE_BYTES_MIN;
     return Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES_MIN, Math.floor(this.#bytes / PIECES_PER_WINDOW)));
+  }
+
+  /** Whether a message goes as a single piece. */
+  takesWhole(bytes: number, nowUs: number): boolean {
+    return this.#bytes >= Math.max(FAST_BYTES, bytes / 2) && !this.#probes(nowUs);
   }
 
   #probes(nowUs: number): boolean {

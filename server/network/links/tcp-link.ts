@@ -16,7 +16,7 @@ import type { Vocabulary } from "./vocabulary.ts";
 export interface TcpLinkEvents {
   onAuthenticated(link: TcpLink, peer: ReplicaId): void;
   onMessage(link: TcpLink, message: Uint8Array): void;
-  /** More of an unfinished frame has arrived from a peer that sends no pieces. */
+  /** More of an unfinished frame has arrived. */
   onPartial(peer: ReplicaId, bytes: number): void;
   /** Exactly once. `fault` is null for an ordinary end. */
   onClosed(link: TcpLink, fault: LinkFaultCode | null): void;
@@ -121,7 +121,7 @@ export class TcpLink {
     const fault = this.#splitter.push(chunk, this.#take);
     if (fault !== null) this.close(this.peer === null && fault === "LINK_LENGTH" ? "LINK_HANDSHAKE" : fault);
     const bytes = Math.min(chunk.length, this.#splitter.partialBytes);
-    if (bytes === 0 || this.closed || this.peer === null || this.vocabulary.has("PIECES")) return;
+    if (bytes === 0 || this.closed || this.peer === null) return;
     this.#events.onPartial(this.peer, bytes);
   }
 

@@ -82,6 +82,19 @@ describe("paced links", () => {
     expect(order([propose(1)])).toEqual([0]);
   });
 
+  it("send a message whole on a fast link, and report its unfinished frame as progress", () => {
+    const { order, a, b } = pair();
+    order(Array.from({ length: 10 }, (_, instance) => propose(instance)));
+    a.links.send(0, CHUNK);
+    expect(a.wire.map(({ length }) => length)).toEqual([6, CHUNK.length]);
+    b.progress.length = 0;
+    for (const payload of a.wire) {
+      b.links.events.onProgress?.(0, { type: null, bytes: 1 });
+      b.links.events.onMessage(0, payload);
+    }
+    expect(b.progress).toEqual(["CHUNK"]);
+  });
+
   it("start afresh on a new connection", () => {
     const { order, a, b } = pair();
     a.links.send(0, CHUNK);
@@ -122,7 +135,7 @@ describe("paced links", () => {
     expect(a.faults).toEqual(["LINK_QUEUE"]);
   });
 
-  const header = (size: number) => encodeRecord({ type: "piece", lane: 1, size });
+  const header = (size: number) => encodeRecord({ type: "CHUNK", size });
   const start = CHUNK.subarray(0, 100);
   it.each([
     ["acknowledges what was not sent", [encodeRecord({ type: "acknowledgement", count: 1 })]],
@@ -131,7 +144,7 @@ describe("paced links", () => {
     ["sends more than it announced", [header(150), start, header(150), start]],
     ["changes the size", [header(300), start, header(200), start]],
     ["sends an empty piece", [header(300), start, header(300), new Uint8Array()]],
-    ["sends a vote in pieces", [header(300), VOTE]],
+    ["sends a vote in pieces", [Uint8Array.of(0xff, 2, 0, 0, 1, 0)]],
   ])("close the link to a peer that %s", (_, payloads) => {
     const { b } = pair();
     for (const payload of payloads) b.links.events.onMessage(0, payload);
