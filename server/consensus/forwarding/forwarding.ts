@@ -180,7 +180,7 @@ export class Forwarding implements Listener {
       return reject("ignore", "FORWARD_REQUEST");
     }
     const { digest } = request;
-    this.#context.arrivals.completed(from, "FORWARD");
+    this.missing.answered(from, digest);
     const pending = this.#queue.find(request.key);
     if (pending && !this.#isReplaced(pending, digest, from, message.envelope)) {
       this.#heldBy(from, pending, digest);

@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. Only members that announced a request are asked for it, and each only once.
- * 2. A leader asks W of them T/4 after the first, so a faulty one cannot make it late.
+ * 2. T/4 after the first, a leader has requests open at W of them, so a faulty one cannot make it late.
  * 3. One member can cause only a bounded use of memory.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -22,6 +22,8 @@ interface Missing {
   readonly heardUs: number;
   readonly announcers: Set<ReplicaId>;
   readonly asked: Set<ReplicaId>;
+  /** Their bodies came, but could not be taken yet. */
+  readonly answered: Set<ReplicaId>;
   askedUs: number;
   /** When W members had announced it. */
   urgentUs: number | null;
@@ -35,6 +37,7 @@ export class MissingRequests {
   readonly #missing = new Map<Digest, Missing>();
   /** Oldest first. */
   readonly #announcedBy: ReadonlyMap<ReplicaId, Set<Digest>>;
+  #proposed: { readonly batch?: Digest | undefined; readonly requests: ReadonlySet<Digest> } = { requests: new Set() };
 
   constructor(context: CoreContext, regency: Regency, ordering: Ordering, vouching: Vouching) {
     this.#context = context;
@@ -72,6 +75,13 @@ export class MissingRequests {
     if (digests.length > 0) this.fetch(digests);
   }
 
+  answered(from: ReplicaId, digest: Digest): void {
+    const missing = this.#missing.get(digest);
+    if (!missing?.asked.has(from)) return;
+    missing.answered.add(from);
+    this.#context.arrivals.completed(from, "FORWARD");
+  }
+
   /** The request is not needed any more. Returns the members that had announced it. */
   forget(digest: Digest): Iterable<ReplicaId> {
     const announcers = this.#missing.get(digest)?.announcers ?? [];
@@ -82,11 +92,14 @@ export class MissingRequests {
 
   fetch(digests: Iterable<Digest> = this.#missing.keys()): void {
     if (this.#missing.size === 0) return;
-    const proposed = new Set(this.#ordering.proposal?.candidate.batch.requests.map(({ digest }) => digest));
+    const batch = this.#ordering.proposal?.candidate;
+    if (batch?.digest !== this.#proposed.batch) {
+      this.#proposed = { batch: batch?.digest, requests: new Set(batch?.batch.requests.map(({ digest }) => digest)) };
+    }
     const wanted = new Map<ReplicaId, Digest[]>();
     for (const digest of digests) {
       const missing = this.#missing.get(digest);
-      if (!missing || proposed.has(digest)) continue;
+      if (!missing || this.#proposed.requests.has(digest)) continue;
       const sources = this.#nextSources(missing);
       if (sources === null) this.forget(digest);
       for (const source of sources ?? []) {
@@ -101,7 +114,7 @@ export class MissingRequests {
   }
 
   /** Whom to ask now. Null if nobody will send it. */
-  #nextSources({ heardUs, announcers, asked, askedUs }: Missing): readonly ReplicaId[] | null {
+  #nextSources({ heardUs, announcers, asked, answered, askedUs }: Missing): readonly ReplicaId[] | null {
     const { nowUs, view, options, arrivals, self } = this.#context;
     const { leader } = this.#ordering.chain;
     if (nowUs - heardUs > KEPT_US) return null;
@@ -111,7 +124,7 @@ export class MissingRequests {
     if (!isNeeded && arrivals.delivers(leader, "PROPOSE", heardUs)) return [];
     const left = [...announcers].filter((member) => !asked.has(member) && (isNeeded || member !== leader));
     if (asked.size === 0) return left.slice(0, 1);
-    const more = leader === self ? view.weakQuorum - asked.size : 0;
+    const more = leader === self ? view.weakQuorum + answered.size - asked.size : 0;
     if (more > 0 && left.length > 0) return left.slice(0, more);
     if ([...asked].some((member) => arrivals.delivers(member, "FORWARD", askedUs))) return [];
     return left.length > 0 ? left.slice(0, 1) : null;
@@ -119,5 +132,12 @@ export class MissingRequests {
 }
 
 function heardAt(heardUs: number): Missing {
-  return { heardUs, announcers: new Set(), asked: new Set(), askedUs: Number.NEGATIVE_INFINITY, urgentUs: null };
+  return {
+    heardUs,
+    announcers: new Set(),
+    asked: new Set(),
+    answered: new Set(),
+    askedUs: Number.NEGATIVE_INFINITY,
+    urgentUs: null,
+  };
 }

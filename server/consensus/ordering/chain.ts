@@ -36,7 +36,7 @@ import {
 } from "../state/running-instance.ts";
 import { synchronizerOf } from "../state/selection.ts";
 import { AgreedTime } from "./agreed-time.ts";
-import { AwaitedProposal } from "./awaited-proposal.ts";
+import { AwaitedBatch } from "./awaited-batch.ts";
 import { ElapsedTime } from "./elapsed-time.ts";
 import { allowsEarly, candidateOf, type Known, viewAfter } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
@@ -70,7 +70,7 @@ export class Chain {
   #running: RunningInstance;
   #previous: RunningInstance | null;
   readonly #lastBatch: LastBatch;
-  readonly awaited: AwaitedProposal;
+  readonly awaited: AwaitedBatch;
   readonly agreedTime: AgreedTime;
   readonly elapsedTime: ElapsedTime;
   /** The member from whose log an instance is being fetched. Set once catching up exists. */
@@ -102,7 +102,7 @@ export class Chain {
     });
     this.#previous = this.#previousOf(start);
     this.#lastBatch = new LastBatch(context, queue);
-    this.awaited = new AwaitedProposal(context);
+    this.awaited = new AwaitedBatch(context);
     this.agreedTime = new AgreedTime(context, start.lastDecided.timestampMs);
     this.elapsedTime = new ElapsedTime(context);
   }
@@ -213,7 +213,7 @@ export class Chain {
     const isBusy = (id: ReplicaId): number => Number(this.#context.arrivals.delivers(id, "PROPOSE", nowUs));
     const idleFirst = sources.toSorted((a, b) => isBusy(a) - isBusy(b));
     const next = nextFetch(running.fetch, { digest, sources: idleFirst, self, nowUs }, (fetch) =>
-      this.#isArriving(fetch),
+      this.awaited.waits(fetch.source, "BATCH"),
     );
     if (!next) return;
     running.fetch = next;
@@ -224,23 +224,19 @@ export class Chain {
   /** The running instance's batch is on its way, so catching up would fetch a second copy. */
   awaitsBatch(): boolean {
     const { fetch } = this.#running;
-    return this.#awaitsProposal() || (fetch !== null && this.#isArriving(fetch));
+    return this.#awaitsProposal() || (fetch !== null && this.awaited.waits(fetch.source, "BATCH"));
   }
 
   #awaitsProposal(): boolean {
     const { number, isSynced } = this.#regency;
-    if (isSynced) return this.awaited.waits(this.#running, this.leader, "PROPOSE");
-    return this.awaited.waits(this.#running, synchronizerOf(this.#context.view, number), "SYNC");
+    if (isSynced) return this.awaited.waitsForLeader(this.#running, this.leader, "PROPOSE");
+    return this.awaited.waitsForLeader(this.#running, synchronizerOf(this.#context.view, number), "SYNC");
   }
 
   #awaitsLog(): boolean {
     const { instance, sinceUs } = this.#running;
     const source = this.logSourceOf(instance);
     return source !== null && this.#context.arrivals.delivers(source, "HISTORY", sinceUs);
-  }
-
-  #isArriving({ source, atUs }: BatchFetch): boolean {
-    return this.#context.arrivals.delivers(source, "BATCH", atUs);
   }
 
   /** Any replica may send the batch, because its digest proves it. */
@@ -276,7 +272,7 @@ export class Chain {
     const leader = leaderOf(this.#context.view, this.#regency.number, instance);
     this.agreedTime.decided(timestampMs, this.#movesTime(leader) ? leader : null);
     decided.excusedUs = excusedUs(this.#context, decided, candidate);
-    this.awaited.decided(decided);
+    this.awaited.decided(candidate.bytes.length);
     const excusedMs = decided.excusedUs / 1_000;
     this.elapsedTime.decided(elapsedMsOf(batch, lastMs), { own: leader === this.#context.self, excusedMs });
     this.#queue.decided(batch.requests, this.#context.nowUs);

@@ -11,6 +11,7 @@ import type { Ballot, Candidate, RunningInstance } from "./running-instance.ts";
 
 /** A write may wait for the one before it, and the disks of a quorum differ. */
 const SYNCS = 3;
+const CONGESTED_TIMES = 4;
 /** A batch that fits into one packet takes no longer than a vote. */
 const PACKET_BYTES = 1_400;
 
@@ -32,15 +33,16 @@ export function transferOf({ arrivals }: CoreContext, { arrival, proposal }: Bal
 }
 
 /**
- * Like `transferOf`, but also while pieces keep arriving: clients may take most of this site's downlink. A faulty leader
- * gains nothing from that, since it could as well send the largest batch. A leader leaves the verdict to its followers.
+ * Like `transferOf`, but longer while pieces keep arriving: clients may take most of this site's downlink. A leader leaves
+ * the verdict to its followers.
  */
 export function congestedTransferOf(context: CoreContext, { ballot, instance }: RunningInstance): Period | null {
   const period = transferOf(context, ballot);
   if (!period || period.untilUs === period.fromUs) return period;
   const { view, self, nowUs, arrivals } = context;
-  const lastUs = leaderOf(view, ballot.regency, instance) === self ? nowUs : (ballot.arrival?.lastUs ?? 0);
   const { fromUs, untilUs } = period;
+  const arrivingUs = Math.min(ballot.arrival?.lastUs ?? 0, fromUs + CONGESTED_TIMES * (untilUs - fromUs));
+  const lastUs = leaderOf(view, ballot.regency, instance) === self ? nowUs : arrivingUs;
   return { fromUs, untilUs: Math.min(Math.max(untilUs, lastUs), fromUs + arrivals.transferUsMax) };
 }
 

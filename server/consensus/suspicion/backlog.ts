@@ -4,7 +4,7 @@
  * (queue/batch-choice.ts).
  *
  * Invariant: a request's timer is held only for three instances, and for *senior* requests: those that were urgent by the
- * time it was overdue. So a leader cannot postpone it with new requests, nor by ordering old ones slowly.
+ * time it was overdue. So new requests cannot postpone it, and old ones only in proportion to their size.
  */
 
 /** By this part of T after a request is due, a correct leader gives it priority. */

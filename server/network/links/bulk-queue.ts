@@ -11,7 +11,7 @@ import type { BulkType } from "../../../protocol/ordering/progress.ts";
 import { LANES, type Lane, type PieceHeader } from "./pieces.ts";
 import { PIECE_BYTES_MIN, SendWindow } from "./send-window.ts";
 
-/** Enough to tell messages apart: their instance, index, or client and sequence. */
+/** So much of each end tells messages apart: by instance, index, or client and sequence, and by envelope or proof. */
 const KEY_BYTES = 128;
 /** A peer for which a PROPOSE waits this long cannot keep up with the writes. */
 const STALE_US = 10_000_000;
@@ -51,7 +51,7 @@ export class BulkQueue {
   }
 
   add(type: BulkType, payload: Uint8Array, nowUs: number): void {
-    const key = latin1(payload.subarray(0, KEY_BYTES));
+    const key = latin1(payload.subarray(0, KEY_BYTES)) + latin1(payload.subarray(-KEY_BYTES));
     const known = this.#byKey.get(key);
     if (known && sameBytes(known.payload, payload)) return;
     const queued: Queued = { key, payload, type, queuedUs: nowUs, sentBytes: 0 };

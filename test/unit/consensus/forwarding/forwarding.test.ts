@@ -172,6 +172,18 @@ describe("a large request", () => {
     expect(queue.find(LARGE.key)?.holders).toEqual(new Set([2, 3]));
   });
 
+  it("is requested from a third member if the first body came too early and the second trickles", () => {
+    const { hear, at, step, forward } = watched(0);
+    const needsW = requestOf(1 + SESSION_WINDOW, { commands: LARGE.commands });
+    const announce = { ...ANNOUNCE, digests: [needsW.digest] };
+    hear(1, announce);
+    forward(needsW, [1]);
+    hear(3, announce);
+    hear(2, announce);
+    step({ type: "progress", from: 3, progress: { type: "FORWARD", bytes: 1 } });
+    expect(at(T_US / 4)).toEqual(["FETCH_REQUESTS to 3", "FETCH_REQUESTS to 2"]);
+  });
+
   it("is fetched from the leader only if that is cautious", () => {
     const { hear, at } = watched(1);
     expect(hear(0, ANNOUNCE)).toEqual([]);

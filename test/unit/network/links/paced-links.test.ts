@@ -78,7 +78,7 @@ describe("paced links", () => {
   it("drop a copy only while the original is in flight", () => {
     const { order } = pair();
     const otherEnd = propose(1, Buffer.concat([BODY.subarray(0, -1), Uint8Array.of(~(BODY.at(-1) ?? 0))]));
-    expect(order([propose(1), propose(1), otherEnd])).toEqual([0, 2]);
+    expect(order([propose(1), propose(1), otherEnd, propose(1)])).toEqual([0, 2]);
     expect(order([propose(1)])).toEqual([0]);
   });
 
