@@ -4,7 +4,16 @@ import { BYTES_PER_MBIT } from "../bandwidth.ts";
 import type { Machine } from "../machine.ts";
 import { CalmWorld, SECOND_US } from "./calm-world.ts";
 
-const DEFAULTS = { seed: 1, replicas: 4, mbit: 5, rttMs: 0, megabytes: 10, valueBytes: 100_000, writeBytes: 1, keepsDisk: false };
+const DEFAULTS = {
+  seed: 1,
+  replicas: 4,
+  mbit: 5,
+  rttMs: 0,
+  megabytes: 10,
+  valueBytes: 100_000,
+  writeBytes: 1,
+  keepsDisk: false,
+};
 const STEP_US = 200_000;
 /** Enough for an empty replica to prefer a checkpoint. */
 const INSTANCES_MIN = 70;
@@ -42,7 +51,8 @@ export function limitedRecovery(options: LimitedRecovery): Promise<RecoveryOutco
     if (!plan.keepsDisk) late.disk.lose();
     while (!plan.keepsDisk && world.decided < INSTANCES_MIN) await kv.put("small", "1");
     let bytes = 0;
-    for (; bytes < plan.megabytes * 1e6; bytes += plan.valueBytes) await kv.put(`k/${bytes}`, "v".repeat(plan.valueBytes));
+    for (; bytes < plan.megabytes * 1e6; bytes += plan.valueBytes)
+      await kv.put(`k/${bytes}`, "v".repeat(plan.valueBytes));
     for (const machine of world.machines) world.network.bandwidth.limit(machine.number, mbitOf(machine));
     world.network.distanceUs = () => plan.rttMs * 500;
     let sent = 0;
