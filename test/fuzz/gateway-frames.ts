@@ -8,6 +8,7 @@ import {
   REPLY_BODIES,
   REPLY_STATUSES,
 } from "../../protocol/gateway/client-frames.ts";
+import { encodePartAck, encodeRequestState } from "../../protocol/gateway/large-requests.ts";
 import { decodeResults, encodeResults } from "../../protocol/store/commands.ts";
 import { decodeStoreResult, encodeStoreResult } from "../../protocol/store/store-commands.ts";
 import type { Answer } from "../simulation/contract.ts";
@@ -54,6 +55,8 @@ function unsolicited(random: Random, bytes: Uint8Array): Uint8Array {
     () => encodeLinks(odd(0), odd([bytes])),
     () => encodeAddresses(odd(bytes)),
     () => encodeNotice(odd(0)),
+    encodePartAck,
+    () => encodeRequestState(odd(1), random.pick(["missing", "unwanted", "expected"] as const)),
     () => encodeSealedAnswer({ outcome: "answered", ...odd({ id: 1, message: bytes }) }),
   ])();
 }

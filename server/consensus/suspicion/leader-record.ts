@@ -24,8 +24,8 @@ const SHARE_BUDGET = 1 / 2;
 /** Extra time for signatures, links and disks. */
 const US_PER_REQUEST = 100;
 const US_PER_BYTE = 0.06;
-/** Batches of this size measure a leader's bandwidth, which is remembered for this long. */
-const MEASURED_BYTES_MIN = 64 * 1024;
+/** Larger batches are compared separately, because a traffic shaper lets smaller ones pass at full speed. */
+const BURST_BYTES = 64 * 1024;
 const MEASURED_KEPT_US = 60_000_000;
 /** What probation leaves of the timeouts for requests and proposals, and of the budget. */
 export const PROBATION_PATIENCE = 1 / 16;
@@ -33,12 +33,32 @@ const PROBATION_BUDGET = 1 / 8;
 /** Probation lasts for as many led instances as a turn has, but at least so many. */
 const PROBATION_INSTANCES_MIN = 100;
 
+/** How long each leader's recent batches took for a byte. */
+class LinkPaces {
+  readonly #paces = new Map<ReplicaId, { readonly usPerByte: number[]; readonly atUs: number }>();
+
+  add(leader: ReplicaId, usPerByte: number, atUs: number): void {
+    const earlier = this.#paces.get(leader)?.usPerByte ?? [];
+    this.#paces.set(leader, { usPerByte: [...earlier, usPerByte].slice(-WINDOW), atUs });
+  }
+
+  /** Only the minimum bandwidth bounds it while no other leader was measured recently. */
+  allowedUsPerByte(leader: ReplicaId, nowUs: number): number {
+    const compared = [...this.#paces].filter(
+      ([other, { atUs }]) => other !== leader && nowUs - atUs < MEASURED_KEPT_US,
+    );
+    const usPerByte = lowerMedian(compared.flatMap(([, pace]) => lowerMedian(pace.usPerByte) ?? []));
+    return usPerByte === null ? Number.MAX_VALUE : TIMES_SUSTAINED * usPerByte;
+  }
+}
+
 export class LeaderRecord {
   readonly #f: number;
   readonly #probationInstances: number;
   readonly #baseUs: number;
   readonly #times = new Map<ReplicaId, number[]>();
-  readonly #links = new Map<ReplicaId, { readonly usPerByte: number[]; readonly atUs: number }>();
+  readonly #smallBatches = new LinkPaces();
+  readonly #largeBatches = new LinkPaces();
   readonly #lateUs = new Map<ReplicaId, number>();
   /** Members on probation, oldest failure first, with the instances that they have led since. */
   readonly #failed = new Map<ReplicaId, number>();
@@ -59,26 +79,13 @@ export class LeaderRecord {
 
   led({ leader, requests, bytes, transferUs = 0, diskUs = 0 }: LedInstance, tookUs: number | null, nowUs = 0): void {
     this.#redeem(leader);
-    if (bytes >= MEASURED_BYTES_MIN) this.#measureLinks(leader, transferUs / bytes, nowUs);
+    const paces = bytes > BURST_BYTES ? this.#largeBatches : this.#smallBatches;
+    if (transferUs > 0) paces.add(leader, transferUs / bytes, nowUs);
     if (tookUs === null) return;
-    const linksUs = Math.max(bytes * US_PER_BYTE, Math.min(transferUs, bytes * this.#allowedUsPerByte(leader, nowUs)));
+    const linksUs = Math.max(bytes * US_PER_BYTE, Math.min(transferUs, bytes * paces.allowedUsPerByte(leader, nowUs)));
     const allowedUs = this.#allowedUs(leader) + requests * US_PER_REQUEST + linksUs + diskUs;
     this.#lateUs.set(leader, Math.max(0, (this.#lateUs.get(leader) ?? 0) + tookUs - allowedUs));
     this.#times.set(leader, [...(this.#times.get(leader) ?? []), tookUs].slice(-WINDOW));
-  }
-
-  #measureLinks(leader: ReplicaId, usPerByte: number, atUs: number): void {
-    const earlier = this.#links.get(leader)?.usPerByte ?? [];
-    this.#links.set(leader, { usPerByte: [...earlier, usPerByte].slice(-WINDOW), atUs });
-  }
-
-  /** Only the minimum bandwidth bounds it while no other leader has sent large batches recently. */
-  #allowedUsPerByte(leader: ReplicaId, nowUs: number): number {
-    const compared = [...this.#links].filter(
-      ([other, { atUs }]) => other !== leader && nowUs - atUs < MEASURED_KEPT_US,
-    );
-    const usPerByte = lowerMedian(compared.flatMap(([, links]) => lowerMedian(links.usPerByte) ?? []));
-    return usPerByte === null ? Number.MAX_VALUE : TIMES_SUSTAINED * usPerByte;
   }
 
   #redeem(leader: ReplicaId): void {

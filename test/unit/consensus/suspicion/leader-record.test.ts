@@ -161,3 +161,15 @@ describe("section 5, leaders in turn: probation", () => {
     },
   );
 });
+
+it.each([30_000, 1_000_000])("batches of %d bytes may trickle only if they did under the other leaders", (bytes) => {
+  const isSlowAfter = (othersUsPerByte: number | null): boolean => {
+    const record = recordOf();
+    const send = (leader: number, transferUs: number, tookUs: number | null): void =>
+      record.led({ leader, startedUs: 0, requests: 1, bytes, transferUs }, tookUs);
+    if (othersUsPerByte !== null) send(1, bytes * othersUsPerByte, null);
+    for (let count = 0; count < 10; count++) send(0, 5 * bytes, 5 * bytes);
+    return record.isSlow(0);
+  };
+  expect([null, 2, 0.1].map(isSlowAfter)).toEqual([false, false, true]);
+});

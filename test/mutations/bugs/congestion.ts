@@ -1,0 +1,68 @@
+/** Slow links, slow disks and backlogs. */
+import type { Mutation } from "../mutation.ts";
+
+export const BUGS: readonly Mutation[] = [
+  {
+    name: "dead-leader-gets-allowance",
+    breaks: "availability",
+    rule: "5: a silent leader gets no allowance",
+    foundBy: "test/simulation/tests/congestion.test.ts",
+    file: "server/consensus/suspicion/suspicion.ts",
+    find: " || this.#patience.isSilentFor(acting, nowUs, ageUs)",
+    replace: "",
+  },
+  {
+    name: "slow-disks-depose",
+    breaks: "availability",
+    rule: "5: timeouts allow for slow syncs",
+    foundBy: "test/simulation/tests/congestion.test.ts",
+    file: "server/consensus/state/allowance.ts",
+    find: "const SYNCS = 3",
+    replace: "const SYNCS = 0",
+  },
+  {
+    name: "backlog-deposes",
+    breaks: "availability",
+    rule: "5: the request timer stands still for senior requests",
+    foundBy: "test/simulation/tests/congestion.test.ts",
+    file: "server/consensus/suspicion/backlog.ts",
+    find: "excusedUs * seniorShare(",
+    replace: "0 * seniorShare(",
+  },
+  {
+    name: "new-requests-hold-the-timer",
+    breaks: "availability",
+    rule: "5: only three instances of new requests postpone a late one",
+    foundBy: "test/unit/consensus/suspicion/backlog.test.ts",
+    file: "server/consensus/suspicion/backlog.ts",
+    find: "earliestUs < priorityUs && ",
+    replace: "",
+  },
+  {
+    name: "leader-waits-for-one-announcer",
+    breaks: "availability",
+    rule: "5: the leader asks W announcers",
+    foundBy: "test/unit/consensus/forwarding/forwarding.test.ts",
+    file: "server/consensus/forwarding/missing-requests.ts",
+    find: "more > 0 &&",
+    replace: "false &&",
+  },
+  {
+    name: "trickling-is-not-charged",
+    breaks: "availability",
+    rule: "4: unjustified waits for a batch are penalized",
+    foundBy: "test/unit/consensus/ordering/awaited-batch.test.ts",
+    file: "server/consensus/ordering/awaited-batch.ts",
+    find: "PENALTY_TIMES * wastedUs",
+    replace: "0",
+  },
+  {
+    name: "undecided-proposal-dropped",
+    breaks: "availability",
+    rule: "2: the last two proposals stay queued",
+    foundBy: "test/unit/network/links/paced-links.test.ts",
+    file: "server/network/links/bulk-queue.ts",
+    find: "const UNDECIDED_MAX = 2",
+    replace: "const UNDECIDED_MAX = 1",
+  },
+];
