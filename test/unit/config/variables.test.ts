@@ -44,6 +44,7 @@ describe("variables", () => {
       QUORATE_LOG_LEVEL: "warn",
       QUORATE_WORKERS: "2",
       QUORATE_REQUEST_TIMEOUT_MS: "5000",
+      QUORATE_BANDWIDTH_MBIT_MIN: "2.5",
       QUORATE_DISK_RESERVE_BYTES: "0",
       QUORATE_CHECKPOINT_PERIOD: "128",
       QUORATE_BATCH_REQUESTS_MAX: "7",
@@ -53,7 +54,7 @@ describe("variables", () => {
     expect(SETTINGS.map(({ variable }) => variable)).toEqual(Object.keys(env));
     expect(readSettings(file, { env }).node).toEqual({
       ...{ format: 1, replica: 3, cluster: "/c", join: "/j", keyFile: "/k", dataDir: "/d", logLevel: "warn" },
-      ...{ workers: 2, requestTimeoutMs: 5_000, diskReserveBytes: 0, checkpointPeriod: 128 },
+      ...{ workers: 2, bandwidthMbitMin: 2.5, requestTimeoutMs: 5_000, diskReserveBytes: 0, checkpointPeriod: 128 },
       listen: { host: "::", adminHost: "10.0.0.1" },
       admin: { access: "all", tokenFile: "/t" },
       tls: { certFile: "/tc", keyFile: "/tk" },
