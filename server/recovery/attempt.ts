@@ -66,6 +66,8 @@ export class Attempt {
   readonly trial: Trial;
   readonly #options: AttemptOptions;
   readonly #root: Digest;
+  /** No chunks of an earlier donor or process were staged. */
+  readonly #startedEmpty: boolean;
   readonly #witnesses: Witnesses;
   /** "busy" while batches are executed on the staged state or its root is computed, "ready" between such steps. */
   #stage: "fetching" | "loading" | "ready" | "busy" = "fetching";
@@ -93,6 +95,7 @@ export class Attempt {
     this.#startedUs = port.nowUs();
     this.#progressUs = this.#startedUs;
     this.#root = rootOf(crypto, genesis, header);
+    this.#startedEmpty = held.size === 0;
     this.fetch = new CheckpointFetch({
       crypto,
       view: view.id,
@@ -222,7 +225,10 @@ export class Attempt {
     const { view, log, offers } = this.#options;
     const { instance } = this.header;
     // The chunks were checked against the checkpoint's root, so it need not be computed for a member that has the same.
-    if (this.#witnesses.at(instance).some((id) => offers.rootsOf(id).get(instance) === this.#root))
+    if (
+      this.#startedEmpty &&
+      this.#witnesses.at(instance).some((id) => offers.rootsOf(id).get(instance) === this.#root)
+    )
       this.#witnesses.add(instance, this.#root);
     this.#witnesses.judge();
     // Without root witnesses (f = 0, or crash mode) the proven history must confirm the checkpoint, unless there is no
