@@ -6,7 +6,7 @@ export const BUGS: readonly Mutation[] = [
     name: "dead-leader-gets-allowance",
     breaks: "availability",
     rule: "5: a silent leader gets no allowance",
-    foundBy: "test/simulation/tests/congestion.test.ts",
+    foundBy: "test/unit/consensus/suspicion/suspicion.test.ts",
     file: "server/consensus/suspicion/suspicion.ts",
     find: " || this.#patience.isSilentFor(acting, nowUs, ageUs)",
     replace: "",

@@ -243,3 +243,14 @@ describe("section 5, leaders in turn: each answers for its own turn", () => {
     expect(new Suspicion(TIMES, null).forwardAfterUs(0, START_US)).toBe(T_US);
   });
 });
+
+it("only a leader that is still heard gets the time for a large proposal", () => {
+  const allowance = { transfer: { fromUs: START_US, untilUs: START_US + 8 * T_US }, diskUs: 0, dueUs: 0 };
+  const verdict = (ageUs: number, heardUs: number): string | null =>
+    verdictAfter(ageUs, { proposedSinceUs: START_US, allowance }, (suspicion) =>
+      suspicion.heard(0, START_US + heardUs),
+    );
+  expect(verdict(2 * T_US, 0)).toBe("PROPOSAL_OVERDUE");
+  expect(verdict(9 * T_US, 9 * T_US)).toBeNull();
+  expect(verdict(10 * T_US, 10 * T_US)).toBe("PROPOSAL_OVERDUE");
+});
