@@ -120,6 +120,12 @@ export class Chain {
     return leaderOf(this.#context.view, this.#regency.number, this.#running.instance);
   }
 
+  /** The member that must do the next step: the leader, or the synchronizer until its SYNC. */
+  get acting(): ReplicaId {
+    const { number, isSynced } = this.#regency;
+    return isSynced ? this.leader : synchronizerOf(this.#context.view, number);
+  }
+
   get lastDecided(): Position {
     return this.#milestones.lastDecided;
   }
@@ -228,9 +234,7 @@ export class Chain {
   }
 
   #awaitsProposal(): boolean {
-    const { number, isSynced } = this.#regency;
-    if (isSynced) return this.awaited.waitsForLeader(this.#running, this.leader, "PROPOSE");
-    return this.awaited.waitsForLeader(this.#running, synchronizerOf(this.#context.view, number), "SYNC");
+    return this.awaited.waitsForLeader(this.#running, this.acting, this.#regency.isSynced ? "PROPOSE" : "SYNC");
   }
 
   #awaitsLog(): boolean {

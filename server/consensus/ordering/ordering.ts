@@ -34,7 +34,6 @@ import {
   type Proposal,
   type RunningInstance,
 } from "../state/running-instance.ts";
-import { synchronizerOf } from "../state/selection.ts";
 import type { VoteBox } from "../state/votes.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import { Batching, Founding, type Taken } from "./batching.ts";
@@ -122,10 +121,8 @@ export class Ordering implements Listener {
     return this.chain.running;
   }
 
-  /** The member that must do the next step: the leader, or the synchronizer until its SYNC. */
   get acting(): ReplicaId {
-    const { number, isSynced } = this.#regency;
-    return isSynced ? this.chain.leader : synchronizerOf(this.#context.view, number);
+    return this.chain.acting;
   }
 
   /** Includes the leader of the next instance, which others may have reached already. */
