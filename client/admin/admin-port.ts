@@ -1,9 +1,9 @@
 /**
  * Requests to the admin ports of replicas (protocol section 2, "The admin port"), encrypted and signed if the user has
  * a key and the request needs it. Guarantees:
- * - Each request has a time limit, and each answer a size limit.
+ * - Each request has a timeout, and each answer a size limit.
  * - A failed request returns its problem and does not throw.
- * - With `secret`, nobody on the way can read the answer, unless the replica's release is too old to encrypt it.
+ * - With `secret`, no eavesdropper can read the answer, unless the replica's release is too old to encrypt it.
  */
 
 import { isLoopback } from "../../files/this-machine.ts";
@@ -24,9 +24,9 @@ import type { Asker } from "./network.ts";
 import { isSecure } from "./network.ts";
 
 export type AdminAddress = Pick<Member, "id" | "host" | "adminPort"> & {
-  /** As bytes or hexadecimal digits. Without it, requests cannot be encrypted. */
+  /** The replica's encryption key, as bytes or hex. Without it, requests cannot be encrypted. */
   readonly boxKey?: Uint8Array | string;
-  /** The replica itself listens here, behind any proxy, so `--secure` does not apply. */
+  /** True if this address bypasses any proxy, so `--secure` does not apply. */
   readonly direct?: boolean;
 };
 
@@ -42,7 +42,7 @@ export interface Limits {
 export interface AdminGet extends Limits {
   readonly asker: Asker | null;
   readonly secret?: boolean;
-  /** Makes the request a POST. The admin port gets it without encryption, which released replicas need. */
+  /** Makes the request a POST. The body is sent unencrypted, as released versions require. */
   readonly body?: Uint8Array;
   readonly fetch?: typeof globalThis.fetch;
 }
@@ -77,7 +77,7 @@ export async function adminGet(member: AdminAddress, path: string, options: Admi
   return (await sealed()) ?? plain();
 }
 
-/** Without encryption. A `secret` request is still signed, to show who asks. */
+/** Sends an unencrypted request. A `secret` request is still signed, to identify the caller. */
 async function plainGet(member: AdminAddress, path: string, options: AdminGet): Promise<HttpBytes> {
   const { asker, secret } = options;
   if (!secret || !asker) return httpBytes(adminUrl(member, path), options);
@@ -90,7 +90,7 @@ async function plainGet(member: AdminAddress, path: string, options: AdminGet): 
     : answer;
 }
 
-/** Encrypted and signed. Null if the replica does not know such requests. */
+/** Sends an encrypted, signed request. Null if the replica does not support these. */
 async function sealedGet(
   member: AdminAddress & { readonly boxKey: Uint8Array | string },
   path: string,
@@ -146,7 +146,7 @@ export async function httpBytes(
   }
 }
 
-/** Null as soon as the body exceeds `bytesMax`: a faulty replica may never end it. */
+/** Returns null as soon as the body exceeds `bytesMax`, because a faulty replica may stream forever. */
 export async function bodyOf({ body }: Response, bytesMax: number): Promise<Buffer | null> {
   const chunks: Uint8Array[] = [];
   let length = 0;

@@ -32,7 +32,7 @@ export interface AdminSession {
 }
 
 interface ViewChecks {
-  /** Whether a view will do even if it is not the current one. */
+  /** Whether a view is sufficient even if it is not the current one. */
   readonly suffices?: (view: View) => boolean;
   /** Throws unless the keys may sign. It also explains why replicas refuse a former administrator's connection. */
   readonly requireKeys?: (view: View, cause?: unknown) => void;

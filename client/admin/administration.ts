@@ -24,15 +24,15 @@ import type { Session } from "../session/session.ts";
 import { type AdminSession, type AdminSessionOptions, openAdminSession } from "./admin-session.ts";
 import { areAdministrators, requireAdministrators, signersOf, submitStatement } from "./statements.ts";
 
-/** A statement is valid for the time-out of the call plus this, in the cluster's time. */
+/** A statement is valid for the call's timeout plus this long, in cluster time. */
 const VALID_MS = 60_000;
 const ATTEMPTS_MAX = 8;
-/** How often `moveLeader` looks at what the replicas have told. This sends nothing. */
+/** How often `moveLeader` checks which leader the replicas have reported. This sends nothing. */
 const LOOK_MS = 5;
-/** Higher than every client's id. The list from here on is empty, but names the highest number of a statement. */
+/** Higher than every client's id. Listing from here returns only the highest statement number. */
 const LAST_ID = latin1(new Uint8Array(32).fill(0xff));
 
-/** The rights of a client. An empty prefix stands for every key. */
+/** The rights of a client. An empty prefix matches every key. */
 export interface GrantOptions extends CallOptions {
   /** The client's 64 bytes of public keys, as `kv id` prints them. */
   readonly keys: Uint8Array;
@@ -50,7 +50,7 @@ export interface ClientRights {
   readonly id: string;
   /**
    * `founding`: the cluster file names the client, so it has all rights. `revoked`: a revoked founding client, or one that its
-   * party has revoked. `granted`: administrators or its party gave it rights. `expired`: their time is over.
+   * party has revoked. `granted`: administrators or its party gave it rights. `expired`: its grant has expired.
    */
   readonly state: "founding" | "granted" | "expired" | "revoked";
   /** The public keys of a client with a grant, otherwise null. */
@@ -72,7 +72,7 @@ export interface ClientList {
 
 /** The result of `moveLeader`. */
 export interface LeaderMove {
-  /** The leader before the call; null if the replicas had not said it. */
+  /** The leader before the call; null if the replicas had not reported one. */
   readonly previous: number | null;
   readonly leader: number;
 }
@@ -82,10 +82,7 @@ export interface AdministrationOptions extends AdminSessionOptions {
   readonly administrators: readonly Identity[];
 }
 
-/**
- * A connection with the keys of administrators, which grants rights and changes settings. `connectAdministration` opens
- * it.
- */
+/** A connection that uses administrators' keys to grant rights and change settings. Open it with `connectAdministration`. */
 export class Administration implements AsyncDisposable {
   readonly #options: AdministrationOptions;
   readonly #session: Session;
@@ -114,7 +111,7 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Gives rights to a client, in place of all that it had.
+   * Grants rights to a client, replacing its previous rights.
    * @throws QuorateError INVALID_ARGUMENT, REFUSED (`maxClients` clients have rights already), NOT_ADMINISTRATOR, BUSY
    * (another statement came first), DEADLINE, UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE
    */
@@ -123,7 +120,7 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Takes all rights away from a client, also from one that the cluster file names.
+   * Revokes all of a client's rights, even if the cluster file lists the client.
    * @throws the errors of `grant`
    */
   async revoke(id: string, options: CallOptions = {}): Promise<void> {
@@ -131,8 +128,8 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Raises the level by one, for good (docs/operating/upgrading.md). Members that do not know the new level stop. If
-   * too few know it, the statement becomes invalid after 30 s.
+   * Permanently raises the level by one (docs/operating/upgrading.md). Members that do not support the new level stop. If too few support
+   * it, the statement expires after 30 s.
    * @throws QuorateError REFUSED (`level` is not the current level plus 1), and the errors of `grant`
    */
   async upgrade(level: number, options: CallOptions = {}): Promise<void> {
@@ -140,8 +137,8 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Changes for how many clients the replicas remember sessions. If only listed clients may use the cluster, it also
-   * limits the clients with rights.
+   * Sets the maximum number of clients whose sessions the replicas remember. If only listed clients may use the cluster, it also limits the
+   * number of clients with rights.
    * @throws the errors of `grant`; REFUSED also if the cluster is at level 0
    */
   async limitClients(maxClients: number, options: CallOptions = {}): Promise<void> {
@@ -150,7 +147,7 @@ export class Administration implements AsyncDisposable {
 
   /**
    * Changes how much history the store keeps. The three limits replace the earlier ones. The store deletes its oldest changes as soon as
-   * the history exceeds one of them, and nobody can read these changes again. `Kv.historyState` returns the limits in force.
+   * the history exceeds one of them, and they can no longer be read. `Kv.historyState` returns the limits in force.
    * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`
    * @example
    * ```ts
@@ -163,7 +160,7 @@ export class Administration implements AsyncDisposable {
 
   /**
    * @internal Sets the limits that `next` derives from those in force. The statement gets the very next number, so the
-   * cluster refuses it if other limits were signed and set in between. Then `next` is asked again. From level 6 on, a
+   * cluster refuses it if other limits were signed and set in between. Then `next` is called again. From level 6 on, a
    * proposal with a lower number that is finished in between goes unnoticed, and is replaced.
    */
   async changeHistory(next: () => Promise<HistoryLimits>): Promise<HistoryLimits> {
@@ -180,7 +177,7 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Decides whether clients must encrypt their connections. Clients of the first release (level 0) cannot encrypt. If `required` is
+   * Sets whether clients must encrypt their connections. Clients of the first release (level 0) cannot encrypt. If `required` is
    * true, the cluster rejects them from now on. All later releases always encrypt.
    * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`
    * @example
@@ -208,7 +205,7 @@ export class Administration implements AsyncDisposable {
   /**
    * Makes this replica the leader, and resolves once it leads. No request of any client is lost. It leads until it fails
    * or stops, or the members change.
-   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`; REFUSED if it is no member, or leaders take turns; TIMEOUT
+   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`; REFUSED if it is not a member, or leaders take turns; TIMEOUT
    * if it does not take over, for example because it is down or far behind
    * @example
    * ```ts
@@ -227,7 +224,7 @@ export class Administration implements AsyncDisposable {
     while (this.#session.leader !== replica && this.#clock.monotonicMs() < untilMs && !signal?.aborted) {
       await pause(this.#clock, LOOK_MS, signal);
     }
-    // Its regency has begun, but only an ordered request shows that it leads.
+    // The replica's regency has begun, but only an ordered request proves that it leads.
     await this.#page(LAST_ID, options);
     const { leader } = this.#session;
     if (leader === replica) return { previous, leader };
@@ -237,7 +234,7 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * Lists the founding clients and all clients with a grant, in the order of their ids.
+   * Lists the founding clients and all clients with a grant, sorted by id.
    * @throws the errors of `grant`
    */
   async list(options: CallOptions = {}): Promise<ClientList> {
@@ -251,7 +248,7 @@ export class Administration implements AsyncDisposable {
     }
   }
 
-  /** The cluster's time, in milliseconds since 1970, with which it compares `expiresMs`. */
+  /** The cluster's time, in milliseconds since 1970, against which `expiresMs` is checked. */
   get nowMs(): number {
     return this.#session.clusterMs;
   }

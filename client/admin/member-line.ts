@@ -1,5 +1,5 @@
 /**
- * The connection to one member for sealed requests; member-requests.ts has the guarantees.
+ * The connection to one member for sealed requests; member-requests.ts lists the guarantees.
  *
  * gateway HELLO -> client ASK_CAPABILITIES, AUTH -> gateway CAPABILITIES, WELCOME -> client SEALED* / gateway SEALED_ANSWER*
  */
@@ -26,26 +26,26 @@ import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../base/ports.ts";
 
 const BUSY_PAUSE_MS = 250;
-/** Whoever holds a member's key could otherwise collect requests that become valid after that key is changed. */
+/** Otherwise the holder of a member's key could collect requests that become valid after that key is replaced. */
 const AHEAD_MS_MAX = 60 * 60_000;
 
 export interface MemberRequest {
-  /** With the query. */
+  /** The path, including the query string. */
   readonly path: string;
   /** At most `SEALED_BODY_BYTES_MAX` bytes. */
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
-  /** Of the answer's body. */
+  /** The maximum size of the response body. */
   readonly bytesMax: number;
 }
 
 export interface MemberProblem {
-  /** Continues "replica 2 …" or "replica 2: …". It has no text that the member chose. */
+  /** Continues "replica 2 …" or "replica 2: …". It contains no text chosen by the member. */
   readonly problem: string;
   /**
    * - "unreachable": no connection, or it was lost. The client port is also closed while a replica fetches a state.
    * - "timeout": no answer in time.
-   * - "unsupported": the member's release takes no sealed requests at this port.
+   * - "unsupported": the member's release does not support sealed requests at this port.
    * - "refused": the member does not accept this identity, or the request is too large.
    * - "invalid": something else answers there, or it breaks the protocol.
    */
@@ -70,7 +70,7 @@ interface Call {
   readonly timer: Scheduled;
   /** Null unless the request waits for its answer on the present channel. */
   sent: { readonly id: number; open(answer: Uint8Array): SealedAnswer | null } | null;
-  /** Set for a while after "busy". */
+  /** The retry delay after a "busy" response. */
   pause: Scheduled | null;
   lostOnce: boolean;
 }
@@ -132,7 +132,7 @@ export class MemberLine {
     channel?.close();
   }
 
-  /** A request without an answer keeps its place at the gateway, so the others go on with a new channel. */
+  /** An unanswered request still occupies a slot at the gateway, so the other requests continue on a new channel. */
   #timedOut(call: Call): void {
     this.#end(call, { problem: "no answer in time", cause: "timeout" });
     if (call.sent || (!this.connected && this.#calls.size === 0)) this.#drop();
@@ -214,7 +214,7 @@ export class MemberLine {
     this.#originMs = timeMs - clock.monotonicMs();
     this.#expected = "CAPABILITIES";
     channel.send(encodeSignal("ASK_CAPABILITIES"));
-    // A connection replaces an older one of the same client and session. The numbers of real sessions are times, and far higher.
+    // A connection replaces an older one of the same client and session. Real session numbers are timestamps, and far higher.
     const session = 1 + new Reader(crypto.random(4)).u32();
     const client = clientIdOf(crypto, identity);
     const statement = authStatement({ cluster, replica, nonce, client, session, encrypted: channel.encrypts === true });
@@ -248,7 +248,7 @@ function problemOf({ code, reason }: ChannelClosed): MemberProblem {
   if (code === CLOSE_CODES.NOT_A_CLIENT) return { problem: "does not know this key", cause: "refused" };
   if (code === CLOSE_CODES.UNAUTHENTICATED) return OTHER_KEY;
   if (code !== 0) return { problem: `closed the connection (${code})`, cause: "unreachable" };
-  // Without a connection, the reason is a text of this machine's system or WebSocket library.
+  // Without a connection, the reason comes from the local operating system or WebSocket library.
   if (reason.includes("ECONNREFUSED")) return { problem: "not running", cause: "unreachable" };
   if (/wrong version number/i.test(reason)) return { problem: "does not speak TLS (--secure)", cause: "unreachable" };
   const what = /\bE[A-Z_]{4,}\b/.exec(reason)?.[0] ?? reason.replace(/[^ -~]/g, "").slice(0, 120);

@@ -1,7 +1,7 @@
 /**
- * Asks one replica at whichever port answers (protocol section 2, "Sealed requests"): the client port first, then the
+ * Queries one replica on whichever port answers (protocol section 2, "Sealed requests"): the client port first, then the
  * admin port, which other parties may be unable to reach. Guarantees:
- * - A request ends within its time limit. A failed one returns its problem and the ports that were tried.
+ * - A request ends within its timeout. A failed one returns its problem and the ports that were tried.
  * - A port whose packets are dropped delays the answer of the other port by at most `SILENT_MS`.
  */
 import { connect } from "node:net";
@@ -46,9 +46,9 @@ const OLD_AND_SHUT = "runs an older release, and its admin port is closed";
 export type MemberAddress = AdminAddress & { readonly clientPort?: number; readonly signKey?: Uint8Array | string };
 
 export interface MemberGet extends AdminGet {
-  /** The real network by default. */
+  /** Defaults to the real network. */
   readonly transport?: Transport;
-  /** With it, the client port can be asked without an `asker`. */
+  /** If set, the client port can be queried without an `asker`. */
   readonly clusterId?: string;
 }
 
@@ -59,7 +59,7 @@ type Failure = Exclude<HttpBytes, { readonly problem: null }>;
 
 interface Kept {
   readonly requests: MemberRequests;
-  /** By address: until when the replica counts as too old for its client port. */
+  /** For each address, the time until which the replica is assumed too old for sealed requests. */
   readonly oldUntilMs: Map<string, number>;
   asking: number;
   idle?: NodeJS.Timeout;
@@ -88,7 +88,7 @@ export async function askMember(address: MemberAddress, path: string, options: M
   const client = answer.problem === null ? sealedBytes(answer) : failureOf(answer, options);
   if (client.problem === null) return client;
   const tried = portText("client", member.clientPort, client);
-  // A refused request may need no signature at the admin port, and so no right clock.
+  // At the admin port, a refused request may need no signature, and thus no accurate clock.
   const isFinal = answer.problem === null ? answer.status !== FORBIDDEN : answer.cause === "timeout" && !early;
   if (isFinal) return { ...client, tried };
   const admin = await (early ??
@@ -99,8 +99,8 @@ export async function askMember(address: MemberAddress, path: string, options: M
 }
 
 /**
- * Here the admin port comes first, because replicas count a stranger at the client port as a fault. If it is shut, a
- * new key gets the answer of an open cluster, and otherwise shows that the replica runs.
+ * Tries the admin port first, because replicas count an unknown key at the client port as a fault. If the admin port is closed, it uses a
+ * throwaway key: an open cluster answers, and a refusal at least shows that the replica is running.
  */
 async function askWithoutKey(address: MemberAddress, path: string, options: MemberGet): Promise<MemberBytes> {
   const { clusterId, timeoutMs } = options;
@@ -132,7 +132,7 @@ function failureOf({ problem, cause }: MemberProblem, { secret }: MemberGet): Fa
   return cause === "refused" ? { problem, status: secret ? DENIED : FORBIDDEN } : { problem };
 }
 
-/** Of two failures, the one that says more about the replica. */
+/** Returns the more informative of two failures. */
 function clearerOf(client: Failure, admin: Failure): Failure {
   if (client.problem === TOO_OLD.problem) return isShut(admin) ? { problem: OLD_AND_SHUT } : admin;
   return admin.status !== undefined || (client.problem === NOT_RUNNING && !isShut(admin)) ? admin : client;
@@ -214,7 +214,7 @@ async function atAdminPort(
   });
   const answer = await adminGet(address, path, left());
   if (answer.problem !== NOT_RUNNING || !(await isOwnOuterAddress(address.host))) return answer;
-  // A party's own replica may have its admin port on loopback alone.
+  // A party's own replica may have its admin port on loopback only.
   const own = await adminGet({ ...address, host: "127.0.0.1", direct: true }, path, left());
   return own.problem === null ? own : answer;
 }

@@ -1,10 +1,10 @@
 /**
  * Sends sealed, signed requests to single members through their client ports (protocol section 2, "Sealed requests").
- * An answer is that one member's word.
+ * No other member confirms an answer.
  *
  * Guarantees:
- * 1. `ask` resolves within its time limit, and never rejects.
- * 2. Only the holder of the member's key can read a request or make its answer.
+ * 1. `ask` resolves within its timeout, and never rejects.
+ * 2. Only the holder of the member's key can read a request or produce its answer.
  * 3. A request may arrive more than once: it is sent again after "busy", and if a connection that worked is lost.
  * 4. A member's connection stays open for further requests until `close`.
  */
@@ -24,7 +24,7 @@ export interface MemberRequestsOptions {
   readonly clock: Clock;
   /** The cluster's id. */
   readonly cluster: Digest;
-  /** Of a client or an administrator. */
+  /** A client's or an administrator's identity. */
   readonly identity: Identity;
 }
 
@@ -51,7 +51,7 @@ export class MemberRequests {
     return line.ask(request);
   }
 
-  /** The member has accepted this identity on a connection that is still open. */
+  /** Whether the member has accepted this identity on a connection that is still open. */
   isConnected(member: Member): boolean {
     return this.#lines.get(keyOf(member))?.connected === true;
   }

@@ -1,11 +1,11 @@
-/** How `kv` and its apps reach the replicas. `--secure` holds for the whole process; the SDK does not use this module. */
+/** How `kv` and its apps reach the replicas. `--secure` applies to the whole process; the SDK does not use this module. */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Signer } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Transport } from "../base/ports.ts";
 
-/** `transport` reaches the replicas' gateways. `fetch` replaces the real way to their admin ports. */
+/** `transport` reaches the replicas' gateways. `fetch` overrides how their admin ports are reached. */
 export interface Network {
   readonly transport: Transport;
   readonly fetch?: typeof fetch;

@@ -32,7 +32,7 @@ export interface Joining {
   readonly invitation: Uint8Array | null;
 }
 
-/** `MemberRequests.ask` is one. It never rejects. */
+/** Sends a request to a member, like `MemberRequests.ask`. It never rejects. */
 export type AskMember = (
   member: Member,
   request: MemberRequest,
@@ -43,7 +43,7 @@ export type AskMember = (
 export interface Awaited {
   readonly clock: Clock;
   readonly ask: AskMember;
-  /** The replica's own account of how much it has fetched, or null. */
+  /** The fetch progress that the replica reports, or null. */
   readonly howFar?: (at: Member) => Promise<string | null>;
   /**
    * Called repeatedly, because the view may change. @throws QuorateError REFUSED if the change has become impossible
@@ -54,7 +54,7 @@ export interface Awaited {
   /** 10 minutes by default. */
   readonly waitMs: number | undefined;
   readonly signal?: AbortSignal | undefined;
-  /** `detail` is the replica's own account of how much it has fetched. */
+  /** `detail` is the fetch progress that the replica reports. */
   onProgress(text: string, detail: string | null): void;
 }
 

@@ -1,4 +1,4 @@
-/** Reads what replicas report about themselves. Only the form of a report is checked: its content is one replica's word. */
+/** Reads what replicas report about themselves. Only a report's format is checked; its content is unverified. */
 import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import { type View, weakQuorumOf } from "../../protocol/ordering/view.ts";
@@ -8,7 +8,7 @@ import { FORBIDDEN, NOT_RUNNING } from "./admin-port.ts";
 import { askMember, type MemberAddress, type MemberBytes, type MemberGet } from "./member-ports.ts";
 import type { Asker } from "./network.ts";
 
-/** A release that knows no levels reports none. */
+/** Releases that predate levels report none. */
 export function levelsIn({ level = FOUNDING_LEVEL, levelNewest = FOUNDING_LEVEL }: ReportedStatus): {
   readonly level: number;
   readonly newest: number;
@@ -30,7 +30,7 @@ export interface StatusAnswer {
   readonly adminPort: number;
   readonly status: ReportedStatus | null;
   readonly problem: string | null;
-  /** The replica answers, but not to this caller. */
+  /** True if the replica is reachable but refuses this caller. */
   readonly refuses?: boolean;
   /** The ports that gave no report, each with its problem. */
   readonly tried?: string;
@@ -51,7 +51,7 @@ export async function askReplicas(
   );
 }
 
-/** A replica that fetches a state has links, but no client port. */
+/** A replica that is fetching state is connected to its peers, but its client port is closed. */
 const CLOSED = "runs, but its ports are closed";
 
 function isLinked(replica: number, answers: readonly StatusAnswer[], file: ClusterFile): boolean {

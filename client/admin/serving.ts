@@ -1,4 +1,4 @@
-/** Judges from the replicas' reports whether the cluster can order writes, for `kv status` and the console. */
+/** Determines from the replicas' reports whether the cluster can order writes, for `kv status` and the console. */
 
 import type { ReportedStatus } from "../../protocol/status.ts";
 import type { StatusAnswer } from "./replica-status.ts";
@@ -20,7 +20,7 @@ export function needsNewLeader(answers: readonly StatusAnswer[], absent: readonl
   return rotation > 0 || present.some(({ status }) => status && absent.includes(status.leader));
 }
 
-/** The replicas that vote, but have too few voters around them. */
+/** The replicas that vote, but are connected to too few other voters. */
 export function cutOff(answers: readonly StatusAnswer[], { n, quorum }: { n: number; quorum: number }): number[] {
   const isCutOff = ({ peers = [] }: ReportedStatus): boolean =>
     n - peers.filter(({ connected, votes = connected }) => !votes).length < quorum;

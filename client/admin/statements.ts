@@ -1,4 +1,4 @@
-/** What all statements of administrators share: who must sign, sending, and the result (protocol sections 2 and 7). */
+/** Shared code for administrators' statements: required signers, sending, and results (protocol sections 2 and 7). */
 
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, type ErrorCode, isRejection, QuorateError } from "../../protocol/base/errors.ts";
@@ -25,7 +25,7 @@ export function areAdministrators({ administrators }: View, given: readonly Pick
 }
 
 /**
- * All given keys must be those of administrators, and there must be `least` of them. That is 1 if others will sign the
+ * Requires at least `least` keys, all belonging to administrators. `least` is 1 if others will sign the
  * statement elsewhere.
  * @throws QuorateError NOT_ADMINISTRATOR
  */

@@ -153,7 +153,7 @@ export class ViewAdministration {
     if (result.type !== "executed") throw unexpected("a list of clients");
   }
 
-  /** Whether the chain of views reaches `next`. Only a `patient` caller tries again until the time-out. */
+  /** Whether the chain of views reaches `next`. Only a `patient` caller retries until the timeout. */
   async #reached(next: View, patient: boolean): Promise<boolean> {
     const { clock, timeoutMs } = this.#options;
     const end = clock.monotonicMs() + timeoutMs;

@@ -1,6 +1,6 @@
 /**
- * Checks callers' arguments and converts them for commands. A wrong one must end here with a code: in a request, it
- * would make the replicas close the connections.
+ * Validates callers' arguments and converts them for commands. An invalid argument must fail here with an error code, because in a request
+ * it would make the replicas close the connection.
  */
 import { fromHex, isBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -41,7 +41,7 @@ export function valueBytes<T>(codec: Codec<T>, value: T): Uint8Array {
   return bytes;
 }
 
-/** Infinity means no time-out. With 0 or less the call times out at once. */
+/** Infinity means no timeout. With 0 or less the call times out at once. */
 export function timeoutOf(timeoutMs: number): number {
   if (typeof timeoutMs === "number" && !Number.isNaN(timeoutMs)) return timeoutMs;
   throw new QuorateError(

@@ -1,4 +1,4 @@
-/** The ways in which a caller ends a wait (docs/internals/store.md, "Waiting"). */
+/** Cancellation of waits by the caller (docs/internals/store.md, "Waiting"). */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Clock } from "./ports.ts";
@@ -10,7 +10,7 @@ export function aborted(signal: AbortSignal | undefined): QuorateError {
 /** A signal gets one listener for all waits, because Node warns of a leak at the eleventh. */
 const waits = new WeakMap<AbortSignal, { readonly all: Set<() => void>; readonly listener: () => void }>();
 
-/** Runs `run` when the signal aborts, at once if it has aborted. Returns the function that takes this back. */
+/** Calls `run` when the signal aborts, or at once if it already has. Returns a function that unregisters it. */
 export function onAbort(signal: AbortSignal | undefined, run: () => void): () => void {
   if (signal?.aborted) run();
   if (!signal || signal.aborted) return () => undefined;
@@ -35,8 +35,8 @@ export function onAbort(signal: AbortSignal | undefined, run: () => void): () =>
 }
 
 /**
- * A generator queues `return` and `throw` behind a pending `next`, which may wait for ever. In the generator that this function returns,
- * they abort the signal of `items` first. The pending `next` then says that the iteration is done.
+ * A generator queues `return` and `throw` behind a pending `next`, which may wait forever. In the generator that this function returns,
+ * they abort the signal of `items` first. The pending `next` then reports that the iteration is done.
  */
 export function cancellable<T>(
   signal: AbortSignal | undefined,

@@ -1,5 +1,5 @@
 /**
- * The `Clock` of a real process, in Node and in browsers, and the grace after a late timer. Such a timer shows that the program was
+ * The `Clock` of a real process, in Node and in browsers, and the grace period after a late timer. A late timer shows that the program was
  * blocked: by a long computation, a debugger, or a suspended machine.
  */
 import type { Clock, Scheduled } from "./ports.ts";
@@ -30,7 +30,7 @@ export function systemClock(): Clock {
     wallMs: () => Date.now(),
     after(delayMs, run) {
       let cancelled = false;
-      // After a blocked event loop, timers come before the sockets are read. But an answer that has arrived must count.
+      // After a blocked event loop, timers fire before sockets are read, but an answer that has arrived must count.
       const timer = setTimeout(() => turnEnd(() => cancelled || run()), Math.min(delayMs, DELAY_MS_MAX));
       return {
         cancel() {
@@ -47,7 +47,7 @@ export function systemClock(): Clock {
 const BLOCKED_MS_MIN = 250;
 const GRACE_MS_MAX = 2_000;
 
-/** How much time the cluster gets after a timer was this late. It could not get requests or deliver answers meanwhile. */
+/** The grace period after a timer fired this late. Meanwhile the program could neither send requests nor read answers. */
 export function graceMs(lateMs: number): number {
   return lateMs < BLOCKED_MS_MIN ? 0 : Math.min(lateMs, GRACE_MS_MAX);
 }
@@ -56,7 +56,7 @@ export function blockedText(lateMs: number): string {
   return `this program was suspended, or its event loop was blocked, for at least ${(lateMs / 1_000).toFixed(1)} s`;
 }
 
-/** Like `clock.after`, with one grace. */
+/** Like `clock.after`, but adds one grace period if the timer fires late. */
 export function afterAwake(clock: Clock, delayMs: number, run: () => void): Scheduled {
   const dueAt = clock.monotonicMs() + delayMs;
   let timer = clock.after(delayMs, () => {

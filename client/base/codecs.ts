@@ -57,7 +57,7 @@ export const utf8: Codec<string> = {
   },
 };
 
-/** Values are bytes and stay as they are. Every value that is read is a separate copy. */
+/** Raw bytes, stored unchanged. Each value that is read is a separate copy. */
 export const bytes: Codec<Uint8Array> = {
   name: "bytes",
   encode(value) {

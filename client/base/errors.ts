@@ -28,14 +28,14 @@ export class ConflictError extends QuorateError {
 export const ASK_OUTCOME = "call outcome(error.requestId) before writing again";
 
 /**
- * A write was sent and its result is not known: it may have been executed, or be executed later, or never.
- * `kv.outcome(error.requestId)` finds out. Codes: UNKNOWN_OUTCOME (the call timed out, or the replicas have forgotten
- * the session or the result), QUORUM_UNAVAILABLE (fewer than a quorum connected at the time-out), ABORTED (the caller's
+ * A write was sent, but its outcome is unknown: it may have been executed, may be executed later, or may never be. Call
+ * `kv.outcome(error.requestId)` to find out. Codes: UNKNOWN_OUTCOME (the call timed out, or the replicas have forgotten
+ * the session or the result), QUORUM_UNAVAILABLE (fewer than a quorum connected at the timeout), ABORTED (the caller's
  * signal), CLOSED (`kv.close()`).
  */
 export class UnknownOutcomeError extends QuorateError {
   override name = "UnknownOutcomeError";
-  /** Identifies the write: give it to `outcome()`. */
+  /** Identifies the write: pass it to `outcome()`. */
   readonly requestId: RequestId;
   /** "executed": the write was executed, but its result did not come from a quorum. */
   readonly outcome: "unknown" | "executed";

@@ -1,4 +1,4 @@
-/** Checks the arguments with which administrators and parties give and take rights. */
+/** Validates the arguments for granting and revoking rights. */
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";

@@ -9,8 +9,8 @@
  * Invariants:
  * 1. The number that a subject's statements must exceed never falls: the floor only rises, and is at least the number
  *    of every entry that was cut from the record.
- * 2. A statement that is carried out raises this number to its own. So it takes effect at most once, and never after
- *    one of its subject with a higher number. Only statements without any effect are exempt (`usesUpNumber`).
+ * 2. A statement that is carried out raises this number to its own. So it takes effect at most once, and never after a
+ *    statement on the same subject with a higher number. Only statements without any effect are exempt (`usesUpNumber`).
  * 3. The statements in the record, and the one that set the floor, get the same answer again. So a client can ask for a
  *    lost reply.
  *
@@ -48,7 +48,7 @@ import { META_SPACE, type ReplicatedState } from "./state.ts";
 
 export const ADMINISTRATION_KEY = `${META_SPACE}administration`;
 
-/** Gets a statement that has passed all checks. */
+/** Executes a statement that has passed all checks. */
 export type CarryOut = (statement: Statement, place: BatchPlace) => AdministrationResult;
 
 export interface AdministrationOptions {
@@ -69,7 +69,7 @@ export class Administration {
     this.#options = options;
   }
 
-  /** The highest number that a statement has used up, or 0. */
+  /** The highest statement number used so far, or 0. */
   get number(): number {
     return Math.max(this.#floor?.number ?? 0, this.#options.record.highest);
   }
@@ -79,7 +79,7 @@ export class Administration {
     return this.#floor?.number ?? null;
   }
 
-  /** The digest is needed only if the number is used up. */
+  /** `digest` is called only if the number is already used. */
   verdictOn({ number, subject, digest }: { number: number; subject: string; digest: () => Digest }): Verdict {
     const { record } = this.#options;
     const floor = this.#floor;
@@ -91,7 +91,7 @@ export class Administration {
     return { type: aboveFloor ? "overtaken" : "forgotten" };
   }
 
-  /** Null if the request has no statement of the level in force. */
+  /** Null unless the request contains a statement that the current level supports. */
   statementIn(request: Request): SignedStatement | null {
     const signed = statementOf(request);
     if (signed === null) return null;
@@ -102,8 +102,7 @@ export class Administration {
 
   execute(request: Request, place: BatchPlace): Uint8Array {
     const signed = this.statementIn(request);
-    // Replicas check a batch's upgrade mark before they execute it, so an UPGRADE without the mark is no statement,
-    // also at level 0.
+    // Replicas check a batch's upgrade mark before they execute it, so an UPGRADE without the mark is invalid, even at level 0.
     if (signed === null || (signed.type === "upgrade" && !place.upgrades)) {
       return answer(administrationRefused("INVALID_ARGUMENT", "the bytes are no statement"));
     }
@@ -148,7 +147,7 @@ export class Administration {
 
   /**
    * The answer to a statement that is not new; null if it must be ordered. The answer changes only to `overtaken`, when
-   * the statement is forgotten. From level 7 on, one that has expired at the agreed time `nowMs` is answered too.
+   * the statement is forgotten. From level 7 on, a statement that has expired by `nowMs` is answered too.
    */
   lookup(request: Request, nowMs = 0): Uint8Array | null {
     const signed = this.statementIn(request);
@@ -198,8 +197,8 @@ export class Administration {
 }
 
 /**
- * A refusal uses up the number too, so a REVOKE cancels a GRANT that is still on its way. But from level 6 on, whoever
- * sends an UPGRADE too early, or has an invitation ordered, spoils nothing.
+ * A refused statement uses up its number too, so a REVOKE cancels a GRANT in flight. From level 6 on, a premature UPGRADE and an ordered
+ * invitation are exempt.
  */
 function usesUpNumber({ type }: Statement, result: AdministrationResult, level: number): boolean {
   if (type === "list") return false;

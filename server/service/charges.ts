@@ -7,9 +7,9 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 const REPEATABLE_MAX = 16_384;
 
 export class Charges {
-  /** In the unit of `REQUEST_COST`. Paid only while other clients wait. Has an entry for each client in `pausesMs`. */
+  /** Extra work per client, in `REQUEST_COST` units. Paid only while other clients wait. Includes every client in `pausesMs`. */
   work: Map<Digest, number> | null = null;
-  /** For wasted log space. Even the only client waits this long. */
+  /** Delays for wasting log space. They apply even if no other client waits. */
   pausesMs: Map<Digest, number> | null = null;
   /** The newest executed statements and RESOLVEs. The client table does not prevent their repetition. */
   readonly #repeatable = new Set<Digest>();
@@ -30,7 +30,7 @@ export class Charges {
     this.pausesMs.set(client, (this.pausesMs.get(client) ?? 0) + ms);
   }
 
-  /** Only once for each `digest`: otherwise a leader could run up a client's debt by replaying its request. */
+  /** Charges once per `digest`: otherwise a leader could run up a client's debt by replaying its request. */
   chargeOnce(digest: Digest, client: Digest, cost: number): void {
     if (this.#repeatable.has(digest)) return;
     if (this.#repeatable.size >= REPEATABLE_MAX)

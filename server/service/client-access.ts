@@ -45,7 +45,7 @@ export function executeGrant(parts: AccessParts, { body, number }: Statement, pl
   return renames && result.type === "executed" ? names.change(encodeNaming({ key: bytesOf(client), name })) : result;
 }
 
-/** That of a party succeeds even if the party has no clients, because it also stops the grants that are pending. */
+/** Revoking a party succeeds even if it has no clients, because this also cancels its pending grants. */
 export function executeRevoke(parts: AccessParts, statement: Statement): AdministrationResult {
   const revocation = parts.level.inForce >= SINCE.partyAccess ? partyRevocationIn(statement) : null;
   if (revocation === null) return revokeClient(parts, statement.body);
@@ -56,7 +56,7 @@ export function executeRevoke(parts: AccessParts, statement: Statement): Adminis
   return { type: "executed" };
 }
 
-/** A NAME that arrives after its party's removal has the effect that it would have had before. */
+/** A NAME that arrives after its party's removal has the same effect as if it had arrived before. */
 export function executeName(parts: AccessParts, { body, number }: Statement): AdministrationResult {
   const result = parts.names.change(body);
   if (result.type !== "executed") return result;

@@ -17,10 +17,7 @@ import { CLIENT_SPACE, numberName, SEQUENCE_SPACE } from "./state.ts";
 /** `result` is null if the request was executed but its result is no longer kept. */
 export interface Answer {
   readonly status: ReplyStatus;
-  /**
-   * Where the request was first executed, or else judged. From `ClientTable.lookup` it can also be the last executed
-   * instance.
-   */
+  /** The instance that first executed or judged the request. `ClientTable.lookup` may return the last executed instance. */
   readonly instance: number;
   readonly resultDigest: Digest;
   readonly result: Uint8Array | null;
@@ -39,7 +36,7 @@ export interface BatchPlace {
 export interface Tracked {
   /** Changed since the last group. */
   dirty: boolean;
-  /** An earlier group had the key, so removing the record must delete it. */
+  /** The key is on disk, so removing the record must delete it there. */
   stored: boolean;
   /** Still in the table. */
   live: boolean;
@@ -50,7 +47,7 @@ export interface Executed extends Tracked, Answer {
   readonly session: Session;
   readonly sequence: number;
   readonly status: "OK" | "CANCELLED";
-  /** Of the request; 32 zero bytes for a cancelled sequence. */
+  /** The request's digest; 32 zero bytes for a cancelled sequence. */
   readonly digest: Digest;
   readonly index: number;
   result: Uint8Array | null;
@@ -59,7 +56,7 @@ export interface Executed extends Tracked, Answer {
   newer: Executed | null;
 }
 
-/** The `lastInstance` of a session that its client has finished. No instance is lower, so such a session is evicted first. */
+/** The `lastInstance` of a session that its client has ended. No instance is lower, so such a session is evicted first. */
 export const ENDED = 0;
 
 export interface Session extends Tracked {
@@ -69,7 +66,7 @@ export interface Session extends Tracked {
   readonly name: string;
   /** The highest `ackedBelow` of the session's judged requests, at least 1. */
   base: number;
-  /** Where the session was opened or last had a sequence executed or cancelled. Or `ENDED`. */
+  /** The last instance that opened the session or executed or cancelled one of its sequences, or `ENDED`. */
   lastInstance: number;
   readonly executed: Map<number, Executed>;
 }
@@ -82,7 +79,7 @@ export interface Client extends Tracked {
   lastMs: number;
   /** The agreed time at which the client entered the table, or 0 if unknown, as always at level 0. */
   sinceMs: number;
-  /** See former-clients.ts. */
+  /** Whether this is a long-standing client, which is remembered longer after eviction (former-clients.ts). */
   regular: boolean;
   readonly sessions: Map<number, Session>;
   /** How many of these sessions have ended. If all have, the client is *finished*. */

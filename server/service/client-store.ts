@@ -1,6 +1,6 @@
 /**
  * The records of the client table (protocol sections 3 and 6), all in memory. A changed record is encoded only when a
- * group is taken, so it is written once however often it changed, and not at all if it is gone again. client-table.ts
+ * group is taken, so it is written once however often it changed, and not at all if it was removed meanwhile. client-table.ts
  * defines *base*, *watermark* and *floor*.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -34,11 +34,11 @@ import { CLIENT_SPACE, META_SPACE, numberName, type ReplicatedState, SEQUENCE_SP
 
 const FLOOR_KEY = `${META_SPACE}floor`;
 
-/** They must be the same on every replica. */
+/** These limits must be the same on every replica. */
 export interface ClientStoreLimits extends FormerClientLimits {
   /**
-   * A *light* client has at most this many records and bytes of cached replies; any other is *heavy*. If all clients
-   * together have too much, only heavy ones are evicted.
+   * A *light* client has at most this many records and bytes of cached replies; any other is *heavy*. If the total exceeds its limit, only
+   * heavy ones are evicted.
    */
   readonly lightRecordsMax: number;
   readonly lightRepliesBytesMax: number;
@@ -50,15 +50,15 @@ export class ClientStore {
   #clients = new Map<Digest, Client>();
   #floor = 0;
   #floorDirty = false;
-  /** No client can be idle for too long before this agreed time, so no search is needed. */
+  /** No client's idle timeout can expire before this agreed time, so no scan is needed until then. */
   #idleNotBefore = 0;
   #changedClients: Client[] = [];
   #changedSessions: Session[] = [];
   #changedExecuted: Executed[] = [];
   #deletedKeys: string[] = [];
-  /** Loaded records wait for `#finishLoading`. */
+  /** True while loaded records still need `#finishLoading`. */
   #loading = false;
-  /** By last use and then by id, which `#clients` lacks for equal times. Built at the first eviction. */
+  /** Clients by last use, with ties broken by id (unlike `#clients`). Built at the first eviction. */
   #byUse: Ranking<Client> | null = null;
   /** The heavy clients, some of which may have become light. Built when it is first needed. */
   #heavyByUse: Ranking<Client> | null = null;
@@ -172,7 +172,7 @@ export class ClientStore {
     if (ranking.first) this.retire(ranking.first, nowMs, true);
   }
 
-  /** Makes a client a former client. With `goesOn`, it may later continue its newest session. */
+  /** Moves a client to the former clients. With `goesOn`, it may later resume its newest session. */
   retire(client: Client, nowMs: number, goesOn: boolean): void {
     const { id, lastMs, sinceMs, regular } = client;
     const watermark = Math.max(client.watermark, ...client.sessions.keys());
@@ -190,8 +190,7 @@ export class ClientStore {
   }
 
   /**
-   * Takes a client out of the former clients, and returns its session `number` for `open`: the one that it may
-   * continue, or a new one. Null if it is no former client.
+   * Removes a client from the former clients and returns its session `number`, resumed or new, for `open`. Null if it is not a former client.
    */
   returning(id: Digest, number: number): Session | null {
     const former = this.#former.take(id);
@@ -310,8 +309,7 @@ export class ClientStore {
   }
 
   /**
-   * An entry of a removed session, or of a sequence below the base, was deleted and has reappeared on the disk. Must be
-   * asked before the entry is loaded.
+   * Whether a deleted entry (of a removed session, or a sequence below the base) has reappeared on disk. Call this before loading the entry.
    */
   isStray(key: string): boolean {
     if (key.startsWith(SEQUENCE_SPACE)) {
@@ -425,7 +423,7 @@ export class ClientStore {
     executed.session.executed.delete(executed.sequence);
   }
 
-  /** Appends a reply to its client's list, which has only replies with a cached result that is not empty. */
+  /** Appends a reply to its client's list, which holds only non-empty cached results. */
   #link(executed: Executed): void {
     if (executed.result === null || executed.result.length === 0) return;
     const { client } = executed.session;

@@ -1,5 +1,5 @@
 /**
- * The replicated client table, by which each request is executed exactly once (protocol section 3). It *judges* each
+ * The replicated client table, which ensures exactly-once execution (protocol section 3). It *judges* each
  * ordered request: either the request is executed, or the table has its answer. It depends only on the decided batches.
  *
  * Invariants:
@@ -10,8 +10,8 @@
  *    forgotten clients.
  * 3. `ClientTableLimits` bounds the records and bytes of each client.
  * 4. From level 1 on, a full table refuses no client. It evicts the least recently used one (former-clients.ts).
- * 5. From level 6 on, a client can *end* a session, and what has ended is evicted first. The end itself removes no
- *    session: that would raise the watermark above living sessions that have not written yet.
+ * 5. From level 6 on, a client can *end* a session, and ended sessions are evicted first. The end itself removes no
+ *    session: that would raise the watermark above live sessions that have not written yet.
  *
  * Details that the protocol's text leaves open:
  * - In a known session, `ackedBelow` raises the base before the request is judged, even if it is then refused.
@@ -19,7 +19,7 @@
  *   because only the client can send `ackedBelow`. The base here lags behind the client's own until its next request,
  *   by at most one window.
  * - A new session stays open even if its first request gets WINDOW_FULL or DEADLINE.
- * - A client counts as *used* whenever one of its requests is judged in a known session, also a duplicate.
+ * - A client counts as *used* whenever one of its requests is judged in a known session, even a duplicate.
  */
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../protocol/base/errors.ts";
@@ -61,28 +61,28 @@ import {
 import { ClientStore, type ClientStoreLimits } from "./client-store.ts";
 import { numberName, type ReplicatedState } from "./state.ts";
 
-/** They must be the same on every replica. */
+/** These limits must be the same on every replica. */
 export interface ClientTableLimits extends ClientStoreLimits {
   /** At level 0 a full table refuses a new client. From level 1 on it evicts another. */
   readonly maxClients: number;
-  /** Per client. */
+  /** The maximum number of sessions per client. */
   readonly sessionsMax: number;
   /** Only sequences below base + `sessionWindow` are executed. */
   readonly sessionWindow: number;
   /** How far a new session's number, a time in microseconds, may be ahead of agreed time. */
   readonly sessionAheadMsMax: number;
-  /** From level 1 on, the lower limit while the table is full (`#newestAllowed`). */
+  /** The stricter limit that applies while the table is full, from level 1 on (`#newestAllowed`). */
   readonly sessionAheadFullMsMax: number;
-  /** In agreed time. An idle client is removed after it. */
+  /** A client is removed after being idle for this long, in agreed time. */
   readonly clientIdleMsMax: number;
   /** A larger result is not cached. */
   readonly cachedReplyBytesMax: number;
-  /** Per client, at level 0. */
+  /** Reply cache size per client, at level 0. */
   readonly cachedRepliesBytesMax: number;
-  /** Per client, from level 1 on: the bytes of cached results, and the *records* (sessions and executed sequences). */
+  /** Limits per client, from level 1 on: the bytes of cached results, and the *records* (sessions and executed sequences). */
   readonly clientRepliesBytesMax: number;
   readonly clientRecordsMax: number;
-  /** The same for all clients together. The limits of a light client are added for each place in the table. */
+  /** Limits for all clients together. A light client's allowance is added for each slot in the table. */
   readonly repliesBytesMax: number;
   readonly recordsMax: number;
 }
@@ -107,7 +107,7 @@ export const CLIENT_TABLE_LIMITS: Omit<ClientTableLimits, "maxClients"> = {
   regularIdleMsMax: REGULAR_IDLE_MS_MAX,
 };
 
-/** The most clients that are evicted at the start of one batch. */
+/** The maximum number of evictions at the start of a batch. */
 const EVICTED_MAX = 1_000;
 
 /** The result of a REFUSED answer. */
@@ -142,7 +142,7 @@ export class ClientTable {
   readonly #level: () => number;
   readonly #emptyDigest: Digest;
   readonly #store: ClientStore;
-  /** A lookup is not metered, so it must not hash a large result again. */
+  /** Cached, because lookups are not metered and must not hash a large result again. */
   readonly #resolutionDigests = new WeakMap<Executed, Digest>();
 
   constructor({ crypto, limits, maxClients, level }: ClientTableOptions) {
@@ -240,11 +240,11 @@ export class ClientTable {
   }
 
   /**
-   * Executes a RESOLVE, which asks what happened to an earlier request (the target), and cancels it for good if it was
+   * Executes a RESOLVE, which asks what happened to an earlier request (the target), and cancels it permanently if it was
    * not executed. It is idempotent, opens no session of its own and uses no sequence. Its `ackedBelow` counts if its
    * session is known.
    *
-   * - A target that was executed or cancelled is reported so. Below the base it is `unknown`, because the client has
+   * - A target that was executed or cancelled is reported as such. Below the base it is `unknown`, because the client has
    *   acknowledged it.
    * - Any other target is cancelled if it is less than two windows above the base. The base may lag by one window, so
    *   this covers all that a correct client can have sent. A higher one is `unknown`, to bound the memory for
@@ -279,8 +279,8 @@ export class ClientTable {
   }
 
   /**
-   * The answer to a request that can no longer be executed, or null if it must be ordered. Once there is an answer,
-   * there always is one, though it may lose its cached result. Changes nothing.
+   * The answer to a request that can no longer be executed, or null if it must be ordered. A request that has an answer keeps it, though
+   * the cached result may be dropped. Read-only.
    */
   lookup(request: Request, instance: number): Answer | null {
     const client = this.#store.clients.get(request.client);
@@ -342,7 +342,7 @@ export class ClientTable {
     this.#store.used(client, timestampMs);
   }
 
-  /** Finds or opens the session, or answers why it may not be opened. */
+  /** Finds or opens the session, or returns the reason why it may not be opened. */
   #sessionFor(id: Digest, number: number, place: BatchPlace): Opened {
     const known = this.#store.clients.get(id);
     const live = known?.sessions.get(number);

@@ -14,15 +14,12 @@ import type { Service } from "./contract.ts";
 import { mayDoAll, missingRight, permits } from "./grants.ts";
 import type { ReplicatedState } from "./state.ts";
 
-/**
- * From this size on, the service refuses large results. So a reply exceeds it by at most one result, and fits into one
- * frame.
- */
+/** Once the results reach this size, the service refuses large ones. A reply thus exceeds it by at most one result and fits in a frame. */
 const REQUEST_RESULTS_BYTES_MAX = 4 * 1024 * 1024;
-/** An unordered request that has commands left at this cost must be ordered, so that it cannot block the event loop. */
+/** An unordered request that reaches this cost before its last command must be ordered, so that it cannot block the event loop. */
 const QUERY_COST_MAX = REQUEST_RESULTS_BYTES_MAX / BYTES_PER_COST;
 
-/** The size of a result that is given although the reply is full, and of the fields of a reply around its results. */
+/** Space reserved for each result that is returned even when the reply is full, and for the reply's other fields. */
 const SMALL_RESULT_BYTES = 192;
 const REPLY_FIELDS_BYTES = 128 * 1024;
 
@@ -34,7 +31,7 @@ function replyBytesLeft(usedBytes: number, commandsLeft: number): number {
 const FORBIDDEN_BYTES_MAX = 1_024;
 /** A client's forbidden commands may lengthen the log by 20 kB/s. */
 const FORBIDDEN_BYTES_PER_MS = 20;
-/** What a request adds to the log besides its commands. */
+/** Log bytes per request, excluding its commands. */
 const REQUEST_OVERHEAD_BYTES = 128;
 
 /** All commands of a batch share one object, so a service must not keep it. */
@@ -142,13 +139,13 @@ export class CommandRunner {
     return forbiddenBytes > FORBIDDEN_BYTES_MAX;
   }
 
-  /** The state accesses of the last command, less what the costs of its request and its result cover. */
+  /** The cost of the last command's state accesses, minus the part already charged for its request and result. */
   #unpaidAccess(command: Uint8Array, result: Uint8Array | null): number {
     const cost = this.#state.accessCost - (command.length + (result?.length ?? 0)) / BYTES_PER_COST;
     return cost <= COMMAND_COST ? 0 : cost - COMMAND_COST * countCommands([command]);
   }
 
-  /** Without `client`, the refusal is a short one. */
+  /** Returns a short refusal if `client` is null. */
   #refusalFor(rights: Rights, command: Uint8Array, client: Digest | null): Uint8Array | null {
     const rules = this.#service.accessRules;
     if (rights === ALL_RIGHTS || rules === undefined) return null;

@@ -37,7 +37,7 @@ export interface StoredState {
   get(key: string): Uint8Array | undefined;
 }
 
-/** What a service gets with each command. It is the same on every replica. */
+/** The context passed with each command. It is the same on every replica. */
 export interface ExecutionContext {
   /** The number of the batch. */
   readonly instance: number;
@@ -62,12 +62,12 @@ export interface ExecutionContext {
   readonly replyBytesLeft?: number;
 }
 
-/** About how much disk space the state of a service needs. No result depends on it. */
+/** An estimate of the disk space that a service's state needs. No result depends on it. */
 export interface ServiceSpaceUse {
   readonly storedBytes: number;
   /** The part that remains when all history is deleted. */
   readonly currentBytes: number;
-  /** Rises whenever a client's request to delete the history has taken effect. */
+  /** Incremented by each compaction that a client requested. */
   readonly compactions: number;
 }
 
@@ -77,14 +77,14 @@ export interface Access {
   readonly writes: readonly KeyRange[];
 }
 
-/** Lets clients have rights to some keys only (protocol section 2, "Rights"). */
+/** Restricts clients to certain keys (protocol section 2, "Rights"). */
 export interface AccessRules {
   /**
-   * Null if the bytes are no command: they need no rights, because the service refuses them. The service may keep the
+   * Returns null for an invalid command, which needs no rights because the service refuses it. The service may keep the
    * decoded command until the next `execute` or `query`, so the caller must not change the bytes before that call.
    */
   access(command: Uint8Array): Access | null;
-  /** The result of a command that the client has no right to. */
+  /** The result returned when the client lacks permission. */
   readonly notPermitted: Uint8Array;
   /** @internal Replaces `notPermitted` while the reply has room. */
   explain?(client: Digest, missing: MissingRight): Uint8Array;
@@ -121,35 +121,35 @@ export interface OrderedBatch {
 
 /**
  * A replicated service. For each batch the library calls `beginBatch`, `execute` for each command in order, and
- * `endBatch`. What must survive a restart belongs in the `ServiceState`: the library stores, checkpoints, transfers and
- * compares these entries, and passes them to `load` at a start. BatchExecutable and Recoverable are the counterparts in
+ * `endBatch`. Data that must survive a restart belongs in the `ServiceState`: the library stores, checkpoints, transfers and
+ * compares these entries, and passes them to `load` at startup. BatchExecutable and Recoverable are the counterparts in
  * the Java library BFT-SMaRt.
  */
 export interface Service {
   /**
-   * Gets every stored entry, in key order and before any other call, so that the service can rebuild its data in
+   * Receives every stored entry, in key order and before any other call, so that the service can rebuild its data in
    * memory.
    * @throws Malformed when the service never stored such an entry
    */
   load(key: string, value: Uint8Array): void;
   /**
-   * Only for the key-value service: gets the entries of its other name spaces, in the order of their full names.
+   * Only for the key-value service: receives the entries of its other name spaces, in the order of their full names.
    * @throws Malformed
    */
   loadNamed?(name: string, value: Uint8Array): void;
-  /** Only for the key-value service: called first, with the function that the factory also got. */
+  /** Only for the key-value service: called first, with the same function as the factory. */
   followLevel?(level: () => number): void;
   /** @internal Only for the key-value service: called before any entry is loaded. Without it there are no rules or joint writes. */
   joinParties?(parties: PartyClients): SharedStore;
   /** Only for the key-value service: called at most once, before the first batch. */
   listen?(listener: ChangeListener): void;
-  /** Only for the key-value service. A start that restores it does not pass all entries to `load` and `loadNamed`. */
+  /** Only for the key-value service. When it is restored at startup, not all entries are passed to `load` and `loadNamed`. */
   readonly savedIndex?: ServiceIndex | undefined;
   /**
    * Sets how much *history* (old changes) to keep. Called when administrators change it, and at each start after that.
    */
   retain?(retention: Retention): void;
-  /** Gets the whole batch before its first command, to look ahead or to do work once per batch. */
+  /** Receives the whole batch before its first command, to look ahead or to do work once per batch. */
   beginBatch?(batch: OrderedBatch): void;
   /** Executes one ordered command. It must never throw, even for invalid bytes: a refusal is a result. */
   execute(command: Uint8Array, context: ExecutionContext): Uint8Array;
@@ -157,7 +157,7 @@ export interface Service {
   endBatch?(): void;
   /** Called within a batch, from level 7 on, when these clients were revoked. It may change the state. */
   onClientsRevoked?(clients: ReadonlySet<Digest>): void;
-  /** Answers a command from the last executed state, or returns null if it is no query. Changes nothing. */
+  /** Answers a command from the last executed state, or returns null if it is not a query. Must not change the state. */
   query(command: Uint8Array): Uint8Array | null;
   /**
    * The cost of the last `query`, in the unit of `REQUEST_COST` (protocol/base/limits.ts). The library meters accesses
@@ -165,7 +165,7 @@ export interface Service {
    */
   readonly queryCost?: number | undefined;
   /**
-   * The same for the last `execute`. A client with costly commands waits longer for its next turn. The cost must be
+   * The cost of the last `execute`. A client with costly commands waits longer for its next turn. The cost must be
    * counted, not measured, so that it is the same on every replica.
    */
   readonly executionCost?: number | undefined;
@@ -175,11 +175,9 @@ export interface Service {
    * counts as growing. From level 7 on it decides whether a request is executed, so it must be deterministic.
    */
   grows?(command: Uint8Array, resource?: Resource): boolean;
-  /**
-   * About how much heap the service uses. From its changes the replica estimates the heap between garbage collections.
-   */
+  /** The service's approximate heap usage. The replica uses it to estimate heap growth between garbage collections. */
   readonly heldBytes?: number | undefined;
-  /** With this, the replica gives disk space back soon after the state has shrunk. Without it, only after the next checkpoint. */
+  /** If provided, the replica frees disk space soon after the state shrinks, instead of after the next checkpoint. */
   readonly space?: ServiceSpaceUse | undefined;
   /** Without these rules, only clients with all rights may use the service. */
   readonly accessRules?: AccessRules | undefined;

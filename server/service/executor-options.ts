@@ -1,4 +1,4 @@
-/** What an executor is made from. */
+/** The executor's constructor options. */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -8,12 +8,12 @@ import type { View } from "../../protocol/ordering/view.ts";
 import type { ClientTableLimits } from "./client-table.ts";
 import type { ServiceFactory, StoredState } from "./contract.ts";
 
-/** What execution needs of the cluster file. */
+/** The parts of the cluster file that execution needs. */
 export interface Founding {
   readonly cluster: Digest;
   /** The clients with all rights; "open" means every client. */
   readonly clients: "open" | ReadonlySet<Digest>;
-  /** The first view. A later one is in the replicated state. */
+  /** The first view. Later views are in the replicated state. */
   readonly view: View;
   readonly maxClients: number;
 }
@@ -28,9 +28,9 @@ export interface ExecutorOptions extends Founding {
   /** The last instance that the stored state contains. */
   readonly applied: Position;
   readonly service: ServiceFactory;
-  /** For the cache of values, and once more for a cache inside the service. */
+  /** Size of the value cache. The service may use the same amount for its own cache. */
   readonly cacheBytesMax?: number | undefined;
-  /** Only for tests. They must be the same on every replica. */
+  /** Only for tests. The limits must be the same on every replica. */
   readonly limits?: (Partial<Omit<ClientTableLimits, "maxClients">> & { readonly record?: RecordLimits }) | undefined;
   /** Only for tests: the newest level that can be executed. */
   readonly levelNewest?: number;

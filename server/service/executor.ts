@@ -55,7 +55,7 @@ import { type Administered, carryOut } from "./statement-effects.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
 
 const MIB = 1024 * 1024;
-/** From this size on, the service refuses large results: a batch computes and hashes all of its results in one turn of the event loop. */
+/** Once a batch's results reach this size, the service refuses large ones, because all are hashed in one turn of the event loop. */
 export const BATCH_RESULTS_BYTES_MAX = 32 * MIB;
 /** Limits a faulty member to ten space reports a second. */
 const REPORT_PAUSE_MS = 100;
@@ -97,7 +97,7 @@ export class Executor {
   readonly #grants: Grants;
   readonly #names: Names;
   readonly #parties: Parties;
-  /** Of the request that is being executed. */
+  /** The position and time of the request being executed. */
   place: BatchPlace | null = null;
   /** Null for a service without rules. */
   readonly #shared: SharedStore | null;
@@ -113,7 +113,7 @@ export class Executor {
   /** The last instance whose changes `takeGroup` has returned. */
   #takenInstance: number;
   #revoked: Digest[] = [];
-  /** Those that the current request has revoked. */
+  /** The clients that the current request has revoked. */
   readonly #unreleased: Digest[] = [];
   #move: ReplicaId | null = null;
 
@@ -190,7 +190,7 @@ export class Executor {
     this.#takenInstance = options.applied.instance;
   }
 
-  /** Before the entries of which the listener is to hear. False if the service does not tell of its changes. */
+  /** Call this before `load`. Returns false if the service does not report its changes. */
   listen(listener: ChangeListener): boolean {
     this.#service.listen?.(listener);
     return this.#service.listen !== undefined;
@@ -247,7 +247,7 @@ export class Executor {
     return this.#applied;
   }
 
-  /** By client, what its commands in the last batch cost beyond the cost of its requests. Null if nothing. */
+  /** The last batch's extra cost per client, beyond the cost of its requests. Null if there is none. */
   get work(): ReadonlyMap<Digest, number> | null {
     return this.#charges.work;
   }
@@ -265,7 +265,7 @@ export class Executor {
     return this.#space;
   }
 
-  /** The leader that administrators chose in the last batch, if any. It is no part of the state. */
+  /** The leader that administrators chose in the last batch, if any. It is not part of the state. */
   get move(): ReplicaId | null {
     return this.#move;
   }
@@ -307,7 +307,7 @@ export class Executor {
     return this.#grants;
   }
 
-  /** The client whose share of the cluster this one uses: the main client that has added it, or else itself. */
+  /** The client that this client's usage is charged to: the main client that added it, or else itself. */
   accountOf(client: Digest): Digest {
     return this.#parties.accountOf(client);
   }
@@ -338,7 +338,7 @@ export class Executor {
     return this.#parties.rightsOf(client, Math.max(atMs, this.#applied.timestampMs)) !== null;
   }
 
-  /** Like `permits`, for the right to read the whole state. */
+  /** Whether the client may read the whole state; `atMs` is as in `permits`. */
   permitsAll(client: Digest, atMs: number): boolean {
     const rights = this.#parties.rightsOf(client, Math.max(atMs, this.#applied.timestampMs));
     return rights !== null && mayReadAll(rights);
@@ -436,7 +436,7 @@ export class Executor {
     return result && this.#clients.answerOf(result, instance);
   }
 
-  /** At agreed time. Null if the client may not use the service at all. */
+  /** The client's rights at agreed time. Null if it may not use the service at all. */
   rightsOf(client: Digest): Rights | null {
     const rights = this.#parties.rightsOf(client, this.#applied.timestampMs);
     return rights !== null && this.#maySpeak(rights) ? rights : null;
@@ -448,14 +448,14 @@ export class Executor {
 
   /**
    * Answers an unordered request from the last executed state. Null if the client may not use the service, or if the
-   * request must be ordered: a command is no query, the results do not fit into one reply, or the work is too much.
+   * request must be ordered: a command is not a query, the results do not fit into one reply, or the cost is too high.
    */
   query(request: Request): { readonly result: Uint8Array; readonly revision: number } | null {
     const result = this.#commands.query(request, this.rightsOf(request.client));
     return result && { result, revision: this.revision };
   }
 
-  /** Of the last `query`, also if it gave no answer, in the unit of `REQUEST_COST`. */
+  /** The cost of the last `query`, even an unanswered one, in `REQUEST_COST` units. */
   get queryCost(): number {
     return this.#commands.queryCost;
   }
@@ -486,7 +486,7 @@ export class Executor {
     return this.#service.wakeMs ?? null;
   }
 
-  /** Of the heap, roughly. A service that does not report its share counts as 0. */
+  /** Approximate heap usage. A service that does not report its usage counts as 0. */
   get heldBytes(): number {
     return (this.#service.heldBytes ?? 0) + this.#names.heldBytes + this.#record.heldBytes;
   }
@@ -505,7 +505,7 @@ export class Executor {
     return { changes: this.#state.takeGroup(), applied: this.#applied };
   }
 
-  /** One call for each group that is synced. Groups must be written in the order in which they were taken. */
+  /** Call once per synced group. Groups must be written in the order in which they were taken. */
   groupDurable(): void {
     this.#state.groupDurable();
   }
@@ -518,7 +518,7 @@ export class Executor {
   }
 
   #answer(request: Request, place: BatchPlace, context: Context, roomBytes: number): Answer {
-    // Correct replicas vote for no batch with such a request. It still gets an answer, because a client's bytes must
+    // Correct replicas never vote for a batch with such a request. It still gets an answer, because a client's bytes must
     // never fail an assertion.
     if (request.cluster !== this.#cluster) return this.#clients.refusal("CLUSTER_MISMATCH", place.instance);
     if (request.kind === "unordered") return this.#clients.refusal("INVALID_ARGUMENT", place.instance);
@@ -545,7 +545,7 @@ export class Executor {
     return this.#administration.execute(request, place);
   }
 
-  /** After the request, because a client may revoke itself. Added clients keep their sessions: they may be added again. */
+  /** Runs after the request, because a client may revoke itself. Added clients keep their sessions: they may be added again. */
   #release(clients: readonly Digest[], place: BatchPlace): void {
     for (const client of clients) this.#clients.forget(client, place);
     if (this.level < SINCE.revocationEndsLeases) return;

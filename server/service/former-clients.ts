@@ -1,6 +1,6 @@
 /**
- * *Former clients*, which were evicted from the client table, from level 1 on (protocol section 3, "Eviction of clients"). One that has
- * used the cluster for long can become *regular*: regular clients have a list of their own, so short-lived ones cannot push them out.
+ * *Former clients*, which were evicted from the client table, from level 1 on (protocol section 3, "Eviction of clients"). A long-standing
+ * client can become *regular*: regular clients have their own list, so short-lived clients cannot push them out.
  *
  * Invariants:
  * 1. A remembered client can open none of its old sessions, except that it may continue the newest from the sequence `next` on.
@@ -16,12 +16,12 @@ import { readSequenceBound, writeSequenceBound } from "./client-records.ts";
 import { Ranking } from "./ranking.ts";
 import { CLIENT_SPACE, type ReplicatedState } from "./state.ts";
 
-/** They must be the same on every replica. */
+/** These limits must be the same on every replica. */
 export interface FormerClientLimits {
-  /** Without the regular ones. */
+  /** Does not count regular clients. */
   readonly formerClientsMax: number;
   readonly regularClientsMax: number;
-  /** A client can become regular if this much time lies between its first and its last use. */
+  /** A client can become regular if its first and last use are this far apart. */
   readonly regularAfterMs: number;
   /** After this idle time, another client may take a regular client's place. */
   readonly regularIdleMsMax: number;
@@ -34,28 +34,28 @@ export interface Former {
   readonly watermark: number;
   readonly lastMs: number;
   readonly sinceMs: number;
-  /** With this sequence it may continue its newest session; 0 if it must open a new one. */
+  /** The sequence at which the client may resume its newest session; 0 if it must open a new one. */
   readonly next: number;
-  /** It stays regular when it returns to the client table. */
+  /** A client stays regular when it returns to the client table. */
   readonly regular: boolean;
 }
 
 type Remembered = { -readonly [Field in keyof Former]: Former[Field] };
 
-/** The length tells this record from that of a client in the table, which has the same key. */
+/** The length distinguishes this record from that of an active client, which has the same key. */
 export const FORMER_BYTES = 33;
 
 export class FormerClients {
   readonly #limits: FormerClientLimits;
-  /** Invariant 2. */
+  /** Raises the client table's floor (invariant 2). */
   readonly #forget: (session: number) => void;
   readonly #clients = new Map<Digest, Remembered>();
-  /** By last use. */
+  /** Ranked by last use. */
   readonly #regular = new Ranking<Remembered>();
-  /** By newest session. The lowest is forgotten first, so that the floor rises as little as possible. */
+  /** Ranked by newest session. The lowest is forgotten first, so that the floor rises as little as possible. */
   readonly #others = new Ranking<Remembered>();
   readonly #changed = new Set<Digest>();
-  /** All regular clients, also those in the client table. */
+  /** The number of regular clients, including those in the client table. */
   #places = 0;
 
   constructor(limits: FormerClientLimits, forget: (session: number) => void) {
@@ -79,19 +79,19 @@ export class FormerClients {
     this.#shrink(nowMs);
   }
 
-  /** For a client that returns to the table. A regular one keeps its place. */
+  /** Removes a client that returns to the table. A regular client keeps its slot. */
   take(id: Digest): Former | undefined {
     const former = this.#clients.get(id);
     if (former) this.#remove(former);
     return former;
   }
 
-  /** A regular client of the table was loaded. */
+  /** Counts a regular client that was loaded into the table. */
   occupy(): void {
     this.#places++;
   }
 
-  /** A regular client was removed from the table. */
+  /** Frees the slot of a regular client that was removed from the table. */
   release(): void {
     this.#places--;
   }
@@ -110,10 +110,7 @@ export class FormerClients {
       this.#drop(first);
   }
 
-  /**
-   * `isClient` says who is in the table again. Such a client's key must stay, because its record there has the same
-   * key.
-   */
+  /** `isClient` identifies clients that are back in the table. Their keys are not deleted, because the table uses the same key. */
   writeChanges(state: ReplicatedState, isClient: (id: Digest) => boolean): void {
     for (const id of this.#changed) {
       const former = this.#clients.get(id);
@@ -135,7 +132,7 @@ export class FormerClients {
     if (regular === 1) this.#places++;
   }
 
-  /** Whether the client becomes regular. If all places are taken, it may get that of one that was idle for too long. */
+  /** Whether the client becomes regular. If all slots are taken, it may replace a long-idle client. */
   #placeFor({ sinceMs, lastMs }: Former, nowMs: number): boolean {
     const { regularAfterMs, regularClientsMax, regularIdleMsMax } = this.#limits;
     if (sinceMs === 0 || lastMs - sinceMs < regularAfterMs) return false;

@@ -1,6 +1,6 @@
 /**
- * The entries of a first state that has a level, grants, names and settings before any statement (protocol section 11).
- * They are those that the statements would have written, without a floor or a record.
+ * Builds the entries of an initial state with a preset level, grants, names and settings (protocol section 11). They equal the entries that
+ * statements would have written, without a floor or a record.
  */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -18,7 +18,7 @@ import { type Definition, SETTINGS } from "./settings.ts";
 import { GRANT_SPACE, NAME_SPACE, SERVICE_SPACE } from "./state.ts";
 import { writeBase } from "./store/entries.ts";
 
-/** Of two grants for one client, or two names for one key, the later counts. */
+/** If a client has two grants, or a key two names, the later one wins. */
 export interface FirstState {
   readonly level: number;
   readonly grants?: readonly HeldGrant[] | undefined;
@@ -31,7 +31,7 @@ export interface FirstState {
   readonly clientsMustEncrypt?: boolean | undefined;
 }
 
-/** In key order. The caller has checked the names, and that the level knows names and settings. */
+/** Returns the entries in key order. The caller has validated the names, and that the level supports names and settings. */
 export function foundingEntries(crypto: Crypto, first: FirstState): (readonly [key: string, value: Uint8Array])[] {
   const { level, grants = [], names = [] } = first;
   const entries = new Map<string, Uint8Array>();

@@ -3,7 +3,7 @@
  *
  * Invariants:
  * 1. In an open cluster every client has all rights, and nothing is granted.
- * 2. In any other cluster a client has the rights that its record in this table says. A client without a record has all rights if the
+ * 2. In any other cluster a client has the rights recorded in this table. A client without a record has all rights if the
  *    cluster file names it (a *founding client*), and otherwise none.
  * 3. An expired record gives no rights, not even to a founding client.
  * 4. There are at most `maxClients` clients with rights, counting records and founding clients together.
@@ -52,7 +52,7 @@ export interface HeldGrant extends Grant {
   readonly parent?: Digest | undefined;
 }
 
-/** Null is the record of a revoked founding client, or of one that its party has revoked. */
+/** Null marks a revoked founding client, or a client revoked by its party. */
 type Held = HeldGrant | null;
 
 const EXECUTED: AdministrationResult = { type: "executed" };
@@ -61,7 +61,7 @@ export interface GrantsOptions {
   readonly crypto: Crypto;
   readonly clients: "open" | ReadonlySet<Digest>;
   readonly maxClients: () => number;
-  /** Of an added client, whatever the time. */
+  /** The effective rights of an added client, ignoring expiry. */
   readonly rightsInForce: (client: Digest) => Rights | null;
 }
 
@@ -72,13 +72,13 @@ export class Grants {
   readonly #rightsInForce: GrantsOptions["rightsInForce"];
   readonly #records = new Map<Digest, Held>();
   readonly #changed = new Set<Digest>();
-  /** Invariant 5. */
+  /** Permanently revoked clients (invariant 5). */
   readonly #final = new Set<Digest>();
-  /** Rises with each change, also while records are loaded. */
+  /** Incremented on each change, including while records are loaded. */
   changes = 0;
   /** The clients that count towards `maxClients`. */
   #counted: number;
-  /** The ids of all listed clients, from the first list after a change until the next change. */
+  /** The sorted ids of all listed clients, cached until the next change. */
   #sorted: Digest[] | null = null;
   readonly #formerKeys = new Map<Digest, Uint8Array>();
 
@@ -103,7 +103,7 @@ export class Grants {
     return this.#records.get(client)?.parent ?? null;
   }
 
-  /** 0 for never. */
+  /** 0 means no expiry. */
   expiryOf(client: Digest): number {
     return this.#records.get(client)?.expiresMs ?? 0;
   }
@@ -138,7 +138,7 @@ export class Grants {
     return this.#founding === "open";
   }
 
-  /** Of the GRANT with this body; null if it is malformed. */
+  /** The client that this GRANT body refers to; null if it is malformed. */
   clientOf(body: Uint8Array): Digest | null {
     const grant = decoded(() => decodeGrant(body));
     return isRejection(grant) ? null : clientIdOf(this.#crypto, publicKeysFrom(grant.keys));
@@ -191,7 +191,7 @@ export class Grants {
     return { result: EXECUTED, client };
   }
 
-  /** One page of clients, by id. `number` is the highest that a statement has used up. An added client shows the rights in force. */
+  /** One page of clients, by id. `number` is the highest statement number used. Added clients show their effective rights. */
   list(body: Uint8Array, now: { nowMs: number; number: number }): AdministrationResult {
     const after = decoded(() => decodeListing(body));
     if (isRejection(after)) return administrationRefused("INVALID_ARGUMENT", "the bytes are no client id");
@@ -214,7 +214,7 @@ export class Grants {
     return { type: "listed", page: new Uint8Array(page) };
   }
 
-  /** The clients of all pages of `list`. */
+  /** Like `list`, without pagination. */
   all(): ListedClient[] {
     return this.#sortedIds().map((id) => this.#listed(id, this.#inForce(id)));
   }

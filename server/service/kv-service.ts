@@ -1,4 +1,4 @@
-/** The key-value service: joins the parts in store/, and passes each command to its row in store/commands.ts. */
+/** The key-value service: wires up the parts in store/, and dispatches each command to its row in store/commands.ts. */
 
 import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -52,7 +52,7 @@ const NOT_PERMITTED = new Uint8Array(
   ),
 );
 
-/** Null if the bytes are no command at this level. */
+/** Null unless the bytes are a valid command at this level. */
 function decodeAt(level: number, bytes: Uint8Array): StoreCommand | null {
   const command = decoded(() => decodeStoreCommand(bytes));
   return isRejection(command) || levelOfCommand(command) > level ? null : command;
@@ -76,7 +76,7 @@ function encoded(outcome: Outcome): Uint8Array {
 }
 
 /**
- * The key-value service, which `kvService` creates. A service that wraps it must pass on every call, also `beginBatch`
+ * The key-value service, which `kvService` creates. A service that wraps it must forward every call, including `beginBatch`
  * and `endBatch`.
  */
 export class KvService implements Service {
@@ -94,8 +94,8 @@ export class KvService implements Service {
   #checked: { readonly bytes: Uint8Array; readonly level: number; readonly command: StoreCommand | null } | null = null;
 
   /**
-   * Without `level`, the service follows the level of the cluster if a replica runs it directly. Inside another service, or on a state of
-   * your own, it then stays at level 0, which needs only `load`, `execute` and `query`.
+   * Without `level`, the service follows the cluster's level if a replica runs it directly. Inside another service, or on your own state,
+   * it stays at level 0, which needs only `load`, `execute` and `query`.
    */
   constructor(state: ServiceState, level?: () => number) {
     this.#levelSource = level ?? null;
@@ -125,7 +125,7 @@ export class KvService implements Service {
   }
 
   followLevel(level: () => number): void {
-    // Later levels need these two calls, and a subclass that has its own may not pass them on.
+    // Later levels need these two calls, and a subclass that overrides them might not forward them.
     const { beginBatch, endBatch } = KvService.prototype;
     if (this.beginBatch === beginBatch && this.endBatch === endBatch) this.#levelSource ??= level;
   }
@@ -239,7 +239,7 @@ export class KvService implements Service {
 
   endBatch(): void {
     this.#store.stampWith(this.#batch.timestampMs, STORE_WRITER);
-    // Leases first, because their end deletes keys.
+    // Leases come first, because ending a lease deletes keys.
     if (this.#level() >= SINCE.store) this.#leases.endBatch();
     this.#store.endBatch(this.#batch);
   }
@@ -254,7 +254,7 @@ export class KvService implements Service {
     return encoded(context.replyFull && this.#level() >= SINCE.rules ? shortened(outcome) : outcome);
   }
 
-  /** Ends the leases of these clients that hold no keys. */
+  /** Ends these clients' leases that have no keys attached. */
   onClientsRevoked(clients: ReadonlySet<Digest>): void {
     if (this.#level() >= SINCE.revocationEndsLeases) this.#leases.endEmpty(clients);
   }
@@ -297,7 +297,7 @@ export class KvService implements Service {
     return checked?.bytes === bytes && checked.level === level ? checked.command : decodeAt(level, bytes);
   }
 
-  /** Once, after all entries were loaded. */
+  /** Runs once, after all entries are loaded. */
   #indexLeases(): void {
     if (this.#leasesIndexed) return;
     this.#leasesIndexed = true;

@@ -29,12 +29,12 @@ export class Level {
     if (this.#inForce > newest) throw levelUnknown(this.#inForce, newest);
   }
 
-  /** The level of the instance that is being executed, or between instances of the next one. */
+  /** The level of the instance being executed or, between instances, of the next one. */
   get inForce(): number {
     return this.#inForce;
   }
 
-  /** Must come before anything of the UPGRADE's batch is executed. @throws QuorateError LEVEL_UNKNOWN */
+  /** Must be called before the UPGRADE's batch is executed. @throws QuorateError LEVEL_UNKNOWN */
   requireKnown(upgrade: number): void {
     if (upgrade > this.newest) throw levelUnknown(upgrade, this.newest);
   }
@@ -64,7 +64,7 @@ export class Level {
   }
 }
 
-/** @throws QuorateError STORAGE_DAMAGED if the stored bytes are no level */
+/** @throws QuorateError STORAGE_DAMAGED if the stored bytes are not a valid level */
 export function storedLevel(stored: StoredState): number {
   const value = stored.get(LEVEL_ENTRY);
   if (value === undefined) return FOUNDING_LEVEL;

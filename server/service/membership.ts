@@ -1,6 +1,6 @@
 /**
  * The view in force (protocol section 7). A RECONFIGURE is alone in its batch, and the new view applies after it. That
- * view follows from the old one and the batch alone, so whoever knows only the chain of views computes the same.
+ * view follows from the old one and the batch alone, so it can be computed from the chain of views.
  *
  * After the first change, the entry `mview` has the view (`bytes`), the digest of the statement that made it (32
  * bytes), and the result of that statement (`bytes`).

@@ -9,7 +9,7 @@ import { decodeNaming, isName, NAMED_KEY_BYTES, NAMES_MAX, partyOf } from "../..
 import { type AdministrationResult, administrationRefused } from "../../protocol/ordering/administration.ts";
 import { NAME_SPACE, type ReplicatedState } from "./state.ts";
 
-/** Of the heap, roughly. */
+/** Approximate heap usage per name. */
 const HELD_BYTES_EACH = 200;
 
 export const NAMES_FULL = administrationRefused("REFUSED", `there are ${NAMES_MAX} names already; delete one first`);
@@ -21,7 +21,7 @@ export class Names {
   #sorted: string[] | null = null;
   readonly #byParty = new Map<string, Set<string>>();
   readonly #renamed: (key: string) => void;
-  /** Rises with each change, also while names are loaded. */
+  /** Incremented on each change, including while names are loaded. */
   changes = 0;
 
   constructor(state: Pick<ReplicatedState, "set" | "delete">, renamed: (key: string) => void = () => undefined) {
@@ -34,7 +34,7 @@ export class Names {
     return this.#names.get(key) ?? null;
   }
 
-  /** By key, in no certain order. */
+  /** All names by key, unordered. */
   get all(): ReadonlyMap<string, string> {
     return this.#names;
   }
@@ -47,7 +47,7 @@ export class Names {
     return keys.map((each) => [each, this.#names.get(each) as string]);
   }
 
-  /** Sorted. */
+  /** The party's keys, sorted. */
   keysOf(party: string): string[] {
     return [...(this.#byParty.get(party) ?? [])].sort();
   }
@@ -64,7 +64,7 @@ export class Names {
     return this.#names.size * HELD_BYTES_EACH;
   }
 
-  /** Carries out the NAME with this body. */
+  /** Executes a NAME statement. */
   change(body: Uint8Array): AdministrationResult {
     const naming = decoded(() => decodeNaming(body));
     if (isRejection(naming)) return administrationRefused("INVALID_ARGUMENT", `the bytes are no name (${naming.code})`);

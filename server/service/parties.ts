@@ -5,7 +5,7 @@
  * Invariants
  * 1. An added client never has a right that its parent lacks, and has none unless its parent is a main client of its party.
  * 2. A party gives a name only to a key that has consented, and that has no name, rights, keys or leases.
- * 3. What a party has revoked never gets rights again.
+ * 3. A client that its party has revoked never gets rights again.
  */
 import { bytesOf, copyOf, type Digest, latin1 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -35,7 +35,7 @@ export interface PartiesOptions {
   readonly revoked: (client: Digest) => void;
 }
 
-/** What follows from the view, the names, the grants and the shared prefixes. It is dropped when one of them changes. */
+/** Data derived from the view, names, grants and shared prefixes. Discarded when any of them changes. */
 interface Derived {
   readonly view: View;
   readonly changes: number;
@@ -97,7 +97,7 @@ export class Parties implements PartyClients {
     return remembered(this.#current().managing, party, () => this.#names.keysOf(party).some(isOwn));
   }
 
-  /** Every check of rights starts here. The object stays the same while the rights do. */
+  /** Every permission check starts here. Returns the same object while the rights are unchanged. */
   rightsOf(client: Digest, nowMs: number): Rights | null {
     const own = this.#grants.rightsOf(client, nowMs);
     if (own === null || own === ALL_RIGHTS) return own;

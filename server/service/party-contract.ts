@@ -1,4 +1,6 @@
-/** How the executor, which knows the parties, and the key-value service, which knows the rules, see each other (docs/internals/rules.md). */
+/**
+ * The interfaces between the executor, which knows the parties, and the key-value service, which knows the rules (docs/internals/rules.md).
+ */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ResultOf } from "../../protocol/store/commands.ts";
 import type { StoreCommandOf, StoreResultOf } from "../../protocol/store/store-commands.ts";
@@ -8,7 +10,7 @@ export type Refused = ResultOf<"refused">;
 /** The client of a command, and the agreed time. */
 export type Caller = { readonly client: Digest; readonly timestampMs: number };
 
-/** Tells whether a client has keys or leases. */
+/** Reports whether a client has keys or leases. */
 export type Holders = { holdsAnything(client: Digest): boolean };
 
 export type ClientStanding = Pick<
@@ -17,13 +19,13 @@ export type ClientStanding = Pick<
 >;
 
 export interface PartyDirectory {
-  /** Every client has all rights. */
+  /** True if every client has all rights. */
   readonly isOpen: boolean;
-  /** Sorted. The array is replaced only if they change. */
+  /** Sorted. The array is replaced only if the parties change. */
   readonly parties: readonly string[];
   nameOf(client: Digest): string | null;
   partyOf(client: Digest): string | null;
-  /** The client whose share of the cluster this one uses: its parent, or else itself. */
+  /** The client that this client's usage is charged to: its parent, or else itself. */
   accountOf(client: Digest): Digest;
   /** The caller's party, if it is a main client. */
   partyLedBy(caller: Caller): string | null;
@@ -32,7 +34,7 @@ export interface PartyDirectory {
 }
 
 export interface PartyClients extends PartyDirectory {
-  /** The work of the three other methods is proportional to this. */
+  /** The cost of the three methods below is proportional to this count. */
   countNames(party: string): number;
   standingOf(caller: Caller): ClientStanding;
   /** Null on success. */
@@ -43,7 +45,7 @@ export interface PartyClients extends PartyDirectory {
 export type RulesReport = Omit<StoreResultOf<"rules">, "type">;
 
 export interface SharedStore {
-  /** Canonical. The array is replaced only if the rules change. */
+  /** In canonical form. The array is replaced only if the rules change. */
   readonly sharedPrefixes: readonly string[];
   /** False if the service does not follow the cluster's level. */
   readonly takesJointWrites: boolean;

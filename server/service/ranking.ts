@@ -1,4 +1,4 @@
-/** Items of clients, sorted by a number (the rank) and then by id. So the order is the same on every replica. */
+/** A set of per-client items, sorted by a number (the rank) and then by id, so the order is the same on every replica. */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { newTree } from "./sorted-tree.ts";
 import { numberName } from "./state.ts";
@@ -19,7 +19,7 @@ export class Ranking<T extends { readonly id: Digest }> {
     this.#tree.set(numberName(rank) + item.id, item);
   }
 
-  /** `rank` must be the one that `add` got. */
+  /** `rank` must be the one passed to `add`. */
   delete(rank: number, item: T): void {
     this.#tree.delete(numberName(rank) + item.id);
   }

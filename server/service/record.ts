@@ -4,7 +4,7 @@
  *
  * Invariants:
  * 1. The entries have consecutive *positions*, from `first` to below `next`. The newest entry is never cut.
- * 2. Within a subject, numbers rise with the position. The caller sees to that.
+ * 2. Within a subject, numbers rise with the position. The caller ensures this.
  * 3. Everything in memory follows from the entries, so it is the same after a restart or a state transfer.
  *
  *   a u53 position  -> see `encodeRecordEntry`
@@ -25,7 +25,7 @@ import {
 import { encodeAdministrationResult, statementDigest } from "../../protocol/ordering/administration.ts";
 import { numberName, RECORD_SPACE, type ReplicatedState } from "./state.ts";
 
-/** Of the heap, roughly. */
+/** Approximate heap usage per entry. */
 const HELD_BYTES_EACH = 240;
 /** Nearly all entries share this result. */
 const EXECUTED = new Uint8Array(encodeAdministrationResult({ type: "executed" }));
@@ -61,7 +61,7 @@ export class StatementRecord {
   readonly #options: RecordOptions;
   readonly #results = new Map<Digest, Uint8Array>();
   readonly #numbers = new Map<string, number>();
-  /** The newest of each party, by subject. */
+  /** The latest removal of each party, by subject. */
   readonly #removals = new Map<string, Removal>();
   #first = 0;
   #next = 0;
@@ -81,7 +81,7 @@ export class StatementRecord {
     return this.#next;
   }
 
-  /** Of all entries, or 0. It may be that of an entry that was cut since the start. */
+  /** The highest statement number, or 0. It may belong to an entry that was cut since startup. */
   get highest(): number {
     return this.#highest;
   }
@@ -90,7 +90,7 @@ export class StatementRecord {
     return this.#results.size * HELD_BYTES_EACH;
   }
 
-  /** Of the subject's newest entry, if it has one. */
+  /** The number of the subject's newest entry, if any. */
   numberOf(subject: string): number | undefined {
     const own = this.#numbers.get(subject);
     const shared = subject.startsWith(PARTY_SUBJECT) ? this.#numbers.get(REFUSED_REVOCATIONS) : undefined;
@@ -105,7 +105,7 @@ export class StatementRecord {
     return this.#results.get(statement);
   }
 
-  /** Of the first entry at or after the instance; `next` if there is none. */
+  /** The position of the first entry at or after the instance; `next` if there is none. */
   positionOf(instance: number): number {
     let [low, high] = [this.#first, this.#next];
     while (low < high) {
@@ -126,8 +126,8 @@ export class StatementRecord {
   }
 
   /**
-   * Returns the statements that were cut to make room. The record no longer stops their repetition. A removal has its
-   * horizon as its number, so that the floor stops what the removal did.
+   * Returns the statements that were cut to make room, whose replay the record no longer prevents. A removal's number is its horizon, so
+   * that the floor blocks the same statements.
    */
   append(entry: RecordEntry): Judged[] {
     const { state, limits } = this.#options;

@@ -11,16 +11,16 @@ import type { Retention } from "../../protocol/ordering/settings.ts";
 import { META_SPACE, type ReplicatedState } from "./state.ts";
 
 export interface Definition<T> extends StatementDefinition<T> {
-  /** It exists only from the level of the statement on. */
+  /** The entry's key. It exists only from the statement's level on. */
   readonly entry: string;
-  /** The refusal of a body that cannot be decoded. Like every text of a result, it is fixed by its level. */
+  /** The error text for a body that cannot be decoded. Like every result text, it is fixed by its level. */
   readonly malformed: string;
   /** Why a statement may not set this value, or null. A stored value is not checked, because an earlier level may have allowed it. */
   readonly fault?: (value: T, level: number) => string | null;
 }
 
 export const SETTINGS = {
-  /** The greatest number of clients (protocol section 3). */
+  /** The maximum number of clients (protocol section 3). */
   limit: {
     ...STATEMENTS.limit,
     entry: `${META_SPACE}maxClients`,
@@ -41,7 +41,7 @@ export const SETTINGS = {
   },
 } as const;
 
-/** With less history, watches could fall behind it and end. */
+/** With less history, watches could fall behind compaction and fail. */
 function retentionFault(retention: Retention, level: number): string | null {
   const { seconds, changes, bytes } = HISTORY_LIMITS;
   const isTooLow = retention.seconds < seconds.min || retention.changes < changes.min || retention.bytes < bytes.min;
@@ -55,7 +55,7 @@ export class Setting<T> {
   #value: T;
   #dirty = false;
 
-  /** `changed` gets each value that is loaded or set, but not the initial one. */
+  /** `changed` is called with each value that is loaded or set, but not the initial one. */
   constructor(definition: Definition<T>, initial: T, changed: (value: T) => void = () => {}) {
     this.definition = definition;
     this.#value = initial;
@@ -66,7 +66,7 @@ export class Setting<T> {
     return this.#value;
   }
 
-  /** Carries out the statement with this body. */
+  /** Executes the statement that changes this setting. */
   change(body: Uint8Array, level: number): AdministrationResult {
     const { decode, malformed, fault } = this.definition;
     const value = decoded(() => decode(body));

@@ -44,9 +44,9 @@ class SnapshotKeeper implements Service {
   readonly #level: () => number;
   /** The snapshot that the stored entries contain. */
   #stored: Uint8Array = new Uint8Array(0);
-  /** `#stored` may share its memory with the service, and so proves nothing about the entries. */
+  /** Set if `#stored` may share memory with the service, and so may differ from the entries. */
   #shared = false;
-  /** Of the snapshot that is being loaded; otherwise 0 and empty. */
+  /** The length and chunks of the snapshot being loaded; otherwise 0 and empty. */
   #length = 0;
   #loaded: Uint8Array[] = [];
   /** The batch may have changed the service's state. */
@@ -130,7 +130,7 @@ class SnapshotKeeper implements Service {
     return this.#service.wakeMs;
   }
 
-  /** Missing last chunks show only after all entries were loaded. */
+  /** Missing trailing chunks can be detected only after all entries are loaded. */
   #requireWhole(): void {
     if (this.#length === 0) return;
     const detail = { store: "state", code: "SNAPSHOT_INCOMPLETE" };
@@ -138,7 +138,7 @@ class SnapshotKeeper implements Service {
   }
 
   #store(given: Uint8Array): void {
-    // `slice` does not copy a Buffer, so the lower levels miss changes that a service makes to one in place.
+    // `slice` does not copy a Buffer, so lower levels miss a service's in-place changes to it.
     const copies = this.#level() >= SINCE.snapshotCopies;
     const snapshot = copies ? new Uint8Array(given) : given.slice();
     const before = this.#stored;

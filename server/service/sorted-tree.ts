@@ -1,4 +1,4 @@
-/** Sorted maps with latin1 keys in byte order, on the package sorted-btree. */
+/** Sorted maps with latin1 keys in byte order, based on the sorted-btree package. */
 import sortedBtree from "sorted-btree";
 import { assert } from "../../protocol/base/errors.ts";
 
@@ -45,7 +45,7 @@ export function deleteAll<V>(
   }
 }
 
-/** The entries with from <= key < to. `to` null: no upper end. */
+/** The entries with from <= key < to. A null `to` means no upper bound. */
 export function* entriesIn<V>(
   tree: Tree<V>,
   { from, to, reverse }: { readonly from: string; readonly to: string | null; readonly reverse: boolean },

@@ -12,7 +12,7 @@ import { Arena, ValueCache } from "./value-cache.ts";
 export const SERVICE_SPACE = "k";
 /** The name spaces that level 2 adds for the key-value service, one letter each (store/entries.ts). */
 const STORE_SPACES = "lotv";
-/** Clients and their sessions. */
+/** The name space of clients and their sessions. */
 export const CLIENT_SPACE = "c";
 /** Executed sequences, with their cached replies. */
 export const SEQUENCE_SPACE = "q";
@@ -28,19 +28,19 @@ export const SINCE_ENTRY = "msince";
 const VALUE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
 const CACHED_PER_READ_MAX = 4;
 
-/** Null deletes the key. */
+/** A null value deletes the key. */
 export type Changes = ReadonlyMap<string, Uint8Array | null>;
 
 export class ReplicatedState {
   readonly #stored: StoredState;
   readonly #cache: ValueCache;
   #current = new Map<string, Uint8Array | null>();
-  /** Taken but not yet synced, oldest first. */
+  /** Groups taken but not yet synced, oldest first. */
   readonly #inFlight: Map<string, Uint8Array | null>[] = [];
   readonly #arena = new Arena();
   #cachedLeft = Number.POSITIVE_INFINITY;
 
-  /** Each access adds its cost, in the unit of `REQUEST_COST`, wherever the entry is found. The reader resets it. */
+  /** Accumulates the cost of accesses, in `REQUEST_COST` units, whether cached or not. The caller resets it. */
   accessCost = 0;
   /** The service may have a second cache of this size. */
   readonly cacheBytesMax: number;
@@ -72,8 +72,8 @@ export class ReplicatedState {
   }
 
   /**
-   * Runs one read command. Only the first values that it takes from the disk enter the cache, so a large range does not
-   * displace what is read often. A small one is cached after a few reads.
+   * Runs one read command. Only the first values read from disk are cached, so a large range does not evict hot entries. A small range is
+   * cached after a few reads.
    */
   reading<T>(read: () => T): T {
     this.#cachedLeft = CACHED_PER_READ_MAX;

@@ -1,6 +1,6 @@
 /**
  * The ages of revisions, in periods of 10 seconds of agreed time. The first change in a period writes an entry with the revision before
- * it. So that revision, and all lower ones, were made before the period began.
+ * it. So that revision, and all lower ones, were committed before the period began.
  *
  *   t, u53 number of the period -> u53 revision
  */
@@ -36,7 +36,7 @@ export class Ages {
     this.#ages.push(age);
   }
 
-  /** For a batch with changes. `before` is the newest revision before them. */
+  /** Records a batch with changes. `before` is the newest revision before them. */
   note(timestampMs: number, before: number): void {
     const period = Math.floor(timestampMs / PERIOD_MS);
     const last = this.#ages.at(-1);
@@ -50,7 +50,7 @@ export class Ages {
     const low = this.#countWhile(({ period }) => period * PERIOD_MS <= timeMs);
     const age = this.#ages[low - 1];
     if (!age) return 0;
-    // Then all its changes were made before `timeMs`, too.
+    // If the period had ended, all its changes precede `timeMs` too.
     const hadEnded = (age.period + 1) * PERIOD_MS <= timeMs;
     return hadEnded ? (this.#ages[low]?.revision ?? newest) : age.revision;
   }

@@ -2,22 +2,22 @@
  * The store's changes in order, at consecutive positions; position 0 means none. Each change links to the previous
  * change of its key, and by a *jump* pointer to an older one, so a version is found in logarithmic time.
  *
- * The log has only numbers, at most 30 bytes for each change. Keys and values are in the replicated state.
+ * The log holds only numbers, at most 30 bytes for each change. Keys and values are in the replicated state.
  */
 import { Column, uint16, uint32 } from "./column.ts";
 
 export interface Change {
-  /** See key-table.ts. */
+  /** The key's slot (key-table.ts). */
   readonly slot: number;
   readonly revision: number;
-  /** Among the changes of its revision. */
+  /** The position among the changes of the same revision. */
   readonly index: number;
   /** The position of the key's previous change, or 0. */
   readonly previous: number;
-  /** Of the change's entry, below 16 MiB. */
+  /** The size of the change's entry, below 16 MiB. */
   readonly bytes: number;
   readonly deletes: boolean;
-  /** See usage.ts. */
+  /** The writer's number (usage.ts). */
   readonly writer: number;
 }
 
@@ -42,7 +42,7 @@ const BYTES_SHIFT = 8;
 
 export class ChangeLog {
   readonly #changes = new Column(uint32, FIELDS);
-  /** Most indexes are 0, so they take no memory in a column of their own. */
+  /** Most indexes are 0, so a separate sparse column saves memory. */
   readonly #indexes = new Column(uint16);
   #start = 1;
   #end = 1;
@@ -60,17 +60,17 @@ export class ChangeLog {
     return this.#end - this.#start;
   }
 
-  /** The size of the entries of all its changes. */
+  /** The total size of the changes' entries. */
   get bytes(): number {
     return this.#bytesSum;
   }
 
-  /** The numbers of a position never change. */
+  /** The values at a position never change. */
   get columns(): readonly Column[] {
     return [this.#changes, this.#indexes];
   }
 
-  /** For an empty log, whose `columns` are restored next. */
+  /** Call this on an empty log, before restoring its `columns`. */
   restore({ start, end, bytes }: { readonly start: number; readonly end: number; readonly bytes: number }): void {
     this.#start = start;
     this.#end = end;
@@ -129,9 +129,7 @@ export class ChangeLog {
     return this.#back(at, this.#changes.get(at, PREVIOUS));
   }
 
-  /**
-   * The position of a key's newest change up to `revision`, or 0. `newest` is the position of its newest change of all.
-   */
+  /** The position of a key's newest change up to `revision`, or 0. `newest` is the position of its latest change. */
   find(newest: number, revision: number): number {
     let at = newest;
     while (at !== 0 && this.revision(at) > revision) {

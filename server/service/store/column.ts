@@ -1,6 +1,6 @@
 /**
- * A sparse, growing table of numbers outside the JavaScript heap. The fields of a place are adjacent, for locality.
- * Fields start as 0, and a page is allocated at its first other value.
+ * A sparse, growing table of numbers outside the JavaScript heap. The fields of a row (a *place*) are adjacent, for locality.
+ * Fields start as 0, and a page is allocated at its first nonzero value.
  */
 
 type Page = Float64Array | Uint32Array | Uint16Array;
@@ -47,7 +47,7 @@ export class Column {
     page[(place - number * PAGE) * this.#fields + field] = value;
   }
 
-  /** A column that keeps the present places. With `shared` pages it costs nothing, but shows later calls of `set`. */
+  /** Copies the current rows. With `shared` pages the copy is free, but reflects later calls of `set`. */
   copy(pages: "shared" | "own"): Column {
     const copy = new Column(this.#newPage, this.#fields);
     copy.#first = this.#first;
@@ -55,7 +55,7 @@ export class Column {
     return copy;
   }
 
-  /** The places from `from` to before `to`, in the byte order of this machine. */
+  /** The rows from `from` up to `to` (exclusive), in native byte order. */
   bytesOf(from: number, to: number): Uint8Array {
     const numbers = this.#newPage((to - from) * this.#fields);
     for (const { page, begin, end, at } of this.#pieces(from, to)) {
@@ -78,7 +78,7 @@ export class Column {
     }
   }
 
-  /** Cuts a range of places at the ends of pages. `begin` and `end` count fields in the page, and `at` in the range. */
+  /** Splits a range of rows at page boundaries. `begin` and `end` are field offsets in the page, and `at` in the range. */
   *#pieces(from: number, to: number): Generator<{ page: number; begin: number; end: number; at: number }> {
     const fields = this.#fields;
     for (let place = from; place < to; ) {

@@ -23,7 +23,7 @@ import type { WorkMeter } from "./work.ts";
 
 /** The parts of the service that commands work on. */
 export interface Parts {
-  /** Keys must not be written here, past the index of leases. */
+  /** Excludes `commit`, because writing here would bypass the lease index. */
   readonly store: Omit<KvStore, "commit">;
   readonly plain: PlainCommands;
   readonly keys: KeyCommands;
@@ -42,7 +42,7 @@ interface Row<C> {
   readonly access: (command: C, level: number) => Access | null;
   /** A result that can be large must be replaced by `REPLY_FULL` while `context.replyFull` is set. @throws Refusal */
   readonly execute: (parts: Parts, command: C, context: ExecutionContext) => Outcome;
-  /** Answers without ordering. If this is missing or gives null, the command must be ordered. */
+  /** Answers without ordering. If this is missing or returns null, the command must be ordered. */
   readonly query?: (parts: Parts, command: C) => Outcome | null;
   /** Whether the command could need more of the resource. If this is missing, it never does. */
   readonly grows?: (parts: Parts, command: C, resource: Resource) => boolean;
@@ -79,7 +79,7 @@ function accessOfTransaction(command: StoreCommandOf<"txn">, level: number): Acc
   };
 }
 
-// ---- what several rows share
+// ---- shared by several rows
 
 type Execution<C> = Omit<Row<C>, "access">;
 
@@ -146,7 +146,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   deleteRange: { access: writesRange, ...KEY_COMMAND },
   txn: { access: accessOfTransaction, ...KEY_QUERY },
 
-  // The right to a lease depends on its owner, so execution checks it. For the same reason none is a query: a query has no sender.
+  // Access to a lease depends on its owner, so execution checks it. No lease command is a query, because a query has no sender.
   grantLease: {
     access: noKeys,
     execute: ({ leases }, command, { client }) => leases.grant(command, client),

@@ -1,5 +1,5 @@
 /**
- * Judges the comparisons of a transaction, on the state before it (docs/internals/store.md, "Transactions").
+ * Evaluates a transaction's comparisons against the state before it (docs/internals/store.md, "Transactions").
  *
  * A comparison of a range must hold for each of its keys. For a missing key or an empty range, all numbers are 0, there
  * is no lease, and every comparison of the value is false.
@@ -19,7 +19,7 @@ const NO_LEASE = "\0".repeat(8);
 const SIGN = 0x80;
 const ABSENT = { createRevision: 0, modRevision: 0, version: 0, lease: "" } as const;
 
-/** The checks that need no state. @throws Refusal */
+/** Runs the stateless checks. @throws Refusal */
 export function requireComparison({ target, relation, bytes }: Comparison): void {
   const name = TARGETS[target];
   if (!name || !RELATIONS[relation]) refuse("INVALID_ARGUMENT", "a comparison has an unknown target or relation");
@@ -62,7 +62,7 @@ export class Comparisons {
     return !isEmpty || holdsFor(null);
   }
 
-  /** The judge gets null for a missing key. Strings are compared byte by byte. */
+  /** The returned predicate receives null for a missing key. Strings are compared bytewise. */
   #judgeOf({ target, relation, number, bytes }: Comparison): (version: Version | null) => boolean {
     const name = TARGETS[target] ?? "value";
     if (name === "value") {
@@ -78,7 +78,7 @@ export class Comparisons {
   }
 }
 
-/** Maps lease ids to strings that sort as the ids do as signed 64-bit numbers. As in etcd, no lease is the id 0. */
+/** Maps lease ids to strings that sort like signed 64-bit numbers. As in etcd, id 0 means no lease. */
 function signedOrder(lease: string): string {
   const id = lease === "" ? NO_LEASE : lease;
   return String.fromCharCode(id.charCodeAt(0) ^ SIGN) + id.slice(1);

@@ -1,8 +1,8 @@
 /**
- * How transactions, leases and watches see the store (protocol section 10). Keys are latin1 strings.
+ * The store's interface for transactions, leases and watches (protocol section 10). Keys are latin1 strings.
  *
  * Invariants
- * 1. All changes of one `commit` get the next revision. A `commit` without changes makes none.
+ * 1. All changes of one `commit` get the next revision. A `commit` without changes creates no revision.
  * 2. While revision R is kept, a read at R always gives the same result.
  */
 import type { Retention } from "../../../protocol/ordering/settings.ts";
@@ -23,11 +23,11 @@ export interface Version {
   readonly isOlder?: boolean;
   /** The caller must not change the bytes. */
   value(): Uint8Array;
-  /** Null for a version from below level 6. It costs a read of the whole entry, like `value`. */
+  /** Null for a version written before level 6. Reads the whole entry, like `value`. */
   stamp?(): Stamp | null;
 }
 
-/** The keys with from <= key < to. `to` null: no upper end. */
+/** The keys with from <= key < to. A null `to` means no upper bound. */
 export interface Scan {
   readonly from: string;
   readonly to: string | null;
@@ -62,21 +62,21 @@ export interface StoredChange {
   readonly key: string;
   readonly revision: number;
   readonly version: Version | null;
-  /** Also of a deletion. See `Version.stamp`. */
+  /** Available for deletions too. See `Version.stamp`. */
   stamp?(): Stamp | null;
 }
 
 /**
- * Is told of the changes of some keys, in order: of the stored ones while they are loaded, and then of each new one as it
- * is made. So the last change of each key is its state. It must not call the store.
+ * Receives the changes of selected keys, in order: stored changes as they are loaded, then new ones as they are made. The last change of
+ * each key is thus its current state. A listener must not call the store.
  */
 export interface ChangeListener {
   wants(key: string): boolean;
   /** `change` and its value are valid only during the call. Neither value nor stamp costs a read. */
   changed(change: StoredChange): void;
   /**
-   * The start uses a saved index, and does not tell of all stored changes. After the start, the listener must read the keys
-   * that it wants. Without this method, a start loads all entries.
+   * Called if startup uses a saved index and so skips stored changes. The listener must then read its keys itself after startup. Without
+   * this method, startup loads all entries.
    */
   missed?(): void;
 }
@@ -84,23 +84,23 @@ export interface ChangeListener {
 /** The parts of a saved index by name. Null deletes a part. */
 export type IndexChange = readonly [name: string, part: Uint8Array | null];
 
-/** The writes that bring the saved index up to date. They may be given up at any point. */
+/** The writes that bring the saved index up to date. They may be abandoned at any point. */
 export interface IndexUpdate {
-  /** Each is encoded when it is taken. Batches may be executed meanwhile. */
+  /** Each part is encoded lazily. Batches may be executed in between. */
   readonly parts: Iterable<IndexChange>;
-  /** One atomic write, which must follow. The parts and the state of the update's instance must be on disk before. */
+  /** The final, atomic write. The parts and the state at the update's instance must be on disk first. */
   commit(): readonly IndexChange[];
 }
 
-/** A local copy of the store's index, which spares a start most entries (docs/internals/store.md, "The saved index"). */
+/** A local copy of the store's index, which lets startup skip most entries (docs/internals/store.md, "The saved index"). */
 export interface ServiceIndex {
-  /** Gets all stored parts in the order of their names, before any entry is loaded. @throws Malformed */
+  /** Receives all stored parts in name order, before any entry is loaded. @throws Malformed */
   restore(name: string, part: Uint8Array): void;
-  /** After the last part: the entries that must not be loaded. `instance` is that of the state. @throws Malformed */
+  /** Called after the last part, with the state's instance. Returns the range of entries to skip. @throws Malformed */
   restored(instance: number): { readonly from: string; readonly to: string };
-  /** Instead of `restore`: these parts are stored, and of no use. */
+  /** Called instead of `restore` if the stored parts are unusable. */
   discard(names: readonly string[]): void;
-  /** Between batches, after `instance`. Null if nothing is due. Without `mayGrow`, an update only deletes. */
+  /** Called between batches, after `instance`. Null if nothing is due. Without `mayGrow`, an update only deletes. */
   update(at: {
     readonly instance: number;
     readonly mayGrow: boolean;
@@ -130,7 +130,7 @@ export interface StoreHistory {
   readonly kept?: KeptHistory | undefined;
   /**
    * The agreed time of a revision; for `compacted` it may be any time from then until the next revision. Null if the
-   * revision is not reached, or older than the one that the first batch at level 6 found.
+   * revision is not reached, or older than the current revision when level 6 began.
    */
   timeOf?(revision: number): number | null;
   /** @internal The writer and the size of a key's newest version. */

@@ -1,7 +1,6 @@
 /**
  * Writes the store's entries from level 2 on, and keeps their count and the sum of the hashes of their names (mod
- * 2^32). Both go into the *summary*, one more entry, by which a start notices an entry that is missing or has
- * reappeared.
+ * 2^32). Both go into the *summary*, one more entry, which lets startup detect a missing or resurrected entry.
  *
  * Invariant: a name is added only if it does not exist, and replaced or removed only if it exists.
  */
@@ -13,7 +12,7 @@ const KEY_CODE = KEY_SPACE.charCodeAt(0);
 const CHANGE_CODE = CHANGE_SPACE.charCodeAt(0);
 
 export class CountedEntries {
-  /** The entries with versions of keys, which a start from a saved index does not read. */
+  /** The tally of key versions, which are not read when starting from a saved index. */
   readonly versions = { count: 0, sum: 0 };
   readonly #state: ServiceState;
   readonly #others = { count: 0, sum: 0 };

@@ -1,7 +1,6 @@
 /**
  * The rule of levels 2 and 3 against changing a key twice in a transaction (later levels: single-writes.ts). A key must
- * not be put twice, nor put and deleted. The two branches may change the same keys, and deletions may overlap. The
- * state plays no part.
+ * not be put twice, nor put and deleted. The two branches may change the same keys, and deletions may overlap. The rule does not depend on the state.
  */
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { rangeOfKey } from "../../../protocol/store/key-ranges.ts";
@@ -28,7 +27,7 @@ export function requireDistinctKeys({ success, failure }: Transaction): void {
   writesOf(failure);
 }
 
-/** All that the steps could write, in all inner branches. @throws Refusal if two steps could write the same key */
+/** All possible writes of the steps, in all inner branches. @throws Refusal if two steps could write the same key */
 function writesOf(steps: readonly Step[]): Write[] {
   const all = steps.flatMap((step, index) => writesOfStep(step).map((write) => ({ write, step: index })));
   all.sort((a, b) => order(a.write, b.write));
@@ -83,7 +82,7 @@ function order(a: Write, b: Write): number {
   return Number(a.puts) - Number(b.puts);
 }
 
-/** Null (no end) is the greatest. */
+/** Null (unbounded) is greater than any key. */
 function isAbove(end: string | null, other: string | null): boolean {
   return other !== null && (end === null || end > other);
 }

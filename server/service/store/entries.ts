@@ -9,7 +9,7 @@ import { KEY_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { STAMP_BYTES, STORE_WRITER, type Stamp, stampOf } from "../../../protocol/store/stamp.ts";
 import { numberName } from "../state.ts";
 
-/** Entries from below level 2, and those of a first state, by key. */
+/** Entries written before level 2 or in an initial state, by key. */
 export const KEY_SPACE = "k";
 export const CHANGE_SPACE = "l";
 export const LEASE_SPACE = "o";
@@ -24,9 +24,9 @@ const LEASED = 2;
 const STAMPED = 4;
 const LEASE_BYTES = 8;
 const TIME_MS_MAX = 2 ** 48 - 1;
-/** Before the value in an entry `k`: createRevision, modRevision and version. */
+/** The header of a `k` entry: createRevision, modRevision and version. */
 export const BASE_HEADER_BYTES = 24;
-/** In the first byte of an entry `k`, which is otherwise 0. */
+/** A flag in the first byte of a `k` entry, which is otherwise 0. */
 const BASE_STAMPED = 1;
 
 /** The number after the name space. @throws Malformed */
@@ -35,7 +35,7 @@ export function numberIn(name: string): number {
   return numberAtStart(name);
 }
 
-/** A plain loop, for the millions of names at a start. */
+/** A plain loop, because startup parses millions of names. */
 function numberAtStart(name: string): number {
   let value = 0;
   for (let at = 1; at <= NUMBER_BYTES; at++) value = value * 256 + name.charCodeAt(at);
@@ -67,7 +67,7 @@ export interface ChangeHeader {
   readonly lease: string;
 }
 
-/** Who made a version, and how large its value is. A version without a stamp has `STORE_WRITER`. */
+/** A version's writer and value size. A version without a stamp has `STORE_WRITER`. */
 export interface Authorship {
   readonly writer: Digest;
   readonly valueBytes: number;
@@ -78,7 +78,7 @@ export interface ChangeContent extends ChangeHeader {
   readonly value: Uint8Array;
 }
 
-/** What a version has in its entry, of either kind. */
+/** The content of a version's entry, of either kind. */
 export interface Content extends Omit<ChangeContent, "key"> {
   /** The entry. Its stamp, if `isStamped`, ends where the value begins. */
   readonly entry: Uint8Array;
@@ -133,7 +133,7 @@ export function readChange(entry: Uint8Array, revision: number): ChangeContent &
   return { key, createRevision, version, lease, value, entry, isStamped: isStampedChange(entry) };
 }
 
-/** All that a start needs. @throws Malformed */
+/** Reads only the fields that startup needs. @throws Malformed */
 export function readChangeHeader(entry: Uint8Array, revision: number): ChangeHeader & Authorship {
   const reader = new Reader(entry);
   const { key, createRevision, version, lease } = readHeader(reader, revision);
@@ -142,14 +142,14 @@ export function readChangeHeader(entry: Uint8Array, revision: number): ChangeHea
   return { key, createRevision, version, lease, valueBytes, writer };
 }
 
-/** Of an entry `k` whose header is valid. */
+/** `entry` must be a `k` entry with a valid header. */
 export function readBaseAuthorship(entry: Uint8Array): Authorship {
   const isStamped = isStampedBase(entry);
   const valueBytes = entry.length - BASE_HEADER_BYTES - (isStamped ? STAMP_BYTES : 0);
   return { valueBytes, writer: writerIn(entry, isStamped, valueBytes) };
 }
 
-/** Most entries have the writer of the one before, which saves a string and its hash. */
+/** Most entries have the same writer as the previous one, so reusing it saves a string and its hash. */
 let lastWriter = STORE_WRITER;
 
 function writerIn(entry: Uint8Array, isStamped: boolean, valueBytes: number): Digest {
@@ -190,7 +190,7 @@ export interface BaseHeader {
   readonly version: number;
 }
 
-/** An entry `k`. Only those of a first state have a stamp. */
+/** Writes a `k` entry. Only those of an initial state have a stamp. */
 export function writeBase(writer: Writer, header: BaseHeader, value: Uint8Array, stamp: Stamp | null = null): Writer {
   const { createRevision, modRevision, version } = header;
   writer.u32(Math.floor(createRevision / 0x1_0000_0000) | (stamp ? BASE_STAMPED << 24 : 0)).u32(createRevision >>> 0);
@@ -259,7 +259,7 @@ export interface Summary {
   readonly wanted: number;
   readonly compacted: number;
   readonly removed: number;
-  /** Of all entries of the service except the summary (counted-entries.ts). */
+  /** The count and name checksum of all the service's entries except the summary (counted-entries.ts). */
   readonly entries: number;
   readonly nameSum: number;
 }

@@ -1,6 +1,6 @@
 /**
  * Enforces rules and quotas (docs/internals/rules.md). `check` sees the changes of every command before they are committed,
- * so no form of command can bypass it. Only the end of a lease does.
+ * so no form of command can bypass it. Only deletions at the end of a lease are exempt.
  *
  * Invariants
  * 1. Changes are judged against the state before the command, and one forbidden change refuses the whole command.
@@ -48,7 +48,7 @@ export class Guard implements LeaseAccess {
     return this.#policy;
   }
 
-  /** Quotas do not count in an open cluster, where anybody can make new clients. */
+  /** Quotas do not apply in an open cluster, where anyone can create new clients. */
   quotaOf(party: string | null): number | null {
     return this.directory.isOpen ? null : this.policy.quotaOf(party);
   }
@@ -61,7 +61,7 @@ export class Guard implements LeaseAccess {
     this.#policy = null;
   }
 
-  /** The other methods judge this caller's command. */
+  /** Sets the caller that the other methods check. */
   beginCommand(caller: Caller): void {
     this.#caller = caller;
   }
@@ -167,7 +167,7 @@ export class Guard implements LeaseAccess {
     return isCurrent ? this.#valueOfOffer(offer) : null;
   }
 
-  /** A key from before the first rule may be large, and is not read then. */
+  /** A key that predates the first rule may be large; if so, it is not read. */
   #valueOfOffer(offer: string): string | null {
     const version = (this.#store.authorOf(offer)?.valueBytes ?? 0) > NAME_LENGTH_MAX ? null : this.#store.find(offer);
     return version && latin1(version.value());
@@ -198,7 +198,7 @@ export class Guard implements LeaseAccess {
     this.#refuse("HISTORY_FULL", `write ${keyText(put.key)} now: ${why}; ${todo}`);
   }
 
-  /** Without a put, the room is for a lease. */
+  /** If `put` is omitted, the space is for a lease. */
   #requireRoom(party: string | null, growth: number, put?: StoreWrite): void {
     const quota = this.quotaOf(party);
     const used = weightOf(this.#store.usage.of(party));

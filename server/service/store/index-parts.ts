@@ -1,11 +1,11 @@
-/** The parts of a saved index (docs/internals/formats.md, "The saved index"). saved-index.ts decides which there are. */
+/** The parts of a saved index (docs/internals/formats.md, "The saved index"). saved-index.ts decides which parts exist. */
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import type { Column } from "./column.ts";
 import type { KeyIndex } from "./key-index.ts";
 
 const KIND = { log: 0, table: 1, names: 2, leases: 3, writers: 4 } as const;
-/** Either makes a part of about 1 MiB, which is encoded in a few milliseconds. */
+/** Either limit gives a part of about 1 MiB, which is encoded in a few milliseconds. */
 const PLACES_MAX = 32_768;
 const NAME_BYTES_MAX = 512 * 1024;
 const LEASE_BYTES = 8;
@@ -29,11 +29,11 @@ const NUMBERS = [
   "bytes",
 ] as const;
 
-/** `entries` and `nameSum` are of the versions (counted-entries.ts); `start`, `end` and `bytes` of the log. */
+/** `entries` and `nameSum` describe the versions (counted-entries.ts); `start`, `end` and `bytes` describe the log. */
 export type HeadNumbers = Readonly<Record<(typeof NUMBERS)[number], number>>;
 
 export interface Head extends HeadNumbers {
-  /** By name: the position after the part's last change, or 0 if it is not of the log. */
+  /** For each part's name, the position after its last change, or 0 if it is not a log part. */
   readonly parts: ReadonlyMap<string, number>;
 }
 
@@ -60,7 +60,7 @@ export function decodeHead(bytes: Uint8Array): Head {
   return { ...numbers, parts };
 }
 
-/** The log from the position `from` on, and the whole key table. They show the index at this call, however late they are taken. */
+/** The log from the position `from` on, and the whole key table. The parts reflect the index as of this call. */
 export function partsOf({ keys, log, usage }: KeyIndex, from: number): Iterable<Part> {
   const { end } = log;
   const changes = log.columns.map((column) => column.copy("shared"));

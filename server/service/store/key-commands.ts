@@ -29,7 +29,7 @@ export type KeyCommand = StoreCommandOf<"getAt" | "rangeAt" | "count" | "version
 type Sound = Exclude<KeyCommand, { type: "txn" }> | Transaction;
 
 /**
- * A transaction without reads and with so few operations has a small result, and is executed even if `replyFull` is
+ * A transaction without reads and with at most this many operations has a small result, and is executed even if `replyFull` is
  * set.
  */
 const SMALL_OPERATIONS_MAX = 4;

@@ -1,11 +1,11 @@
-/** The store's *index*: all that memory holds about the versions of keys. Their values are in the entries. */
+/** The store's *index*: the in-memory metadata of all key versions. The values are in the entries. */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { ChangeLog } from "./change-log.ts";
 import type { Authorship, ChangeHeader } from "./entries.ts";
 import { KeyTable } from "./key-table.ts";
 import { Usage } from "./usage.ts";
 
-/** Of a key's newest version. Without a stamp it has no writer. */
+/** The writer and value size of a key's newest version. An unstamped version has no writer. */
 export interface Author {
   readonly writer: Digest | null;
   readonly valueBytes: number;
@@ -17,7 +17,7 @@ export class KeyIndex {
   readonly usage = new Usage();
   /** The number of keys that exist. */
   size = 0;
-  /** The sizes of all versions that are not in the log, and of all newest versions. */
+  /** The total size of the versions outside the log, and of all newest versions. */
   baseBytes = 0;
   currentBytes = 0;
 
@@ -46,10 +46,10 @@ export class KeyIndex {
     else if (keys.leases.size > 0) keys.leases.delete(slot);
   }
 
-  /** `writer` is a number of `usage`. Both are 0 for a key that does not exist. */
+  /** `writer` is a writer number from `usage`. It and `valueBytes` are 0 for a missing key. */
   setAuthor(slot: number, { length: keyBytes }: string, writer: number, valueBytes: number): void {
     const { keys, usage } = this;
-    // In this order, so that a writer who replaces its only version keeps its number.
+    // Add before subtracting, so that a writer that replaces its only version keeps its number.
     usage.countKey(writer, 1, keyBytes, valueBytes);
     usage.countKey(keys.writers.get(slot), -1, keyBytes, keys.valueBytes.get(slot));
     keys.writers.set(slot, writer);

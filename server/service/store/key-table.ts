@@ -3,7 +3,7 @@
  * and the places of its versions. Recently used keys are also in a Map, which takes 1/4 of the time of a tree.
  *
  * A deleted key keeps its slot, with `version` 0, while older versions can be read. Such keys have a tree of their own,
- * so they cost a read of the newest revision nothing.
+ * so they do not slow down reads at the newest revision.
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import { deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tree.ts";
@@ -25,11 +25,11 @@ export class KeyTable {
   readonly #names: string[] = [];
   readonly #free: number[] = [];
   #keyBytes = 0;
-  /** The last look-up, because a key is often read and then written. */
+  /** Caches the last lookup, because a key is often read and then written. */
   #lastKey = "";
   #lastSlot: number | undefined = undefined;
   readonly #numbers = new Column(float64, 4);
-  /** Of the key's newest version. */
+  /** The `createRevision` and `version` of each key's newest version. */
   readonly createRevisions = new Field(this.#numbers, 0);
   readonly versions = new Field(this.#numbers, 1);
   /**
@@ -42,7 +42,7 @@ export class KeyTable {
   /** The position of the key's newest change in the log, or 0. */
   readonly changes = new Field(this.#numbers, 3);
   readonly #authors = new Column(uint32, 2);
-  /** Of the key's newest version: the number of its writer (usage.ts), and the length of its value. */
+  /** The writer number (usage.ts) and value length of each key's newest version. */
   readonly writers = new Field(this.#authors, 0);
   readonly valueBytes = new Field(this.#authors, 1);
   /** Lease ids by slot. */
@@ -60,12 +60,12 @@ export class KeyTable {
     return [this.#numbers, this.baseIndexes, this.baseBytes, this.#authors];
   }
 
-  /** By slot; "" if it is free. */
+  /** The keys by slot; "" marks a free slot. */
   get names(): readonly string[] {
     return this.#names;
   }
 
-  /** Takes the next of `names`, after the `columns` were restored. */
+  /** Restores the next element of `names`. The `columns` must be restored first. */
   restore(key: string): void {
     const slot = this.#names.push(key) - 1;
     this.#keyBytes += key.length;
@@ -140,7 +140,7 @@ export class KeyTable {
     this.leases.delete(slot);
   }
 
-  /** The key was deleted, but keeps its slot. */
+  /** Marks a key as deleted. It keeps its slot. */
   retire(slot: number): void {
     this.#retired.push(slot);
   }
@@ -153,7 +153,7 @@ export class KeyTable {
     deleteAll(this.#order, keys, (key, slot) => this.#deleted.set(key, slot));
   }
 
-  /** A deleted key is written again. */
+  /** Reactivates a deleted key that is written again. */
   revive(slot: number): void {
     this.settle();
     const key = this.key(slot);
@@ -161,7 +161,7 @@ export class KeyTable {
     this.#order.set(key, slot);
   }
 
-  /** Only keys that exist. */
+  /** Skips deleted keys. */
   range(scan: Scan): Iterable<readonly [key: string, slot: number]> {
     this.settle();
     return entriesIn(this.#order, scan);

@@ -6,7 +6,7 @@
  * entry, named by its revision: nothing is overwritten, and earlier entries are not converted.
  *
  * Invariants from level 2 on
- * 1. The store keeps all changes above `#removed`, and of each key the newest version up to `#removed`, unless it is a
+ * 1. The store keeps all changes above `#removed`, and each key's newest version up to `#removed`, unless it is a
  *    deletion.
  * 2. `#removed` <= `compacted` <= `#wanted` <= `revision`. The revision is that of the newest change, or `compacted` if
  *    that is higher. Below level 6 it is never higher, so the newest change is never removed.
@@ -69,7 +69,7 @@ import { changeIn, Versions } from "./versions.ts";
 const REVISION_KEY = "";
 /** A batch removes at most about this many old changes, plus twice as many as it has made. */
 const STEPS_MIN = 1_000;
-/** For a change's entry without its key and value. */
+/** The maximum size of a change's entry, excluding key and value. */
 const CHANGE_HEADER_BYTES_MAX = 64 + STAMP_BYTES;
 
 /** The approximate overhead of an entry on disk. */
@@ -80,7 +80,7 @@ export interface KvStoreOptions {
   readonly level: () => number;
   /** Called for each key that is written or deleted. */
   readonly written: (key: string) => void;
-  /** Whether recent changes stay although the history is above its limits. */
+  /** Whether recent changes are kept even if the history exceeds its limits. */
   readonly protectsHistory?: () => boolean;
 }
 
@@ -104,15 +104,15 @@ export class KvStore implements Store, StoreHistory {
   #retention = DEFAULT_RETENTION;
   #revision = 0;
   #compacted = 0;
-  /** The revision that `compact` has asked for. It takes effect at the age `REMOVED_AGE_MS_MIN`. */
+  /** The requested compaction revision. It takes effect once it is `REMOVED_AGE_MS_MIN` old. */
   #wanted = 0;
-  /** Invariant 1. */
+  /** Changes up to this revision are removed (invariant 1). */
   #removed = 0;
   /** The name of the summary's entry (entries.ts), or null if there is none yet. */
   #summary: string | null = null;
   /** The summary must be written at the end of the batch, even if no key has changed. */
   #dirty = false;
-  /** The revision and the end of the log after the last batch. They show `endBatch` which changes are new. */
+  /** The revision and the end of the log after the last batch. `endBatch` uses them to find the new changes. */
   #lastRevision = 0;
   #lastEnd = 1;
   #compactions = 0;
@@ -163,7 +163,7 @@ export class KvStore implements Store, StoreHistory {
     };
   }
 
-  /** Whether the key is in memory, as a deleted one is while an older version can be read. */
+  /** Whether the key is in memory. A deleted key stays there while an older version is readable. */
   holds(key: string): boolean {
     return this.#keys.slot(key) !== undefined;
   }
@@ -207,7 +207,7 @@ export class KvStore implements Store, StoreHistory {
     return since?.revision === revision ? since.timeMs : this.#versions.timeOf(revision);
   }
 
-  /** The stamp of the changes that follow. */
+  /** Sets the stamp for subsequent changes. */
   stampWith(timeMs: number, writer: Digest): void {
     this.#stamps.use(timeMs, writer);
   }
@@ -216,7 +216,7 @@ export class KvStore implements Store, StoreHistory {
     return { changes: this.#log.size, bytes: this.#log.bytes, most: this.#retention };
   }
 
-  /** The limits that the history exceeds while even its oldest change is protected; Infinity for any other. Null if there is none. */
+  /** The limits that the history exceeds while even its oldest change is protected (others are Infinity). Null if there are none. */
   exceededLimits(nowMs: number): Pick<Retention, "changes" | "bytes"> | null {
     const log = this.#log;
     const { changes, bytes } = this.#retention;
@@ -247,8 +247,8 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * Removes the history before `revision` at the end of the first batch in which it has the age `REMOVED_AGE_MS_MIN`,
-   * unless a higher revision is wanted already. Returns the oldest revision that will then be readable.
+   * Removes the history before `revision` at the end of the first batch in which it is `REMOVED_AGE_MS_MIN` old, unless a higher revision
+   * was already requested. Returns the oldest revision that will then be readable.
    */
   compact(revision: number): number {
     assert(revision <= this.#revision, "only what has happened can be forgotten");
@@ -260,7 +260,7 @@ export class KvStore implements Store, StoreHistory {
     return revision;
   }
 
-  /** Raises the revision to at least `revision`, and ends the history before it at once. Returns the oldest revision that can be read. */
+  /** Raises the revision to at least `revision`, and discards earlier history at once. Returns the oldest revision that can be read. */
   raiseRevision(revision: number): number {
     this.#found();
     this.#dirty = true;
@@ -295,7 +295,7 @@ export class KvStore implements Store, StoreHistory {
     return this.#keys.leases.size;
   }
 
-  /** The entries of leases. `set` must get a new name and `delete` an existing one, or the summary counts wrong. */
+  /** The lease entries. `set` requires a new name and `delete` an existing one, or the summary's count will be wrong. */
   readonly named: NamedEntries = {
     get: (name) => this.#entries.get(name),
     set: (name, value) => {
@@ -316,7 +316,7 @@ export class KvStore implements Store, StoreHistory {
     this.#dirty = true;
   }
 
-  /** Must come after all other changes of the batch. */
+  /** Must be called after all other changes of the batch. */
   endBatch({ instance, timestampMs }: { readonly instance: number; readonly timestampMs: number }): void {
     if (this.#versions.founded === null) return;
     const changes = this.#log.end - this.#lastEnd;
@@ -326,7 +326,7 @@ export class KvStore implements Store, StoreHistory {
     this.#endLast();
   }
 
-  /** Loads an entry from below level 2. @throws Malformed */
+  /** Loads an entry written before level 2. @throws Malformed */
   load(key: string, value: Uint8Array): void {
     if (this.#level() >= SINCE.store) this.#entries.include(KEY_SPACE + key);
     if (key === REVISION_KEY) {
@@ -364,10 +364,7 @@ export class KvStore implements Store, StoreHistory {
     }
   }
 
-  /**
-   * Must come before each batch. @throws QuorateError STORAGE_DAMAGED if the summary, the last of all entries, was not
-   * loaded
-   */
+  /** Must be called before each batch. @throws QuorateError STORAGE_DAMAGED if the summary, the last entry, was not loaded */
   requireWhole(): void {
     if (this.#versions.founded === null || this.#summary !== null) return;
     throw new QuorateError("STORAGE_DAMAGED", "the stored state lacks the summary of the store", { store: "state" });
@@ -391,7 +388,7 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * Checks that no entry is missing, and takes the changes up to `removed` out of the log: they are no history, but the
+   * Checks that no entry is missing, and takes the changes up to `removed` out of the log: they are not history, but the
    * oldest versions of their keys. @throws Malformed
    */
   #loadSummary(name: string, value: Uint8Array): void {
@@ -417,11 +414,11 @@ export class KvStore implements Store, StoreHistory {
     this.#endLast();
   }
 
-  /** Repeats in a restored index what was removed after it was saved. The entries are gone already. @throws Malformed */
+  /** Replays on a restored index the removals made since it was saved. Their entries are already gone. @throws Malformed */
   #removeSinceSaved(removed: number): void {
     const { revision } = this.saved;
     if (revision === null) return;
-    // Then a deletion may be gone that the index has never seen.
+    // In this case, a deletion that the index never saw may have been removed.
     if (removed > revision) throw new Malformed("STORED_REVISION");
     const counted = { remove: (name: string) => this.#entries.exclude(name) };
     for (const end = this.#log.firstAbove(removed); this.#log.start < end; ) this.#removeReplaced(counted);
@@ -469,7 +466,7 @@ export class KvStore implements Store, StoreHistory {
     if (this.listener?.wants(key)) this.listener.changed(changeIn(key, revision, readBase(entry)));
   }
 
-  /** Precedes each write from level 2 on. The first call counts the earlier entries for the summary. */
+  /** Runs before each write from level 2 on. The first call counts the earlier entries for the summary. */
   #found(): void {
     if (this.#versions.founded !== null) return;
     this.#versions.founded = this.#revision;
@@ -507,7 +504,7 @@ export class KvStore implements Store, StoreHistory {
     this.#tell(key, slot, revision, entry);
   }
 
-  /** The listener gets the string of the key table, so that keeping it costs no memory. */
+  /** Passes the key table's own string, so that the listener can keep it without using more memory. */
   #tell(key: string, slot: number, revision: number, entry: Uint8Array): void {
     if (!this.listener?.wants(key)) return;
     this.listener.changed(changeIn(this.#keys.key(slot), revision, readChange(entry, revision)));
@@ -541,7 +538,7 @@ export class KvStore implements Store, StoreHistory {
     this.#compactions++;
   }
 
-  /** The age up to which the oldest revision in the log is kept. Null if it must stay. */
+  /** The age up to which the log's oldest revision is kept. Null if it cannot be removed. */
   #keptMs(oldest: number): number | null {
     const level = this.#level();
     const isNewest = oldest === this.#revision;

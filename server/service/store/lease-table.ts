@@ -20,7 +20,7 @@ import type { OrderedBatch, ServiceState } from "../contract.ts";
 import { deleteAll, newTree, sortedKeys } from "../sorted-tree.ts";
 import { LEASE_SPACE } from "./entries.ts";
 
-/** Invariant 3. Every other end is higher. */
+/** The end time of a lease that is being deleted (invariant 3). Every other end is higher. */
 export const OVER = 0;
 const INSTANCE_BYTES = 8;
 const ID_BYTES = 8;
@@ -29,17 +29,17 @@ const OWNER_BYTES = 32;
 const LEASE_BYTES = 180;
 
 /**
- * While there are leases, the service asks for a batch after this time at the latest. With longer gaps between batches
- * that state no elapsed time, the clock would fall behind.
+ * While there are leases, the service requests a batch at least this often. Otherwise the lease clock would fall behind whenever batches
+ * carry no elapsed time.
  */
 export const LEASE_STEP_MS_MAX = UNSTATED_MS_MAX;
 
 export type BatchTime = Pick<OrderedBatch, "instance" | "timestampMs" | "elapsedMs" | "cluster">;
 
-/** By their full names. */
+/** The lease entries, by their full names. */
 export type LeaseEntries = Pick<ServiceState, "set" | "delete">;
 
-/** Is told when a client gets (1) or loses (-1) a lease. */
+/** Called when a client gains (1) or loses (-1) a lease. */
 export type LeaseCounter = (owner: Digest, sign: 1 | -1) => void;
 
 interface Owner {
@@ -52,7 +52,7 @@ export interface Lease {
   readonly id: string;
   readonly owner: Owner;
   readonly seconds: number;
-  /** On the lease clock. */
+  /** The expiry time, on the lease clock. */
   readonly endMs: number;
   /** The name of the lease's entry. */
   readonly name: string;
@@ -62,7 +62,7 @@ export class LeaseTable {
   readonly #entries: LeaseEntries;
   readonly #count: LeaseCounter;
   readonly #byId = newTree<Lease>();
-  /** By the names of their entries: by end, then by id. */
+  /** Keyed by entry name, and thus sorted by end time, then by id. */
   readonly #byEnd = newTree<Lease>();
   readonly #owners = new Map<Digest, Owner>();
   readonly #writer = new Writer(64);
@@ -141,7 +141,7 @@ export class LeaseTable {
     this.#entries.set(this.#clockName, value);
   }
 
-  /** The entry with which a new cluster knows the ids that this one has counted, or null if there are none. */
+  /** The entry that carries this cluster's lease id counter over to a new cluster, or null if no ids were counted. */
   get foundingEntry(): readonly [name: string, value: Uint8Array] | null {
     if (this.#countedIds === 0) return null;
     const name = LEASE_SPACE + latin1(this.#writer.reset().u53(0).view());
@@ -157,7 +157,7 @@ export class LeaseTable {
     return name === undefined ? undefined : this.#byEnd.get(name);
   }
 
-  /** At most `max` expired leases, in the order of their ends. */
+  /** At most `max` expired leases, in order of expiry. */
   due(max: number): Lease[] {
     const due: Lease[] = [];
     for (const [, lease] of this.#byEnd.entries()) {
@@ -196,7 +196,7 @@ export class LeaseTable {
     return id;
   }
 
-  /** Null if all are used up. Skips ids that clients chose below level 6 and still have. */
+  /** Returns null if all ids are used up. Skips ids that clients chose before level 6 and still hold. */
   newReservedId(): string | null {
     while (this.#reservedIds < RESERVED_IDS) {
       const id = reservedId(this.#cluster, this.#reservedIds++);
@@ -249,7 +249,7 @@ export class LeaseTable {
     if (first && last) this.#byEnd.deleteRange(first.name, last.name, true);
   }
 
-  /** Leaves the two trees to the caller. */
+  /** The caller must update the two trees. */
   #forget({ owner, name }: Lease): void {
     this.#entries.delete(name);
     owner.leases -= 1;
@@ -283,7 +283,7 @@ export class LeaseTable {
 }
 
 /**
- * The clock by which leases end. Each batch advances it by its elapsed time. So a standstill of the cluster, a
+ * The clock for lease expiry. Each batch advances it by its elapsed time. So a cluster outage, a
  * suspended machine or a jump of all clocks costs a lease only one second.
  *
  * Invariants
@@ -299,7 +299,7 @@ class LeaseClock {
     this.#batchMs = batchMs;
   }
 
-  /** No time of day: only differences have a meaning. */
+  /** Not a time of day: only differences are meaningful. */
   get nowMs(): number {
     return this.#nowMs;
   }
@@ -313,10 +313,7 @@ class LeaseClock {
     this.#batchMs = batch.timestampMs;
   }
 
-  /**
-   * For the end of the last lease, before the clock stops. So a later lease never gets the same end, and the same name,
-   * as an earlier one.
-   */
+  /** Called when the last lease ends, before the clock stops, so that a later lease never gets the same end time and entry name. */
   step(): void {
     this.#nowMs += 1;
   }

@@ -13,7 +13,7 @@ const INDEXED_BYTES = 60;
 export class LeasedStore implements Store {
   readonly #store: Store;
   readonly #check: (writes: readonly StoreWrite[]) => void;
-  /** By lease id. Most leases have one key, and need no tree. */
+  /** Keys by lease id. Most leases have one key and need no tree. */
   readonly #keys = new Map<string, string | Tree<true>>();
   #size = 0;
   #keyBytes = 0;
@@ -59,7 +59,7 @@ export class LeasedStore implements Store {
     return this.#store.commit(writes);
   }
 
-  /** Deletes keys that are all under this lease, and returns the one revision. */
+  /** Deletes keys attached to this lease in a single revision, and returns that revision. */
   deleteUnder(lease: string, keys: readonly string[]): number {
     for (const key of keys) this.#remove(lease, key);
     return this.#store.commit(keys.map((key) => ({ key, value: null, lease: "" })));

@@ -8,10 +8,10 @@
  *    revision.
  * 4. A lease that has begun to end, or was revoked, cannot be renewed. Its remaining keys are deleted before other
  *    leases end.
- * 5. The end of leases deletes at most `ENDED_MAX` keys in one batch; a lease without keys counts as one. If more have
+ * 5. Lease expiry deletes at most `ENDED_MAX` keys in one batch; a lease without keys counts as one. If more have
  *    expired, the service asks for the next batch at once.
- * 6. From level 6 on, an id means one grant or one owner: an id of the replicas is never granted again, and an id that
- *    a client chose exists only for this client. So the id of an ended lease never reaches another client's lease.
+ * 6. From level 6 on, an id that replicas chose is never granted again, and an id that a client chose is visible only to that
+ *    client. So the id of an ended lease never refers to another client's lease.
  */
 import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
@@ -43,11 +43,11 @@ import type { LeasedStore } from "./leased-store.ts";
 import { answered, refused } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
-/** Invariant 5. */
+/** The maximum number of keys that lease expiry deletes per batch (invariant 5). */
 export const ENDED_MAX = 2_048;
 /** How many keys of an expired lease are deleted at one revision. */
 export const ENDED_KEYS_MAX = 1_024;
-/** Leases in one answer to the command `leases`. */
+/** The page size of the `leases` command. */
 const LISTED_MAX = 4_096;
 
 const NO_LEASE = "\0".repeat(8);
@@ -59,7 +59,7 @@ export interface LeaseLimits {
   readonly leasesPerClientMax: number;
 }
 
-/** What parties and quotas change about leases. */
+/** The restrictions that parties and quotas put on leases. */
 export interface LeaseAccess {
   /** @throws Refusal if the sender of the command may not have another lease */
   checkNewLease(): void;
@@ -68,7 +68,7 @@ export interface LeaseAccess {
 }
 
 export interface LeasesOptions {
-  /** Only tests pass these. */
+  /** Overridden only in tests. */
   readonly limits?: LeaseLimits | undefined;
   readonly access: LeaseAccess;
   readonly count?: LeaseCounter;
@@ -108,7 +108,7 @@ export class Leases {
     this.#limits = limits;
   }
 
-  // ---- loading at a start
+  // ---- loading at startup
 
   static owns(name: string): boolean {
     return name.startsWith(LEASE_SPACE);
@@ -120,7 +120,7 @@ export class Leases {
   }
 
   /**
-   * Builds the index of keys by lease: once, after all entries were loaded and before the first batch.
+   * Builds the index of keys by lease. Call it once, after all entries were loaded and before the first batch.
    * @throws QuorateError STORAGE_DAMAGED if a key has a lease that does not exist
    */
   loaded(): void {
@@ -132,7 +132,7 @@ export class Leases {
     return this.#table.heldBytes + this.#store.heldBytes;
   }
 
-  // ---- the end of leases
+  // ---- lease expiry
 
   beginBatch(batch: BatchTime): void {
     this.#table.beginBatch(batch);
@@ -291,7 +291,7 @@ export class Leases {
     return { type: "leases", leases, more: false };
   }
 
-  /** Null also if the lease has ended. */
+  /** Null if the lease is missing or has ended. */
   #find(id: string): Lease | null {
     const lease = this.#table.get(id);
     return lease && lease.endMs !== OVER ? lease : null;
@@ -310,7 +310,7 @@ export class Leases {
   }
 
   /**
-   * Deletes as many keys as one command may; the rest goes at the end of this and later batches.
+   * Deletes as many keys as one command may; the rest are deleted at the end of this and later batches.
    * @throws Refusal if the batch has deleted too many keys
    */
   #end(id: string, work: Work): StoreResult {

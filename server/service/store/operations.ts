@@ -9,7 +9,7 @@ import { type WriteOptions, Writes } from "./writes.ts";
 
 export type Operation = Exclude<OperationCommand, { type: "txn" }>;
 
-/** The checks that need no state. @throws Refusal */
+/** Runs the stateless checks. @throws Refusal */
 export function requireSound(operation: Operation, level: number): void {
   if ("key" in operation) requireKey(operation.key);
   if ("value" in operation && operation.value) requireValue(operation.value, level);

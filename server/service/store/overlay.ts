@@ -16,7 +16,7 @@ export class Overlay {
   readonly #store: Store;
   readonly #history: StoreHistory;
   readonly #writes: StoreWrite[] = [];
-  /** The version that each write makes; null for a deletion. */
+  /** The version that each write creates; null for a deletion. */
   readonly #versions: (Version | null)[] = [];
   /** The first `#indexed` versions by key. `#changed` adds the others lazily. */
   #index: Tree<Version | null> | null = null;

@@ -31,7 +31,7 @@ export class PartyCommands {
     };
   }
 
-  /** @throws Refusal at the limit of work */
+  /** @throws Refusal if the work limit is reached */
   execute(command: StoreCommandOf<"whoami" | "addClient" | "revokeClient">, caller: Caller, work: Work): StoreResult {
     const { clients } = this;
     if (clients === null) return NO_COMMAND;

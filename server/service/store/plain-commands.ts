@@ -1,6 +1,6 @@
 /**
- * Executes put, cas, delete, get and range outside of transactions. They work directly on the store, without an overlay. Of the limits
- * for the work of a batch (work.ts), only that for bytes read applies, to ranges from level 7 on.
+ * Executes put, cas, delete, get and range outside of transactions. They work directly on the store, without an overlay. The only batch
+ * work limit (work.ts) that applies is bytes read, for ranges from level 7 on.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";

@@ -1,6 +1,6 @@
 /**
  * The *policy*: the rules and quotas in force (docs/internals/rules.md, "Rules"). They are the keys under `RULE_PREFIX` and
- * `QUOTA_PREFIX` whose newest version a joint write has made.
+ * `QUOTA_PREFIX` whose newest version comes from a joint write.
  *
  * Invariant: every such key is valid, no rule is nested in another, and no key under a rule had a lease when the rule began.
  */
@@ -63,7 +63,7 @@ export class Policy {
     return new Policy(values);
   }
 
-  /** Null means unlimited. With a default quota, clients without a party have none. */
+  /** Null means unlimited. With a default quota, clients without a party have a quota of 0. */
   quotaOf(party: string | null): number | null {
     if (party === null) return this.quotas.has(EVERY_PARTY) ? 0 : null;
     return this.quotas.get(party) ?? this.quotas.get(EVERY_PARTY) ?? null;
@@ -94,7 +94,7 @@ export class Policy {
     return next;
   }
 
-  /** Keys come in order. Returns why this one is invalid, or null. */
+  /** Adds a policy key; keys must arrive in order. Returns why it is invalid, or null. */
   #take(key: string, value: string): string | null {
     if (key.startsWith(QUOTA_PREFIX)) {
       const party = key.slice(QUOTA_PREFIX.length);

@@ -19,7 +19,7 @@ import { Refusal, refuse } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
 /**
- * Even for keys only, the values of older versions must be read. This share of their size counts towards
+ * Even a keys-only read loads the values of older versions. This share of their size counts towards
  * `RANGE_BYTES_MAX`.
  */
 const OPENED_SHARE = 1 / 16;
@@ -77,8 +77,7 @@ export class Reads {
   }
 
   /**
-   * Its result has no `next`: the client continues after the last entry. So a page must not be empty, and the examined
-   * keys have no limit.
+   * The result has no `next`: the client continues after the last entry. So a page must not be empty, and any number of keys may be examined.
    */
   range(command: StoreCommandOf<"range">): ResultOf<"page"> {
     const { limit, keysOnly } = command;
@@ -120,7 +119,7 @@ export class Reads {
   versions(command: StoreCommandOf<"versions">, history: StoreHistory): StoreResultOf<"versions"> {
     const { revision } = this.#view;
     const { below, keysOnly } = command;
-    // Only then are all versions below `below` known.
+    // The versions below `below` are complete only once that revision is reached.
     if (below > 0) this.#requireReached(below - 1);
     const limit = entriesOf(command.limit);
     const versions: WireChange[] = [];
@@ -167,12 +166,12 @@ export class Reads {
     return this.#stamps ? STAMP_BYTES : 0;
   }
 
-  /** For keys only. A stamp is in the entry, so it costs a read of the newest version too. */
+  /** Meters a keys-only read. Stamps are stored in the entry, so reading one loads even the newest version. */
   #open(version: Version): number {
     return this.#stamps ? this.#work.read(version).length : this.#work.open(version);
   }
 
-  /** Undefined stands for the newest state. @throws Refusal if the revision cannot be read */
+  /** Returns undefined for the newest state. @throws Refusal if the revision cannot be read */
   #at(revision: number): number | undefined {
     if (revision === 0) return undefined;
     this.#requireReached(revision);

@@ -1,6 +1,5 @@
 /**
- * Checks and refusals that the commands share. A thrown `Refusal` becomes the result of the whole command (`answered`),
- * of which nothing is executed.
+ * Checks and refusals shared by the commands. A thrown `Refusal` becomes the result of the whole command (`answered`), which has no effect.
  */
 
 import type { ErrorCode } from "../../../protocol/base/errors.ts";
@@ -42,7 +41,7 @@ export function refuse(code: ErrorCode, message: string): never {
   throw new Refusal(refused(code, message));
 }
 
-/** The client sends such a command again, with fewer others. */
+/** The client retries such a command in a smaller request. */
 export const REPLY_FULL: ResultOf<"refused"> = refused(
   "BUSY",
   "the results before this one fill the reply; ask again in a request of its own",
@@ -74,7 +73,7 @@ export function requireValue(value: Uint8Array, level: number): void {
   if (fault) throw new Refusal(fault);
 }
 
-/** No bytes mean no lease. @throws Refusal */
+/** An empty array means no lease. @throws Refusal */
 export function requireLease(lease: Uint8Array): void {
   if (lease.length !== 0 && lease.length !== LEASE_BYTES)
     refuse("INVALID_ARGUMENT", "the id of a lease has eight bytes");

@@ -5,12 +5,11 @@ import type { Retention } from "../../../protocol/ordering/settings.ts";
 import type { ChangeLog } from "./change-log.ts";
 
 /**
- * A younger change (in agreed time) is removed only if the history is too long or too large. So paged reads and watches
- * have time to get it.
+ * A younger change (in agreed time) is removed only if the history is too long or too large. This gives paginated reads and watches time to see it.
  */
 export const REMOVED_AGE_MS_MIN = 30_000;
 /**
- * From level 4 on, this many young changes are kept even if the limit is lower. One batch can delete about 77,000 keys,
+ * From level 4 on, this many recent changes are kept even if the limit is lower. One batch can delete about 77,000 keys,
  * and watches must get these deletions.
  */
 const YOUNG_CHANGES_MIN = 100_000;
@@ -24,7 +23,7 @@ export function protectedMs(retention: Retention): number {
   return Math.min(PROTECTED_HISTORY_MS, retainedMs(retention));
 }
 
-/** The age up to which the limits let the oldest change of this log stay. */
+/** The age up to which the retention limits keep the log's oldest change. */
 export function keptMsByLimits(log: ChangeLog, retention: Retention, level: number): number {
   const { changes, bytes } = retention;
   const youngChanges = level >= SINCE.historyMinimum ? Math.max(changes, YOUNG_CHANGES_MIN) : changes;

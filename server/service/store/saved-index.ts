@@ -1,5 +1,5 @@
 /**
- * Decides when the store's index is saved, and restores it at a start (docs/internals/store.md, "The saved index").
+ * Decides when the store's index is saved, and restores it at startup (docs/internals/store.md, "The saved index").
  *
  * Invariants
  * 1. The *head* names the parts of the index after one instance. Every other part is deleted by the next update.
@@ -15,11 +15,11 @@ import { changeName, KEY_SPACE } from "./entries.ts";
 import { decodeHead, encodeHead, type Head, type HeadNumbers, partsOf, restorePart } from "./index-parts.ts";
 import type { KeyIndex } from "./key-index.ts";
 
-/** It sorts before all parts. */
+/** The head's name sorts before all parts. */
 const HEAD = "";
-/** A start loads this many changes in about half a second. */
+/** Startup loads this many changes in about half a second. */
 const CHANGES_MIN = 100_000;
-/** An update writes all keys. With at least one change for every four of them, it costs each change little. */
+/** An update writes all keys. Requiring one change per four keys keeps the amortized cost low. */
 const CHANGES_PER_KEY = 1 / 4;
 
 /** As in kv-store.ts and versions.ts. */
@@ -41,7 +41,7 @@ export class SavedIndex implements ServiceIndex {
   /** The parts that may be on disk, and that the head does not name. */
   readonly #unused = new Set<string>();
   #restoredParts = 0;
-  /** The log at the last update that saved it, also if that was given up. */
+  /** The log's bounds at the last attempt to save it, even an abandoned one. */
   #last = { start: 1, end: 1 };
 
   constructor(index: KeyIndex, entries: CountedEntries, store: IndexedStore) {

@@ -1,7 +1,7 @@
 /**
  * etcd's rule against changing a key twice in a transaction, from level 4 on. A key must not be put twice, nor put and
  * deleted, except that a later inner transaction may delete what an earlier one has put. The two branches may change
- * the same keys, and deletions may overlap. The state plays no part.
+ * the same keys, and deletions may overlap. The rule does not depend on the state.
  *
  * Invariant: if an accepted transaction changes a key twice, it first puts the key and then deletes it.
  */

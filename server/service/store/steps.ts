@@ -1,6 +1,6 @@
 /**
- * Decodes a transaction with its inner ones, and makes the checks that need no state. They cover both branches, so
- * their result never depends on the stored data.
+ * Decodes a transaction and its nested transactions, and runs the stateless checks. These cover both branches, so their result never
+ * depends on stored data.
  */
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { storeLimitsAt } from "../../../protocol/base/limits.ts";
@@ -26,7 +26,7 @@ export interface Transaction {
 
 export type Step = Operation | Transaction;
 
-/** Each transaction is needed twice: for the client's rights, and for execution. */
+/** Cached, because each transaction is needed twice: for the permission check and for execution. */
 const decodedOf = new WeakMap<StoreCommandOf<"txn">, Transaction>();
 
 /** @throws Refusal if the transaction is invalid or too large */
@@ -53,13 +53,13 @@ export function decodeTransaction(command: StoreCommandOf<"txn">, level: number)
   return transaction;
 }
 
-/** With those of inner transactions in both branches. */
+/** All comparisons, including those of nested transactions in both branches. */
 export function comparisonsOf({ conditions, success, failure }: Transaction): Comparison[] {
   const inner = [...success, ...failure].flatMap((step) => (step.type === "transaction" ? comparisonsOf(step) : []));
   return [...conditions, ...inner];
 }
 
-/** Of both branches, with those of inner transactions. */
+/** All operations of both branches, including those of nested transactions. */
 export function operationsOf({ success, failure }: Transaction): Operation[] {
   return [...success, ...failure].flatMap((step) => (step.type === "transaction" ? operationsOf(step) : [step]));
 }

@@ -2,7 +2,7 @@
  * Executes transactions (docs/internals/store.md, "Transactions").
  *
  * Invariants
- * 1. All comparisons, also those of inner transactions, are judged before the first operation.
+ * 1. All comparisons, including those of nested transactions, are evaluated before the first operation.
  * 2. Changes go to an overlay. If one operation is refused, so is the whole transaction, and the store is unchanged.
  */
 import { REVISION_CHANGES_MAX, storeLimitsAt } from "../../../protocol/base/limits.ts";
@@ -64,7 +64,7 @@ function branchOf({ conditions, success, failure }: Transaction, comparisons: Co
   };
 }
 
-/** Alone, an operation may end in a conflict or do a part of its work. Here that refuses the transaction. */
+/** A standalone operation may return a conflict or a partial result. In a transaction, either one fails the whole transaction. */
 function executed(operations: Operations, operation: Operation): StoreResult {
   const result = operations.execute(operation);
   if (result.type === "conflict") {

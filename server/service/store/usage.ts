@@ -1,5 +1,5 @@
 /**
- * What each writer and each party holds in the store (docs/internals/rules.md, "Quotas").
+ * Tracks storage usage per writer and per party (docs/internals/rules.md, "Quotas").
  *
  * Invariants
  * 1. The sums follow from the entries and the names, so they are the same after a restart or a state transfer. The
@@ -12,16 +12,16 @@ import { Malformed } from "../../../protocol/base/errors.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
 import { NO_PARTIES, type PartyDirectory } from "../party-contract.ts";
 
-/** Of the heap, roughly. */
+/** Approximate heap usage per writer. */
 const WRITER_BYTES = 250;
 
 export class Sums {
-  /** Of the newest versions. */
+  /** Totals of the newest versions. */
   keys = 0;
   keyBytes = 0;
   valueBytes = 0;
   leases = 0;
-  /** Of the history. */
+  /** Totals of the history. */
   changes = 0;
   changeBytes = 0;
 
@@ -51,12 +51,12 @@ export class Usage {
     return this.#numbers.size * WRITER_BYTES;
   }
 
-  /** By number, for the saved index. `STORE_WRITER` marks a free number. */
+  /** Writer ids by number, for the saved index. `STORE_WRITER` marks a free number. */
   get ids(): Digest[] {
     return this.#writers.map((writer) => writer?.id ?? STORE_WRITER).slice(1);
   }
 
-  /** Takes the next of `ids`. The caller then counts all keys and changes, and calls `restored`. */
+  /** Restores the next element of `ids`. The caller then counts all keys and changes, and calls `restored`. */
   restore(id: Digest): void {
     if (id === STORE_WRITER) this.#free.push(this.#writers.push(undefined) - 1);
     else this.#add(id, this.#writers.length);
@@ -117,7 +117,7 @@ export class Usage {
     return own !== undefined && own.keys + own.leases > 0;
   }
 
-  /** Null: of all clients without a party. */
+  /** A party's usage. Pass null for all clients without a party. */
   of(party: string | null): Readonly<Sums> {
     const { parties } = this.directory;
     if (parties !== this.#grouped) {
@@ -127,7 +127,7 @@ export class Usage {
     return this.#sumsOf(party);
   }
 
-  /** The client's name has changed. */
+  /** Call this when the client's name has changed. */
   regroup(client: Digest): void {
     const writer = this.#writers[this.#numbers.get(client) ?? 0];
     if (!writer) return;

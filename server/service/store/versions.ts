@@ -1,6 +1,6 @@
 /**
  * Finds and reads the versions of keys. A version up to the revision `founded` is in the entry `k` + key, a later one
- * in the entry of its change (entries.ts). Of a key's newest version, all but the value and the stamp is also in memory.
+ * in the entry of its change (entries.ts). A key's newest version is also in memory, except for its value and stamp.
  */
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import type { Stamp } from "../../../protocol/store/stamp.ts";
@@ -14,7 +14,7 @@ import type { KeyTable } from "./key-table.ts";
 const MOD_REVISION_AT = 8;
 
 export class Versions {
-  /** The last revision from below level 2. Null until the first write from level 2 on. */
+  /** The last revision written before level 2. Null until the first write from level 2 on. */
   founded: number | null = null;
   readonly #state: ServiceState;
   readonly #entries: CountedEntries;
@@ -59,7 +59,7 @@ export class Versions {
     if (oldest && oldest.modRevision < below) yield changeOf(key, oldest);
   }
 
-  /** From the stamp of this revision or, if its changes were removed, of the next. */
+  /** The time in this revision's stamp or, if its changes were removed, in the next revision's. */
   timeOf(revision: number): number | null {
     const at = this.#log.firstAbove(revision - 1);
     if (at === this.#log.end || this.#log.revision(at) > revision + 1) return null;
@@ -96,7 +96,6 @@ export class Versions {
     return found;
   }
 
-  /** Of the key's newest version. */
   contentOf({ key, slot, modRevision }: NewestVersion): Content {
     const newest = this.#keys.changes.get(slot);
     const index = newest === 0 ? this.#keys.baseIndexes.get(slot) : this.#log.index(newest);
@@ -126,7 +125,7 @@ function damaged(what: string, key: string, modRevision: number): QuorateError {
   return new QuorateError("STORAGE_DAMAGED", message, { store: "state", key, modRevision });
 }
 
-/** Of an entry from below level 2. Every read of a value comes here, so it uses no `Reader`. */
+/** Parses an entry written before level 2. Every value read calls this, so it avoids a `Reader`. */
 function modRevisionIn(stored: Uint8Array): number {
   let revision = 0;
   for (let at = MOD_REVISION_AT; at < MOD_REVISION_AT + 8; at++) revision = revision * 256 + (stored[at] ?? 0);
@@ -167,7 +166,7 @@ function stampOfChange(this: LoggedChange): Stamp | null {
   return this.stored.stamp?.() ?? null;
 }
 
-/** The change in an entry that is at hand. */
+/** The change in an entry that is already in memory. */
 export function changeIn(key: string, revision: number, content: Content): StoredChange {
   return changeOf(key, new StoredVersion(revision, () => content), content.version === 0);
 }

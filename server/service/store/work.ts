@@ -1,5 +1,5 @@
 /**
- * Limits the work of a batch, because a small command with a small result can cause much. Work is counted, not
+ * Limits the work of a batch, because a small command with a small result can still be expensive. Work is counted, not
  * measured, so all replicas refuse the same commands.
  *
  * Invariants
@@ -22,14 +22,14 @@ import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import type { Version } from "./contract.ts";
 import { refuse } from "./refusal.ts";
 
-/** Deleting a key takes about as long as examining this many. Levels below 4 have fixed a higher number. */
+/** Deleting a key takes about as long as examining this many. Levels below 4 use a higher number. */
 const DELETION_KEYS = 12;
 const DELETION_KEYS_BELOW = 20;
 /** Allows a client 12,500 renewals in a batch, which is about what the longest debt pays for. */
 const RENEWAL_KEYS = 40;
-/** Lets a client pass over `LEASES_MAX` leases in a batch. */
+/** Lets a client skip `LEASES_MAX` leases in a batch. */
 const SKIPPED_LEASE_KEYS = 1 / 4;
-/** Allow a client about 500 commands about a party's clients in a batch, or 50 with a signature. */
+/** These costs allow a client about 500 client-management commands per batch, or 50 with a signature. */
 const PARTY_COMMAND_KEYS = 1_000;
 const KEYS_PER_NAME = 4;
 const SIGNATURE_KEYS = 9_000;
@@ -50,7 +50,7 @@ const LIMITS: Readonly<Amounts> = {
 
 const none = (): Amounts => ({ keys: 0, readBytes: 0, keptBytes: 0 });
 
-/** Hands out the counter for each command, and knows the cost of the last command. */
+/** Creates the work counter for each command, and reports the last command's cost. */
 export class WorkMeter {
   readonly #level: () => number;
   #batch: { readonly level: number; readonly left: Amounts; readonly used: Map<Digest, Amounts> };
@@ -77,7 +77,7 @@ export class WorkMeter {
     this.#command = null;
   }
 
-  /** A counter that shares the limits with the other commands of the batch. A joint write has its own, so that no client can spoil it. */
+  /** A counter that shares the limits with the other commands of the batch. A joint write has its own, so no client can make it fail. */
   inBatch(client: Digest): Work {
     if (client === JOINT_WRITER) return this.alone();
     const account = this.#accountOf(client);
@@ -114,54 +114,54 @@ export class Work {
     this.#used = used;
   }
 
-  /** In the unit of `REQUEST_COST`. No result depends on it, so it is not part of a level. */
+  /** The cost in `REQUEST_COST` units. No result depends on it, so it is not part of a level. */
   get cost(): number {
     return this.#cost + this.#own.readBytes / READ_BYTES_PER_COST;
   }
 
-  /** Examined keys. */
+  /** Counts examined keys. */
   look(keys = 1): void {
     this.#use("keys", keys);
     this.#cost += keys * KEY_COST;
   }
 
-  /** A lease that a list leaves out. */
+  /** Counts a lease that a list omits. */
   skip(): void {
     this.look(SKIPPED_LEASE_KEYS);
   }
 
-  /** A command about the clients of a party with this many names. */
+  /** Counts a client-management command for a party with this many names. */
   administer(names: number): void {
     this.look(PARTY_COMMAND_KEYS + names * KEYS_PER_NAME);
   }
 
-  /** One signature. */
+  /** Counts one signature check. */
   verify(): void {
     this.look(SIGNATURE_KEYS);
   }
 
-  /** One entry of a page. */
+  /** Counts one entry of a page. */
   returned(): void {
     this.#cost += ENTRY_COST;
   }
 
-  /** One entry of a plain range. */
+  /** Counts one entry of a plain range. */
   listed(): void {
     this.#cost += KEY_COST + ENTRY_COST;
   }
 
-  /** Leases that are about to be renewed. */
+  /** Counts lease renewals. */
   renew(leases: number): void {
     this.#use("keys", leases * RENEWAL_KEYS);
     this.#cost += leases * ENTRY_COST;
   }
 
-  /** The result of an inner transaction, which is encoded again at each depth. */
+  /** Counts the result of a nested transaction, which is encoded again at each depth. */
   copied(bytes: number): void {
     this.#cost += bytes / READ_BYTES_PER_COST;
   }
 
-  /** One key that will be deleted. */
+  /** Counts one key deletion. */
   remove(): void {
     this.#use("keys", this.#deletionKeys);
     this.#cost += COMMAND_COST;

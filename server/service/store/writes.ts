@@ -1,5 +1,5 @@
 /**
- * The writes of one command, made in an overlay. They share one revision, which a watch gets in one frame, so their
+ * The writes of one command, made in an overlay. They share one revision, which a watch receives in one frame, so their
  * number and size are bounded.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
@@ -33,7 +33,7 @@ const DELETED_MAX_BELOW = { keys: DELETED_KEYS_MAX, bytes: DELETED_KEY_BYTES_MAX
 export class Writes {
   readonly #view: Overlay;
   readonly #options: WriteOptions;
-  /** For all ranges of the command together. `bytes` counts the keys. */
+  /** The deletion limits for all ranges of the command together. `bytes` is the size of the keys. */
   readonly #deletedMax: { readonly keys: number; readonly bytes: number };
   #keptBytes = 0;
   #deletedKeys = 0;
