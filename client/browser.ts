@@ -36,7 +36,7 @@ const OWN: Known<Parsed> = { cluster: true, identity: true, secure: true, url: t
 /** Options of `connectService()` in browsers. */
 export interface ConnectServiceOptions extends ServiceConnectionOptions, Parsed {}
 
-/** Options of `connect()` in browsers. Only `cluster` and `identity` are necessary. */
+/** Options of `connect()` in browsers. Only `cluster` and `identity` are required. */
 export interface ConnectOptions<T> extends ConnectionOptions<T>, Parsed {}
 
 /**

@@ -1,4 +1,4 @@
-/** `connect()` and its relatives for Node. They read the cluster file and the client's keys. */
+/** `connect()` and related functions for Node. They read the cluster file and the client's keys. */
 import { dirname, join } from "node:path";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
@@ -26,7 +26,7 @@ import { wssTransport, wsTransport } from "./transports/transport-ws.ts";
 interface Files {
   /** The cluster file that `kv init` wrote: its path, or its parsed content. */
   readonly cluster: string | ClusterFile;
-  /** The path of the client's key file, or the keys themselves. By default `client.key` beside the cluster file. */
+  /** The path of the client's key file, or the keys themselves. Defaults to `client.key` next to the cluster file. */
   readonly identity?: string | Identity | undefined;
   /**
    * The file in which the client keeps the chain of views that it has verified, instead of `views`. Without either
@@ -43,12 +43,12 @@ const OWN: Known<Files> = { cluster: true, identity: true, viewFile: true, secur
 /** Options of `connectService()`. */
 export interface ConnectServiceOptions extends ServiceConnectionOptions, Files {}
 
-/** Options of `connect()`. Only `cluster` is necessary. */
+/** Options of `connect()`. Only `cluster` is required. */
 export interface ConnectOptions<T> extends ConnectionOptions<T>, Files {}
 
 /**
  * Connects to a cluster. The promise resolves when a quorum of the replicas is connected. The client opens the other connections in the
- * background, and it opens every broken connection again. Values are text, unless you give another `codec`.
+ * background, and reconnects automatically. Values are text, unless you pass another `codec`.
  *
  * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_UNREADABLE, KEY_FILE_PERMISSIONS, KEY_FILE_INVALID; QUORUM_UNAVAILABLE
  *   after `timeoutMs`; CLUSTER_MISMATCH (the replicas belong to another cluster) and REFUSED (this key is not an authorized client)
@@ -166,7 +166,7 @@ export interface GovernanceConnectOptions extends Omit<AdministrationConnectOpti
 const GOVERNANCE_OPTIONS: Known<GovernanceConnectOptions> = { ...OWN, views: true, timeoutMs: true, transport: true };
 
 /**
- * Connects with one key, to make, read, approve and finish proposals. No machine needs the keys of several administrators.
+ * Connects with one key, to create, read, approve and finish proposals. No machine needs the keys of several administrators.
  * @throws QuorateError: the errors of `connect`
  * @example
  * ```ts

@@ -21,11 +21,11 @@ import { Session } from "./session/session.ts";
 /** Options of `connectService()` that do not depend on the platform. */
 export interface ServiceConnectionOptions {
   /**
-   * Milliseconds to wait for a quorum, when connecting and in each call; 5,000 by default. The time in which the
-   * cluster answers earlier calls does not count, so a large burst does not time out.
+   * Milliseconds to wait for a quorum, when connecting and in each call; 5,000 by default. Time that the cluster spends answering earlier
+   * calls does not count, so a large burst does not time out.
    */
   readonly timeoutMs?: number | undefined;
-  /** Sign every request (Ed25519). By default the client signs only if the cluster demands signatures. */
+  /** Sign every request (Ed25519). By default the client signs only if the cluster requires signatures. */
   readonly signed?: boolean | undefined;
   /**
    * The default `Consistency` of reads; "linearizable" unless given. With "local", one replica is enough to connect.

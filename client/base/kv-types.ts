@@ -15,8 +15,7 @@ export interface CallOptions {
    */
   readonly signal?: AbortSignal | undefined;
   /**
-   * The call ends after this many milliseconds at the latest. By default the connection's `timeoutMs` applies, which
-   * does not count the time in which the cluster answers earlier calls.
+   * Timeout for the call, in milliseconds. Defaults to the connection's `timeoutMs`, which excludes time that the cluster spends answering earlier calls.
    */
   readonly timeoutMs?: number | undefined;
 }
@@ -36,9 +35,7 @@ export interface PutOptions extends WriteOptions {
   readonly ifRevision?: bigint | undefined;
   /** Write only if the key is absent. */
   readonly ifAbsent?: true | undefined;
-  /**
-   * When this lease ends, the key is deleted. A write without this option detaches the key from the lease that it had.
-   */
+  /** Attaches the key to this lease, so it is deleted when the lease ends. A write without this option detaches the key from its lease. */
   readonly lease?: Lease | LeaseId | undefined;
 }
 
@@ -57,19 +54,19 @@ export interface CasOptions<T> extends WriteOptions {
 }
 
 /**
- * What a read guarantees. Writes are always linearizable.
+ * The consistency level of a read. Writes are always linearizable.
  * - "linearizable": a quorum answers, and the answer includes every write that was acknowledged before the read.
- * - "local": one replica answers, in one round trip and without a quorum. The answer may be out of date by any amount,
- *   a later read may return an older state, and the client believes a lying replica.
+ * - "local": one replica answers, in one round trip and without a quorum. The answer may be arbitrarily stale,
+ *   a later read may return an older state, and the client cannot detect a faulty replica's false answer.
  */
 export type Consistency = "linearizable" | "local";
 
 /** Options of every read. */
 export interface ReadOptions extends CallOptions {
-  /** The consistency of this read. By default the `consistency` option of the connection. */
+  /** The consistency of this read. Defaults to the connection's `consistency` option. */
   readonly consistency?: Consistency | undefined;
   /**
-   * Order the read like a write, instead of asking a quorum directly. Both are linearizable. False by default; not for
+   * Order the read like a write, instead of asking a quorum directly. Both are linearizable. False by default; not allowed for
    * "local" reads.
    */
   readonly ordered?: boolean | undefined;
@@ -77,11 +74,11 @@ export interface ReadOptions extends CallOptions {
 
 /** Options of a read that can return an older state. */
 export interface PastOptions extends ReadOptions {
-  /** Read the state that the store had at this revision (1n or higher). By default the newest state. */
+  /** Read the store as of this revision (1n or higher). Defaults to the newest revision. */
   readonly revision?: bigint | undefined;
 }
 
-/** Options of a read that can tell who made each change, and when. */
+/** Options of a read that can report who made each change, and when. */
 export interface StampOptions {
   /** Add `writer` and `timeMs` to each entry or change. False by default. */
   readonly stamps?: boolean | undefined;
@@ -93,15 +90,15 @@ export interface GetOptions extends PastOptions, StampOptions {}
 /** Who made a change, and when. Both fields are present only with the option `stamps`. The replicas attest them; the writer has signed nothing. */
 export interface Stamped {
   /**
-   * The id of the client: 64 hexadecimal digits, which `WriterNames` turns into a name. Null for a change from below level 6, and if the
-   * cluster deleted the key because its lease had ended.
+   * The id of the client that made the change: 64 hexadecimal digits, which `WriterNames` resolves to a name. Null for changes made before
+   * level 6, and for deletions caused by the end of a lease.
    */
   readonly writer?: string | null;
-  /** The agreed time of the change, in milliseconds since 1970. Null for a change from below level 6. */
+  /** The agreed time of the change, in milliseconds since 1970. Null for changes made before level 6. */
   readonly timeMs?: number | null;
 }
 
-/** The result of `Kv.now`: the store has every change made before `timeMs` at `revision`, and none made after it. */
+/** The result of `Kv.now`. The state at `revision` includes every change made before `timeMs`, and none made after it. */
 export interface Now {
   /** The newest revision of the store. */
   readonly revision: bigint;
@@ -156,13 +153,13 @@ export interface Bounds {
   readonly to?: Key | undefined;
 }
 
-/** Options that say which entries of a range are returned, and in which order. */
+/** Options that select which entries of a range are returned, and in which order. */
 export interface RangeOptions extends Bounds, PastOptions {
-  /** The greatest number of entries. By default there is no limit, but a page ends after 10,000 entries or 256 KiB. */
+  /** The maximum number of entries. By default there is no limit, but a page ends after 10,000 entries or 256 KiB. */
   readonly limit?: number | undefined;
   /** Return the entries in descending order of their keys. False by default. */
   readonly reverse?: boolean | undefined;
-  /** Leave the values out. False by default. */
+  /** Omit the values. False by default. */
   readonly keysOnly?: boolean | undefined;
 }
 
@@ -175,7 +172,7 @@ export interface ScanOptions extends RangeOptions, StampOptions {
 /** Options of `Kv.page`. */
 export interface PageOptions extends RangeOptions, StampOptions {
   /**
-   * The `continuation` of the previous page; all other options must stay the same. To see one state on all pages, give
+   * The `continuation` of the previous page; all other options must stay the same. For a consistent snapshot across pages, pass
    * the `revision` of the first page.
    */
   readonly continuation?: string | undefined;
@@ -193,8 +190,8 @@ export interface Page<E> {
 /** The outcome of a write whose result the client did not receive. */
 export type Outcome =
   /**
-   * The write was executed, and its result is still kept. That may be a refusal, such as a false condition. `status` is
-   * "OK". `result` is the decoded form of `bytes`, or null if they are no result of the key-value service.
+   * The write was executed, and its result is still kept. The result may be a refusal, such as a failed condition. `status` is
+   * "OK". `result` is the decoded form of `bytes`, or null if they are not a result of the key-value service.
    */
   | {
       readonly type: "replied";
@@ -202,18 +199,18 @@ export type Outcome =
       readonly result: StoreResult | null;
       readonly bytes: Uint8Array;
     }
-  /** The write was executed, but no replica has its result any more. */
+  /** The write was executed, but its result is no longer available. */
   | { readonly type: "executed" }
   /** The cluster did not execute the write, and it will never execute it. */
   | { readonly type: "cancelled" }
-  /** The replicas have forgotten the session of the write, so its outcome cannot be found out any more. */
+  /** The replicas have forgotten the write's session, so its outcome can no longer be determined. */
   | { readonly type: "unknown" };
 
 /** Options of `Kv.revokeLease`. */
 export interface RevokeOptions extends WriteOptions {
   /**
    * End the lease only if it belongs to the client with this id, as `Kv.leases` shows it. This is the only way to
-   * revoke a lease whose id another client has chosen, for example through etcd's API. It needs level 6.
+   * revoke a lease whose id another client has chosen, for example through the etcd API. It needs level 6.
    */
   readonly owner?: string | undefined;
 }
@@ -223,11 +220,11 @@ export interface CountOptions extends Bounds, PastOptions {}
 
 /** Options of `Kv.history`. */
 export interface HistoryOptions extends ReadOptions, StampOptions {
-  /** The greatest number of versions. By default all versions that the store keeps. */
+  /** The maximum number of versions. Defaults to all versions that the store keeps. */
   readonly limit?: number | undefined;
   /** Return only versions that are older than this revision. By default the newest version comes first. */
   readonly before?: bigint | undefined;
-  /** Leave the values out. False by default. */
+  /** Omit the values. False by default. */
   readonly keysOnly?: boolean | undefined;
 }
 
@@ -241,11 +238,11 @@ export interface DeletedRange {
 
 /** How much history the store keeps. When the history exceeds one of these limits, the store deletes the oldest changes. */
 export interface HistoryLimits {
-  /** The largest age of a change in seconds. */
+  /** The maximum age of a change, in seconds. */
   readonly seconds: number;
-  /** The largest number of changes. */
+  /** The maximum number of changes. */
   readonly changes: number;
-  /** The largest size of all changes together, in bytes. */
+  /** The maximum total size of all changes, in bytes. */
   readonly bytes: number;
 }
 
@@ -260,10 +257,10 @@ export interface HistoryState extends HistoryLimits {
 /** The state of a lease in the cluster. */
 export interface LeaseState {
   readonly id: LeaseId;
-  /** The id of the client that asked for the lease. */
+  /** The id of the client that requested the lease. */
   readonly owner: string;
-  /** The duration of the lease in seconds. It begins again with each renewal. */
+  /** The lease's TTL in seconds. Each renewal resets it. */
   readonly seconds: number;
-  /** The time until the lease ends, in milliseconds of the cluster's time. */
+  /** The remaining TTL, in milliseconds of cluster time. */
   readonly leftMs: number;
 }

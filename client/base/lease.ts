@@ -1,4 +1,4 @@
-/** A lease as its holder sees it. The folder leases/ grants and renews it. */
+/** The holder's side of a lease. The code in leases/ grants and renews it. */
 
 /** The id of a lease: 16 hexadecimal digits. */
 export type LeaseId = string;
@@ -8,10 +8,7 @@ export interface KeptLease {
   readonly seconds: number;
   /** When the lease counts as lost unless it is renewed, on the monotonic clock. */
   safeUntil: number;
-  /**
-   * Granted below level 6, where another client can take the id once the lease has ended, and renewals do not show
-   * this.
-   */
+  /** True if granted below level 6, where another client can reuse the id after the lease ends, without renewals revealing it. */
   readonly exposed?: boolean;
   readonly over: AbortController;
 }
@@ -28,10 +25,10 @@ export interface KeptLease {
  */
 export class Lease implements AsyncDisposable {
   readonly id: LeaseId;
-  /** The duration of the lease in seconds. It begins again with each renewal. */
+  /** The lease's TTL in seconds. Each renewal resets it. */
   readonly seconds: number;
   /**
-   * Aborts with a `QuorateError` when the lease is over, or may be because no renewal succeeded in time. A suspended
+   * Aborts with a `QuorateError` when the lease has ended, or may have expired because no renewal succeeded in time. A suspended
    * program learns this too late, so protect writes with a condition: see `Lock.held`.
    */
   readonly signal: AbortSignal;
@@ -54,7 +51,7 @@ export class Lease implements AsyncDisposable {
   }
 
   /**
-   * Ends the lease, which deletes its keys. If this fails, the lease ends by itself, because the client stops renewing it.
+   * Ends the lease, which deletes its keys. If this fails, the lease expires, because the client stops renewing it.
    * @throws the errors of `Kv.put`
    * @example
    * ```ts

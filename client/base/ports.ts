@@ -1,6 +1,6 @@
 /**
- * How a session reaches the outside: channels, time and randomness. The simulator implements them too, so a seed
- * replays every retry, time-out and random choice of a client.
+ * A session's I/O interfaces: channels, time and randomness. The simulator implements them too, so a seed
+ * replays every retry, timeout and random choice of a client.
  */
 import type { Member } from "../../protocol/ordering/view.ts";
 
@@ -16,7 +16,7 @@ export interface Channel {
   /** How many bytes of an incomplete frame have arrived. Missing if the channel cannot see this, as in browsers. */
   readonly arrivingBytes?: number | undefined;
   /**
-   * True if nobody on the way can read or change the frames. Otherwise an attacker may have turned the encryption off,
+   * True if no intermediary can read or change the frames. Otherwise an attacker may have turned the encryption off,
    * so the client sends no requests until the replica has proved that it does not encrypt.
    */
   readonly encrypted?: boolean;
@@ -33,13 +33,13 @@ export interface ChannelEvents {
   onClosed(closed: ChannelClosed): void;
 }
 
-/** Says why a channel ended. `code` is the WebSocket close code, or 0 if the channel never opened. `reason` is a text for users. */
+/** Why a channel closed. `code` is the WebSocket close code, or 0 if the channel never opened. `reason` is human-readable. */
 export interface ChannelClosed {
   readonly code: number;
   readonly reason: string;
 }
 
-/** Opens channels. `open` returns at once, and no event comes before it has returned. */
+/** Opens channels. `open` returns at once, and no event fires before it returns. */
 export interface Transport {
   open(member: Member, events: ChannelEvents): Channel;
 }
@@ -51,7 +51,7 @@ export interface Scheduled {
 
 /** Time and randomness. */
 export interface Clock {
-  /** Milliseconds since an arbitrary moment, for time-outs. It never goes back. */
+  /** Monotonic time in milliseconds since an arbitrary point, for timeouts. */
   monotonicMs(): number;
   /** The machine's clock, in milliseconds since 1970, for session numbers. */
   wallMs(): number;

@@ -1,9 +1,9 @@
-/** Tells those who wait without a time-out that the quorum is lost, and that it is back (docs/internals/store.md, "Waiting"). */
+/** Notifies callers that wait without a timeout when the quorum is lost and when it returns (docs/internals/store.md, "Waiting"). */
 
 /** Called with false and the reason when the client has had no quorum for 2 seconds, and with true when it has one again. */
 export type QuorumListener = (reached: boolean, why: string) => void;
 
-/** Gives the errors of a caller's listener to `fail`. */
+/** Wraps a caller's listener so that its errors go to `fail`. */
 export function guarded(listener: QuorumListener | undefined, fail: (error: unknown) => void): QuorumListener {
   return (reached, why) => {
     try {
@@ -14,13 +14,13 @@ export function guarded(listener: QuorumListener | undefined, fail: (error: unkn
   };
 }
 
-/** A shorter gap is not told: connections are opened again for many harmless reasons. */
+/** Shorter outages are not reported, because reconnects have many harmless causes. */
 const LOST_MS = 2_000;
 
 export class QuorumNews {
   readonly #listeners = new Set<{ readonly tell: QuorumListener; reached: boolean }>();
   #lackedMs = 0;
-  /** Why there is no quorum, once that has lasted long enough. */
+  /** The reason for the missing quorum, once it has been missing for `LOST_MS`. */
   #why: string | null = null;
 
   /** If the quorum is lost already, the listener is called at once. Returns the function that removes it. */

@@ -15,7 +15,7 @@ import {
 import { ConflictError } from "./errors.ts";
 import type { Deleted, Swap, Written } from "./kv-types.ts";
 
-/** Other codes of a service are reported as REFUSED. */
+/** The refusal codes that are passed through. Any other code is reported as REFUSED. */
 const REFUSAL_CODES: ReadonlySet<string> = new Set<ErrorCode>([
   "INVALID_ARGUMENT",
   "KEY_EMPTY",
@@ -50,7 +50,7 @@ export function unexpected(what: string, orElse = ""): QuorateError {
 }
 
 /**
- * Below the level of a valid command, the cluster answers that it is no command. Names the real reason.
+ * Below a command's level, the cluster reports it as malformed. This substitutes the real reason.
  * @throws QuorateError LEVEL_TOO_LOW
  */
 export function atLevel(command: StoreCommand, result: StoreResult): StoreResult {
@@ -102,10 +102,10 @@ export function swapOf(result: StoreResult): Swap {
   return { swapped: result.type === "written", revision: BigInt(result.modRevision) };
 }
 
-/** The beginning of the refusal that stands for a result for which the reply had no room. */
+/** The prefix of the refusal that replaces a result that did not fit in the reply. */
 const CROWDED_OUT = encodeResult({ type: "refused", code: "BUSY", message: "" }).slice(0, -1);
 
-/** Earlier results of the same request have filled the reply. */
+/** Whether this result was dropped because earlier results of the same request filled the reply. */
 export function crowdedOut(bytes: Uint8Array): boolean {
   return bytes[0] === CROWDED_OUT[0] && CROWDED_OUT.every((byte, index) => bytes[index] === byte);
 }

@@ -1,15 +1,15 @@
-/** Text from other parties, times and settings, as people read them. */
+/** Formats untrusted text, times and settings for display. */
 import { hex, textOf } from "../../protocol/base/bytes.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 
 /**
  * A run of spaces could fill a row of the screen and indent the next, so only a single space stays, and only if no combining
- * mark stands on it. The listed code points are symbols and letters that are drawn as blanks.
+ * mark follows it. The listed code points are symbols and letters that are drawn as blanks.
  */
 const HIDDEN =
   /["\\\p{C}\p{Default_Ignorable_Code_Point}\u2800\u303f\ufffc\u{13441}\u{13442}\u{1d159}]|(?! )\p{Z}| (?=[ \p{M}])|(?<= ) /gu;
 
-/** In quotes and on one line. Runs of spaces, and all characters that are invisible or could end the quotes, are escaped. */
+/** Quotes text on a single line. Runs of spaces, and all characters that are invisible or could end the quotes, are escaped. */
 export function quoted(text: string): string {
   const escaped = (character: string): string =>
     '"\\'.includes(character) ? `\\${character}` : `\\u{${character.codePointAt(0)?.toString(16)}}`;

@@ -17,12 +17,9 @@ import { withOutcome } from "../requests/failures.ts";
 import { revisionIn } from "../session/revision-floor.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 
-/**
- * A write whose result has no room in the reply is not executed, so it is sent again, each time with fewer other
- * commands.
- */
+/** A write whose result does not fit in the reply is not executed. It is retried this many times, each time with fewer other commands. */
 const CROWDED_OUT_MAX = 8;
-/** How long a refusal is held back to find out the outcome. A cluster with full disks cannot answer. */
+/** How long a refusal is held back while the client resolves the outcome. A cluster with full disks cannot answer. */
 const OUTCOME_MS = 1_000;
 
 const isFuture = (result: StoreResult): boolean => result.type === "refused" && result.code === "FUTURE_REVISION";
@@ -111,7 +108,7 @@ export class Commands {
     const bytes = encodeStoreCommand(made);
     const begunAt = this.clock.monotonicMs();
     let result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
-    // The replicas answer local reads in turn. The revision may be that of an earlier page, from a replica that is further than this one.
+    // Local reads rotate among the replicas, and the revision may come from an earlier page, served by a replica that is ahead.
     for (let asked = 1; consistency === "local" && isFuture(result) && asked < this.service.view.n; asked++) {
       result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
     }
@@ -124,8 +121,8 @@ export class Commands {
   }
 
   /**
-   * A page at a past revision is true whichever correct replica gives it, so f+1 answers suffice. A refusal may be that of a replica
-   * that is behind, so it needs a quorum.
+   * All correct replicas return the same page for a past revision, so f+1 answers suffice. A refusal may come from a lagging replica, so it
+   * needs a quorum.
    */
   async readPast(options: CallOptions, command: StoreCommandOf<"rangeAt">): Promise<StoreResult> {
     const asked = { ...options, consistency: "linearizable" } as const;

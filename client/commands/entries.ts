@@ -25,7 +25,7 @@ export class StoredKey implements KeyEntry {
   }
 
   /**
-   * JSON has neither bigints nor bytes. Revisions become text, and what is not UTF-8 becomes base64, as in `kv get -o
+   * JSON has neither bigints nor bytes. Revisions become text, and non-UTF-8 data becomes base64, as in `kv get -o
    * json`.
    */
   toJSON(): object {

@@ -23,7 +23,7 @@ export interface WireEntry extends WireRevisions {
   readonly value: Uint8Array | null;
 }
 
-/** from <= key < to, with the prefix. Null means no end. */
+/** The keys with from <= key < to, including the namespace prefix. A null `to` means no upper bound. */
 export interface WireRange {
   readonly from: Uint8Array;
   readonly to: Uint8Array | null;
@@ -59,7 +59,7 @@ export class Scope<T> {
     });
   }
 
-  /** Without bounds, all keys. @throws QuorateError KEY_TOO_LARGE, INVALID_ARGUMENT */
+  /** Selects all keys if no bounds are given. @throws QuorateError KEY_TOO_LARGE, INVALID_ARGUMENT */
   range({ prefix, from, to }: Bounds): WireRange {
     if (prefix === undefined) return { from: this.#from(boundOf(from ?? "")), to: this.#to(to) };
     if (from !== undefined || to !== undefined) {

@@ -53,7 +53,7 @@ export function readStamped<R>(
     .then(decode, (error: unknown) => (isBelowLevel(error) ? plain() : Promise.reject(error)));
 }
 
-/** Adds `writer` and `timeMs` to an entry or a change if the caller has asked for them. `wire` is what it was made of. */
+/** Adds `writer` and `timeMs` to an entry or a change if the caller has asked for them. `wire` is its wire form. */
 export function withStamp<T extends object>(made: T, wire: object, { stamps }: StampOptions): T {
   if (!stamps) return made;
   const stamp = stampIn("writer" in wire ? (wire as WireStamp) : NO_STAMP);
@@ -66,9 +66,8 @@ export function nowOf(result: StoreResult): Now {
 }
 
 /**
- * Finds the names that the administrators have given to writers. A name is read like a key, and needs no right. It is the client's present
- * name, not that at the time of the write, and it is remembered for 10 seconds. Several clients may have one name, so show it with the
- * beginning of the id.
+ * Looks up the names that administrators have given to writers. Lookups need no rights and are cached for 10 seconds. The result is the
+ * client's current name, not its name at the time of the write. Several clients may share a name, so show a prefix of the id with it.
  * @example
  * ```ts
  * const names = new WriterNames(kv);
@@ -86,7 +85,7 @@ export class WriterNames {
   }
 
   /**
-   * Returns the name of the client with this id (64 hexadecimal digits), or null if it has none or there is no writer. Calls of one turn of
+   * Returns the name of the client with this id (64 hexadecimal digits), or null if it has none or there is no writer. Calls in the same turn of
    * the event loop share a request.
    * @throws QuorateError INVALID_ARGUMENT, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED
    */
@@ -110,7 +109,7 @@ export class WriterNames {
     const bytes = await this.#service.invokeUnordered(encodeStoreCommand(command), { timeoutMs, signal, crowdedOut });
     const result = atLevel(command, readResult(bytes));
     if (result.type !== "name") throw refusal(result);
-    // A local read believes one replica, and a name goes to terminals and pages.
+    // A local read trusts one replica, and names are shown in terminals and web pages.
     return isName(result.name) ? result.name : null;
   }
 }

@@ -1,6 +1,6 @@
 /**
  * The proven changes for one call of `Kv.watch`. Below level 6 the replicas cannot send stamps, and no change has one. So a
- * watch that wants them begins without, and asks for the level before it passes changes on.
+ * watch that requests stamps starts without them, and checks the level before it delivers changes.
  */
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { CallOptions } from "../base/kv-types.ts";
@@ -44,7 +44,7 @@ export class WatchSource {
     return proven;
   }
 
-  /** `next` throws the error. The reader may never ask again, so the watch ends at the replicas at once. */
+  /** Makes `next` throw the error. The reader may never call it again, so the watch is cancelled at the replicas at once. */
   end(error: unknown): void {
     this.#ended.abort(error);
     this.#subscription.feed.fail(error, { atOnce: true });

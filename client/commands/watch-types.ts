@@ -8,29 +8,27 @@ export interface WatchOptions extends Bounds, StampOptions {
   /** Watch only this key. Use either `key`, or `prefix`, or `from` and `to`. */
   readonly key?: Key | undefined;
   /**
-   * The watch begins with the changes of this revision. To miss none after a read, give the read's `revision` plus one.
-   * By default it begins when the loop does.
+   * The first revision whose changes are delivered. To miss no change after a read, pass the read's `revision` plus one. By default the
+   * watch starts when iteration begins.
    */
   readonly fromRevision?: bigint | undefined;
   /** Return writes of keys. True by default. */
   readonly puts?: boolean | undefined;
   /** Return deletions of keys. True by default. */
   readonly deletes?: boolean | undefined;
-  /** Leave the values out. False by default. */
+  /** Omit the values. False by default. */
   readonly keysOnly?: boolean | undefined;
   /**
-   * Add to each change the entry that the key had before, at the cost of one more request for up to 64 changes. If a
-   * transaction creates a key and deletes it again, a watch without puts leaves this deletion out. False by default.
+   * Include the key's previous entry with each change, at the cost of one extra request per 64 changes. If a
+   * transaction creates a key and deletes it again, a watch without puts omits this deletion. False by default.
    */
   readonly previous?: boolean | undefined;
   /**
    * Also return `Progress` objects: at the beginning, about every 10 seconds, and after changes if the watch is already
-   * beyond the last of them. False by default.
+   * past their revision. False by default.
    */
   readonly progress?: boolean | undefined;
-  /**
-   * Learns that the watch has lost its quorum, and that it goes on. If this function throws, the loop throws the error.
-   */
+  /** Called when the watch loses its quorum and when it resumes. If this function throws, the loop throws the error. */
   readonly onQuorum?: QuorumListener | undefined;
   /** Ends the watch. The loop then throws ABORTED. */
   readonly signal?: AbortSignal | undefined;
@@ -41,7 +39,7 @@ export interface KeyPut extends KeyEntry {
   readonly type: "put";
   /** The store revision of the change. All changes of one transaction have the same revision. */
   readonly revision: bigint;
-  /** The lease that this write gave to the key, or null. */
+  /** The lease that this write attached the key to, or null. */
   readonly lease: LeaseId | null;
 }
 
@@ -60,7 +58,7 @@ export interface Deletion extends Stamped {
   readonly revision: bigint;
 }
 
-/** Says that the watch has returned all changes up to this revision. */
+/** Indicates that the watch has delivered all changes up to this revision. */
 export interface Progress {
   readonly type: "progress";
   readonly revision: bigint;

@@ -16,7 +16,7 @@ import { readStamped, withStamp } from "./stamps.ts";
 import { hasStamps, WatchSource } from "./watch-source.ts";
 import type { Change, WatchOptions } from "./watch-types.ts";
 
-/** `previous` reads so many entries at once, because each may be large. */
+/** The number of previous entries read at once. It is small because each may be large. */
 const TOLD_AT_ONCE = 64;
 
 export async function* watch<T, O extends WatchOptions>(
@@ -65,7 +65,7 @@ export async function* watch<T, O extends WatchOptions>(
           yield told(toldOf(scope, change, options, entry));
         }
       }
-      // No other report may come, so the caller must learn now that the watch is beyond the last change.
+      // No other report may come, so the caller must learn now that the watch is past the last change.
       if (progress && upTo > (changes.at(-1)?.revision ?? 0)) yield told(progressAt(upTo));
     }
   } catch (error) {

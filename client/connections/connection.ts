@@ -1,6 +1,6 @@
 /**
  * The connection of one session to one replica (protocol section 2): the handshake, reconnecting with backoff, and
- * faults. It uses one *channel* (a WebSocket) after the other, and sends requests only after WELCOME. When the replica
+ * faults. It uses one *channel* (a WebSocket) at a time, and sends requests only after WELCOME. When the replica
  * names a newer view, it asks for the view links at once, even before the handshake, because they carry their own proof
  * (section 7).
  *
@@ -43,14 +43,14 @@ import type { LinksVerdict } from "./view-follower.ts";
 const BACKOFF_MS_MIN = 100;
 /** Short, because an attempt costs little, and a client without a quorum has to wait for it. */
 const BACKOFF_MS_MAX = 1_000;
-/** If the replica belongs to another cluster, or refuses this identity. */
+/** The backoff if the replica belongs to another cluster or refuses this identity. */
 const DEFINITE_BACKOFF_MS = 5_000;
 const LINKS_PAUSE_MS = 500;
-/** After a large frame, the first bytes of the next one may take this long to show. */
+/** After a large frame, the first bytes of the next one may take this long to appear. */
 const FRAME_GAP_MS = 100;
 const ADDRESSES_PAUSE_MS = 5_000;
 
-/** The reason why the client cannot use a replica. If `definite` is true, the reason will not go away while the client waits. */
+/** The reason why the client cannot use a replica. If `definite` is true, waiting will not resolve it. */
 export interface ConnectionFault {
   readonly code: ErrorCode;
   readonly message: string;
@@ -73,9 +73,9 @@ function mismatch(what: string): ConnectionFault {
 
 export interface ConnectionEvents {
   onReady(position: number): void;
-  /** Not verified yet. */
+  /** The reply is not verified yet. */
   onReply(position: number, reply: Reply): void;
-  /** Not verified yet. */
+  /** The reply is not verified yet. */
   onCollected(position: number, reply: CollectedReply): void;
   onRequestState(position: number, state: RequestState): void;
   onNegotiated(): void;
@@ -119,17 +119,17 @@ export class Connection {
   #greeted = false;
   #greetedTimeMs: number | null = null;
   #greetedAt = 0;
-  /** From the AUTH to the WELCOME: at least a round trip. */
+  /** The time from AUTH to WELCOME: at least one round trip. */
   handshakeMs = 0;
-  /** Only on a plain channel, which is not ready before the probe is answered (plain-gateway.ts). */
+  /** Set only on an unencrypted channel, which is not ready until the probe is answered (plain-gateway.ts). */
   #probe: Probe | null = null;
   #clusterTimeMs: number | null = null;
-  /** Another replica answers at the member's address. */
+  /** True if a different replica answers at the member's address. */
   #misplaced = false;
   /** The newest view that the replica has named, without proof. */
   #namedView = 0;
   collectorHint: CollectorHint | null = null;
-  /** A revocation has ended a channel, and the replica has not accepted the client since. */
+  /** True if a revocation closed a channel, and the replica has not accepted the client since. */
   revoked = false;
   #linksAwaited = false;
   #linksAgainAt = 0;
@@ -138,7 +138,7 @@ export class Connection {
   #fault: ConnectionFault | null = null;
   #faults = 0;
   #attempts = 0;
-  /** Of the current channel, while it is ready. */
+  /** The current channel's uploads; null unless it is ready. */
   uploads: Uploads | null = null;
   #largeFrameAt = Number.NEGATIVE_INFINITY;
   #heartbeat: Heartbeat | null = null;
@@ -152,17 +152,17 @@ export class Connection {
     this.dialled = options.member;
   }
 
-  /** The gateway has accepted this client, so `send` can reach the replica. */
+  /** Whether the gateway has accepted this client, so `send` can reach the replica. */
   get ready(): boolean {
     return this.#ready;
   }
 
-  /** Ready, and the replica was heard in the last seconds. */
+  /** Whether the connection is ready and has received data in the last few seconds. */
   get answers(): boolean {
     return this.#ready && !this.#heartbeat?.absent;
   }
 
-  /** It answers, and does not say that it cannot serve. */
+  /** Whether the replica is responsive and has not reported that it cannot serve. */
   get serves(): boolean {
     return this.answers && this.#heartbeat?.serves !== false;
   }
@@ -197,13 +197,13 @@ export class Connection {
     this.#connect();
   }
 
-  /** The replica may still tell of a newer view or of other addresses. */
+  /** Whether the replica may still report a newer view or other addresses. */
   get mayRedirect(): boolean {
     if (this.#ready) return this.#linksAwaited || this.#addressesAwaited;
     return this.#channel !== null && !this.#fault?.definite;
   }
 
-  /** Dials at once if the list of addresses has another one than that which failed. */
+  /** Dials at once if the address list has an address other than the one that failed. */
   followAddress(): void {
     const { host, clientPort } = this.#options.reachedAt?.(this.member) ?? this.member;
     if (this.#ready || this.#closed || (host === this.dialled.host && clientPort === this.dialled.clientPort)) return;
@@ -229,7 +229,7 @@ export class Connection {
     return true;
   }
 
-  /** Large frames are arriving. */
+  /** Whether large frames are arriving. */
   receives(now: number): boolean {
     return this.#heartbeat !== null && (this.#heartbeat.receiving || now - this.#largeFrameAt < FRAME_GAP_MS);
   }
@@ -241,7 +241,7 @@ export class Connection {
     this.#fail(SILENT);
   }
 
-  /** The reply is this replica's, whoever forwarded it. */
+  /** Whether this replica produced the reply, regardless of which one forwarded it. */
   hasMade(reply: Reply): boolean {
     const { position, credentials } = this.#place;
     return reply.replica === this.member.id && credentials.verify(position, reply);
@@ -266,7 +266,7 @@ export class Connection {
     this.#fail({ code: "REFUSED", message, definite: false });
   }
 
-  /** For the same member in another view. */
+  /** Reuses the connection for the same member in another view. */
   move(place: Place): void {
     this.#place = place;
     this.#fetchLinks();
@@ -294,7 +294,7 @@ export class Connection {
     this.#channel.send(encodeFetchLinks(view));
   }
 
-  /** For good. Resolves when the channel is gone. */
+  /** Closes the connection permanently. Resolves when the channel is gone. */
   close(): Promise<void> {
     this.#closed = true;
     const channel = this.#channel;
@@ -332,7 +332,7 @@ export class Connection {
     );
   }
 
-  /** Whatever the channel still reports is ignored. */
+  /** Closes the channel and ignores its later events. */
   #drop(): void {
     const channel = this.#channel;
     this.#channel = null;

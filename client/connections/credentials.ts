@@ -1,6 +1,6 @@
 /**
- * All that needs the client's secret keys (protocol section 2): it authenticates connections and requests, and verifies
- * replies. The keys that it shares with a member never change, so they are derived once.
+ * Everything that needs the client's secret keys (protocol section 2): authenticating connections and requests, and
+ * verifying replies. The keys that it shares with a member never change, so they are derived once.
  */
 import { type Digest, latin1 } from "../../protocol/base/bytes.ts";
 import type { Crypto, MacKey, Signer } from "../../protocol/crypto/contract.ts";
@@ -30,7 +30,7 @@ export class Credentials {
   readonly #signSeed: Uint8Array;
   #signer: Signer | null = null;
   /**
-   * The identity is an administrator's, or may be one in a later view. With a signed AUTH, it can connect without being
+   * True if the identity is an administrator, now or in a later view. With a signed AUTH, it can connect without being
    * a client.
    */
   readonly #signsConnections: boolean;

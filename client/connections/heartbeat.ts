@@ -10,18 +10,18 @@ import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX } from "../../protocol/ba
 import { encodeSignal, SLOW_BYTES } from "../../protocol/gateway/capabilities.ts";
 import type { Channel, ChannelEvents } from "../base/ports.ts";
 
-/** Even a busy channel gets a ping this often, so that the gateway hears of a client that only receives. */
+/** Even a busy channel gets a ping this often, so that the gateway sees traffic from a client that only receives. */
 const PING_MS_MAX = IDLE_CONNECTION_MS_MAX / 6;
 /** After this silence the replica counts as absent, and a test channel without an answer is replaced. */
 const ABSENT_MS = 3_000;
 /** While a ping may be stuck behind large frames, only the gateway's notices can arrive. They come every 3 s. */
 const NOTICES_MS = 3_000;
-/** The slowest line on which an announced frame arrives in time. */
+/** The minimum bandwidth at which an announced frame arrives in time. */
 const BYTES_PER_MS_MIN = 4;
 const PINGS_MAX = 64;
 
 export class Heartbeat {
-  /** From the last PONG. Null for a release that does not say. */
+  /** Whether the replica can serve, according to its last PONG. Null if its release does not report this. */
   serves: boolean | null = null;
   readonly #channel: Channel;
   readonly #dial: (events: ChannelEvents) => Channel;
@@ -46,7 +46,7 @@ export class Heartbeat {
     return !this.#heard && this.#quietMs - this.#allowedMs > ABSENT_MS;
   }
 
-  /** A frame has begun to arrive, and has not stalled as far as the channel can see. */
+  /** Whether a frame is arriving and has not stalled as far as the channel can see. */
   get receiving(): boolean {
     const { arrivingBytes = 0 } = this.#channel;
     const moves = this.#heard || this.#quietMs === 0 || arrivingBytes !== this.#arrivingBytes;
@@ -102,7 +102,7 @@ export class Heartbeat {
     return this.#channel.arrivingBytes === undefined;
   }
 
-  /** The silence that large frames can explain. */
+  /** How long a silence can be explained by large frames in transit. */
   get #allowedMs(): number {
     if (this.serves === null) return this.#uploads || this.#blind ? CLIENT_SILENCE_MS_MAX : 0;
     return Math.max(this.#uploads ? NOTICES_MS : 0, this.#announcedBytes / BYTES_PER_MS_MIN);

@@ -1,6 +1,6 @@
 /**
  * Decides how long timers wait for a replica from which a large frame is arriving (protocol section 3, "Slow links"). The client cannot see
- * whether its own link is slow or the replica trickles. But a slow link of its own makes it wait for correct replicas, too.
+ * whether its own link is slow or the replica is sending slowly. But if its own link is slow, correct replicas are delayed too.
  *
  * Guarantee: a faulty replica can delay a session by `OWN_MS` at once and by 5% in the long run, plus `SHARED_TIMES` the delay of a correct
  * one.
@@ -10,11 +10,11 @@
 const OWN_MS = 3_200;
 const DECAY_MS = 20 * OWN_MS;
 const SHARED_TIMES = 4;
-/** A timer that waits asks again after this time. */
+/** An extended timer checks again after this time. */
 export const PATIENCE_STEP_MS = 100;
 
 export class Patience {
-  /** By position, with exponential decay. */
+  /** The time spent waiting for each replica, by position, with exponential decay. */
   readonly #waitedMs: number[];
   readonly #paidUntil: number[];
   readonly #witnesses: number;
@@ -23,7 +23,7 @@ export class Patience {
   constructor({ n, weakQuorum }: { readonly n: number; readonly weakQuorum: number }) {
     this.#waitedMs = new Array<number>(n).fill(0);
     this.#paidUntil = new Array<number>(n).fill(0);
-    // Even where nobody lies, a single slow site is better bypassed.
+    // Even without Byzantine faults, it is better to bypass a single slow site.
     this.#witnesses = Math.min(n, Math.max(2, weakQuorum));
   }
 

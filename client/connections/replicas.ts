@@ -16,7 +16,7 @@ import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN, NO_GR
 import type { Credentials } from "./credentials.ts";
 import { Patience } from "./patience.ts";
 
-/** The client keeps to its own clock if that differs from the cluster's time by at most this much. */
+/** The client uses its own clock if that differs from the cluster's time by at most this much. */
 const CLOCK_TOLERANCE_MS = 5_000;
 
 const NO_GRANT_TEXT =
@@ -24,7 +24,7 @@ const NO_GRANT_TEXT =
   "ask an administrator for rights: kv client grant";
 
 const SUSPECT_MS = 10_000;
-/** A dead connection is noticed within four looks (heartbeat.ts). The rest is for connecting again. */
+/** A dead connection is noticed within four looks (heartbeat.ts). The rest is for reconnecting. */
 const LOOKS_TO_REPLACE = 6;
 
 /** The state of one replica, as `Kv.replicas()` returns it. */
@@ -36,7 +36,7 @@ export interface ReplicaState {
   readonly connected: boolean;
   /** True if the connection is encrypted. Replicas of the first release (level 0) cannot encrypt. */
   readonly encrypted: boolean;
-  /** How often the replica broke the protocol towards this client. */
+  /** How many protocol violations this client has seen from the replica. */
   readonly faults: number;
   /** Why the replica is not connected, or null. */
   readonly fault: ConnectionFault | null;
@@ -53,7 +53,7 @@ export interface Reach {
 }
 
 export interface ReplicasEvents extends ConnectionEvents {
-  /** The client cannot use the replica for a while. */
+  /** Called when the replica becomes temporarily unusable. */
   onFault(position: number): void;
 }
 
@@ -117,12 +117,12 @@ export class Replicas {
     return this.#view;
   }
 
-  /** By the members' positions in the view. */
+  /** Indexed by the members' positions in the view. */
   get connections(): readonly Connection[] {
     return this.#connections;
   }
 
-  /** Connections that are open already are opened again. */
+  /** Existing connections are reopened. */
   open(session: number): void {
     this.#session = session;
     for (const connection of this.#connections) connection.open(session);
@@ -206,7 +206,7 @@ export class Replicas {
 
   /**
    * What to add to the client's clock to get the cluster's time, or 0 if the two are close (protocol section 3, "Clocks of clients"). The
-   * median of at least 2f+1 replicas' times lies between those of correct replicas, so f liars cannot make it wrong.
+   * median of at least 2f+1 replicas' times is between those of correct replicas, so f faulty ones cannot skew it.
    */
   get clockCorrectionMs(): number {
     const told = this.#connections.map(({ clusterTimeMs }) => clusterTimeMs).filter((time) => time !== null);
@@ -242,7 +242,7 @@ export class Replicas {
     }));
   }
 
-  /** The position of the replica that sends the next large result in full. It is none of `spared`. */
+  /** The position of the replica that sends the next large result in full. Skips those in `spared`. */
   nextReplier(spared: readonly number[] = []): number {
     const n = this.connections.length;
     const now = this.#clock.monotonicMs();
@@ -275,19 +275,19 @@ export class Replicas {
     return this.#patience.waitsFor(position, now);
   }
 
-  /** Of the quickest quorum. A member that delays its handshake counts only if the client had to wait for it anyway. */
+  /** The fastest quorum's handshake time. A slow member counts only if the client had to wait for it anyway. */
   get handshakeMs(): number {
     const times = this.#connections.filter(({ ready }) => ready).map(({ handshakeMs }) => handshakeMs);
     return times.sort((a, b) => a - b)[this.#view.quorum - 1] ?? 0;
   }
 
-  /** The replica did not send a full result, and is skipped for `SUSPECT_MS`. */
+  /** Skips the replica for `SUSPECT_MS`, because it failed to send a full result. */
   suspect(position: number): void {
     this.#suspectUntil[position] = this.#clock.monotonicMs() + SUSPECT_MS;
   }
 
   /**
-   * Without a quorum, no new requests are sent but local reads. So a write that is issued and times out in this state
+   * Without a quorum, only local reads are sent. So a write that is issued and times out in this state
    * was certainly not sent.
    */
   get quorumReady(): boolean {
@@ -336,7 +336,7 @@ export class Replicas {
     return this.#closed;
   }
 
-  /** Only while no quorum is connected. */
+  /** Does nothing while a quorum is connected. */
   #askForAddresses(): void {
     if (!this.quorumReady) for (const connection of this.#connections) connection.askForAddresses();
   }
@@ -345,7 +345,7 @@ export class Replicas {
     for (const check of [...this.#waiters]) check();
   }
 
-  /** Old addresses may serve anything, but one current member can still lead to the others. A quorum of refusals is final. */
+  /** Stale addresses may lead anywhere, but one current member can still redirect to the others. A quorum of refusals is final. */
   get #mayBeRedirected(): boolean {
     const connections = this.#connections;
     return connections.some(({ mayRedirect }) => mayRedirect) && connections.filter(refuses).length < this.#view.quorum;
@@ -358,10 +358,7 @@ export class Replicas {
     return definite.some(({ code }) => code === "CLUSTER_MISMATCH") ? "CLUSTER_MISMATCH" : "REFUSED";
   }
 
-  /**
-   * The error if so many replicas refuse this identity, or belong to another cluster, that `need` can never be
-   * connected.
-   */
+  /** Returns an error if `need` replicas can never be connected, because too many refuse this identity or belong to another cluster. */
   refusal(need: number = this.#view.quorum): QuorateError | null {
     const left = this.connections.filter((connection) => !refuses(connection)).length;
     if (left >= need) return this.#replaced(need);
@@ -374,8 +371,8 @@ export class Replicas {
   }
 
   /**
-   * The error that ends everything that waits. It needs more than `refusal`: a correct replica that lags may refuse a
-   * client that has rights by now, and must not end a watch together with one liar.
+   * The error that fails all waiting calls. It needs more evidence than `refusal`: a lagging correct replica may refuse a newly granted
+   * client, and together with one faulty replica must not be able to end a watch.
    */
   get ending(): QuorateError | null {
     const { quorum } = this.#view;
@@ -389,7 +386,7 @@ export class Replicas {
     return new QuorateError("CLUSTER_MISMATCH", message, { have: this.readyCount, need });
   }
 
-  /** At least one correct replica says so. */
+  /** Whether at least one correct replica reports that the client has no grant. */
   get #lacksGrant(): boolean {
     return this.#connections.filter(({ fault }) => fault === NO_GRANT).length >= this.#view.weakQuorum;
   }

@@ -1,12 +1,12 @@
 /**
- * Sends the large requests of one channel (protocol section 3, "Slow links"). Socket buffers hide how far an upload has come, so a large
+ * Sends the large requests of one channel (protocol section 3, "Slow links"). Socket buffers hide an upload's progress, so a large
  * frame travels in acknowledged parts, unless the channel has proved fast enough for its size.
  */
 import { encodeSignal } from "../../protocol/gateway/capabilities.ts";
 import { encodeParts, PART_BYTES } from "../../protocol/gateway/large-requests.ts";
 import type { Channel, Clock } from "../base/ports.ts";
 
-/** An upload is fast if it takes a round trip, this time, and its size at `FAST_BYTES_PER_MS`. */
+/** An upload is fast if it takes at most a round trip, plus this time, plus its size at `FAST_BYTES_PER_MS`. */
 const FAST_MS = 10;
 const FAST_BYTES_PER_MS = 10_000;
 const SLOW_BYTES_PER_MS = 2_500;
@@ -17,13 +17,13 @@ const BURST_BYTES = 256 * 1024;
 const DOUBT_MS = 10_000;
 /** Longer than one retransmission timeout of TCP. */
 const STALL_MS = 500;
-/** Far more frames than fit into the queue of a connection: the gateway reads without acknowledging. */
+/** Far more frames than fit into the queue of a connection, so the gateway must be reading without acknowledging. */
 const UNACKNOWLEDGED_MAX = 8_192;
 
 export class Uploads {
   /** Whether the gateway has the capability `largeRequests`. Null until it has answered. */
   capable: boolean | null = null;
-  /** The last upload in parts was slower than `SLOW_BYTES_PER_MS`. */
+  /** Whether the last multipart upload was slower than `SLOW_BYTES_PER_MS`. */
   slow = false;
   readonly #channel: Channel;
   readonly #clock: Clock;
@@ -41,7 +41,7 @@ export class Uploads {
     this.#roundTripMs = roundTripMs;
   }
 
-  /** Sessions with only small requests never ask. */
+  /** Asks once for the gateway's capabilities. Sessions with only small requests never do. */
   negotiate(): void {
     if (!this.#asked) this.#channel.send(encodeSignal("ASK_CAPABILITIES"));
     this.#asked = true;
@@ -86,7 +86,7 @@ export class Uploads {
     return now - this.#acknowledgedAt < STALL_MS;
   }
 
-  /** A large request is late, so the link may have become slower. */
+  /** Called when a large request is late, because the link may have slowed down. */
   doubt(now: number): void {
     this.#wholeBytesMax = PART_BYTES;
     this.#doubtUntil = now + DOUBT_MS;

@@ -40,7 +40,7 @@ export interface ViewStore {
 /** `nothing`: the answer has nothing new, or came too late. `invalid`: the replica lied. */
 export type LinksVerdict = "advanced" | "nothing" | "invalid";
 
-/** Only the first view and no list, if the store has nothing for this cluster. */
+/** Returns only the first view and no list if the store has nothing for this cluster. */
 export async function storedViews(crypto: Crypto, genesis: View, store: ViewStore | null): Promise<KnownAddresses> {
   const start: KnownAddresses = { chain: ViewChain.of(genesis), list: null };
   const bytes = await loaded(() => store?.load());
@@ -95,7 +95,7 @@ export class ViewFollower {
     return { chain: this.#chain, list: this.#list };
   }
 
-  /** Resolves when all that was adopted is saved, or saving has failed. */
+  /** Resolves when everything adopted is saved, or saving has failed. */
   get saved(): Promise<void> {
     return this.#saved;
   }
@@ -110,7 +110,7 @@ export class ViewFollower {
     return "advanced";
   }
 
-  /** False for an old list, or one that the client cannot verify yet. Neither is a lie. */
+  /** False for an old list, or one that the client cannot verify yet. Neither is a fault. */
   takeAddresses(bytes: Uint8Array): boolean {
     const list = takenList(this.#crypto, this.known, bytes);
     if (list === null || !replaces(list, this.#list)) return false;

@@ -1,4 +1,4 @@
-/** What a cluster file and the verified views and addresses stored next to it say. No replica is asked. */
+/** Reads the cluster's configuration from the cluster file and the verified views and addresses next to it, without asking a replica. */
 
 import { hex } from "../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
@@ -36,7 +36,7 @@ export async function knownView(cluster: ClusterChoice): Promise<View> {
   return (await knownChain(cluster)).newest;
 }
 
-/** With their current addresses. */
+/** The members, with their current addresses. */
 export async function knownMembers(cluster: ClusterChoice): Promise<readonly Member[]> {
   return reachedMembers(await knownAddresses(cluster));
 }

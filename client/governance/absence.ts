@@ -30,7 +30,7 @@ import type { Finding } from "./description.ts";
 export const STOPS_CLUSTER = "STOPS_CLUSTER";
 
 const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
-/** A member does not vote for a moment after a start or a view change. */
+/** A member does not vote for a moment after startup or a view change. */
 const SETTLE_MS = 1_000;
 
 export interface AbsenceSources {
@@ -125,7 +125,7 @@ function placedBy(change: Change, { now, view }: { now: View; view: View }): Mem
   return before && sameAddress(before, change.address) ? undefined : memberOf(view, change.id);
 }
 
-/** A member that cannot take the request, or refuses this key, has still answered. */
+/** A member that does not support the request, or refuses this key, has still answered. */
 function problemOf(answer: MemberAnswer): string | null {
   return answer.problem === null || ["unsupported", "refused"].includes(answer.cause) ? null : answer.problem;
 }

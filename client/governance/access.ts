@@ -1,4 +1,4 @@
-/** What steps do to the access of clients, and how a removed party could keep some (protocol section 11, "Removing a party"). */
+/** How steps change clients' access, and how a removed party could retain access (protocol section 11, "Removing a party"). */
 import { hex } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -80,7 +80,7 @@ function returningNames(before: NamedView, after: NamedView): string[] {
     .map((party) => `the name ${party} was used before, so this party gets the keys that its former clients wrote`);
 }
 
-/** A party exists only while an administrator's key has its name, and whoever sends the steps can leave out a NAME. */
+/** A party exists only while an administrator's key has its name, and the sender of the steps can omit a NAME. */
 function unnamedSuccessors(before: NamedView, after: NamedView): string[] {
   const administering = ({ view, names }: NamedView) =>
     view.administrators.flatMap((key) => partyOfKey(names, hex(key)) ?? []);
@@ -101,7 +101,7 @@ function revokedParties(changes: readonly AccessChange[]): string[] {
   return changes.flatMap((change) => (change.type === "revokeParty" ? [change.party] : []));
 }
 
-/** By the present names of the clients, and by those that the changes give. */
+/** The parties that receive grants, according to the clients' current and new names. */
 function grantedParties(changes: readonly AccessChange[], { names }: NamedView): string[] {
   const clients = changes.flatMap((change) => (change.type === "grant" ? [change.key] : []));
   const all = changes.flatMap((change) =>
@@ -110,7 +110,7 @@ function grantedParties(changes: readonly AccessChange[], { names }: NamedView):
   return [...new Set(all.flatMap((name) => (name ? [partyOf(name)] : [])))];
 }
 
-/** Whoever sends the steps can leave out a NAME, so the GRANT alone must give the client its party. */
+/** The sender of the steps can omit a NAME, so the GRANT alone must give the client its party. */
 function separableNames(changes: readonly AccessChange[], before: NamedView, after: NamedView): string[] {
   return changes.flatMap((change) => {
     if (change.type !== "grant") return [];

@@ -42,11 +42,11 @@ import { aborted, onAbort, pause } from "../base/cancelling.ts";
 import type { Clock } from "../base/ports.ts";
 import type { WaitOptions } from "../session/session.ts";
 
-/** How long the other members are waited for, once a quorum has answered. */
+/** How long to wait for the other members once a quorum has answered. */
 const GRACE_MS = 250;
-/** After this time, a ballot that one member has not delivered is asked of another. */
+/** After this time, a ballot that one member has not delivered is requested from another. */
 const HEDGE_MS = 1_000;
-/** What is not posted back in this time is left to the next reader. */
+/** Ballots not written back within this time are left to the next reader. */
 const POST_BACK_MS = 1_000;
 const RETRY_MS = 200;
 
@@ -83,7 +83,7 @@ interface Reading {
   readonly ballots: Map<string, Ballot>;
   /** Heads whose signatures are verified. */
   readonly genuine: Set<string>;
-  /** Being fetched; the promise resolves when another member should be asked. */
+  /** The ballots being fetched. Each promise resolves when another member should be asked. */
   readonly claims: Map<string, Promise<void>>;
   /** What each member has, by slot. */
   readonly listed: Map<Member, Map<string, BallotHead>>;
@@ -115,7 +115,7 @@ export class BallotBox {
   }
 
   /**
-   * The ballots of the present administrators, with genuine heads. A faulty administrator may have several for one
+   * Returns the current administrators' ballots, with verified heads. A faulty administrator may have several for one
    * proposal. Members get the ballots that they lack. @throws the errors of `post`
    */
   async read(wait: WaitOptions): Promise<Ballot[]> {
@@ -175,7 +175,7 @@ export class BallotBox {
     return { text: "was not waited for", kind: "passing" };
   }
 
-  /** Leaves out keys that are no administrators here, because the member may be in another view. */
+  /** Omits keys that are not administrators in this view, because the member may be in another view. */
   async #headsOf(member: Member, reading: Reading): Promise<BallotHead[] | Failure> {
     const body = await this.#ask(member, { path: HEADS_PATH, timeoutMs: reading.timeoutMs, bytesMax: HEADS_BYTES_MAX });
     if ("kind" in body) return body;
@@ -200,7 +200,7 @@ export class BallotBox {
     if (!sent.every((ballot) => slots.includes(slotOf(ballot)) && this.#isGenuine(ballot, reading)))
       return FALSE_BALLOT;
     const listed = new Set(page.map(nameOf));
-    // Larger ballots in the place of the listed ones would get round the quota. The next reading finds a true one.
+    // Accepting larger ballots instead of the listed ones would bypass the quota. The next read finds a legitimate replacement.
     for (const ballot of sent) if (listed.has(nameOf(ballot))) reading.ballots.set(nameOf(ballot), ballot);
     return sent;
   }
@@ -306,7 +306,7 @@ export class BallotBox {
   }
 }
 
-/** Differs for any two ballots. */
+/** A unique name for the ballot. */
 function nameOf(head: BallotHead): string {
   return latin1(encodeHead(head));
 }

@@ -1,8 +1,8 @@
 /**
- * A statement in words, from its signed bytes alone (protocol section 11, "What an approver sees"). Guarantees:
- * 1. Every field of the body is shown, and keys are whole. So two different bodies never read the same.
+ * Describes a statement from its signed bytes alone (protocol section 11, "What an approver sees"). Guarantees:
+ * 1. Every field of the body is shown, and keys are shown in full. So two different bodies never read the same.
  * 2. No text of the body can begin a line, hide a character or move the cursor.
- * 3. Any bytes get a description. If they are no change that this release knows, it has a `fault`.
+ * 3. Any bytes get a description. If they are not a change that this release knows, it has a `fault`.
  */
 
 import { bytesOf, type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";

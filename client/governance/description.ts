@@ -1,4 +1,4 @@
-/** The types of a statement in words. */
+/** Types for human-readable descriptions of statements. */
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { StatementType } from "../../protocol/ordering/administration.ts";
@@ -17,18 +17,18 @@ export interface Field {
   readonly value: string;
 }
 
-/** One step of a proposal, or a recorded statement, in words. All text is safe to print. */
+/** A description of a proposal's step or of a recorded statement. All text is safe to print. */
 export interface Description {
   readonly type: StatementType;
-  /** One line. */
+  /** A one-line summary. */
   readonly title: string;
-  /** Everything that is signed, with whole keys. Fields with the label `now` are not signed: they show what a write replaces. */
+  /** Everything that is signed, with keys in full. Fields with the label `now` are not signed: they show what a write replaces. */
   readonly fields: readonly Field[];
-  /** What follows from it. */
+  /** The consequences of the change. */
   readonly notes: readonly string[];
-  /** What an approver could overlook. */
+  /** Risks that an approver could overlook. */
   readonly warnings?: readonly string[];
-  /** Why nobody should sign it, or null. */
+  /** Why the step should not be signed, or null. */
   readonly fault: string | null;
   /** Only for a grant or a revocation: a client's id with its rights afterwards, or the party whose clients lose theirs. */
   readonly access?:
@@ -36,7 +36,7 @@ export interface Description {
     | { readonly party: string; readonly except: string | null };
 }
 
-/** The rights of a client in words, with one text for each prefix. */
+/** A client's rights in readable form, with one string per prefix. */
 export interface RightsWords {
   readonly read: readonly string[];
   readonly write: readonly string[];
@@ -46,11 +46,11 @@ export interface RightsWords {
 export interface DescriptionContext {
   readonly crypto: Crypto;
   readonly chain: ViewChain;
-  /** By signing key or client id, in hexadecimal digits. */
+  /** Names by signing key or client id, in hex. */
   readonly names: Pick<ReadonlyMap<string, string>, "get" | "has">;
   /** Views that earlier steps of the same proposal would create. */
   readonly later?: readonly View[];
-  /** Null if it could not be read. */
+  /** The current state that the steps affect. Null if it could not be read. */
   readonly present?: Present | null | undefined;
 }
 

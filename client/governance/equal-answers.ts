@@ -1,5 +1,5 @@
 /**
- * Asks all members one question, until a quorum gives equal answers (protocol section 11).
+ * Sends one query to all members until a quorum returns matching answers (protocol section 11).
  *
  * Guarantees:
  * 1. Q members of the client's newest view gave the page after the call began, and each was in that view. So it is
@@ -20,7 +20,7 @@ import type { Session, WaitOptions } from "../session/session.ts";
 
 const PAUSE_MS_MIN = 20;
 const PAUSE_MS_MAX = 500;
-/** `detail.reason` of the REFUSED that says that too many members cannot answer these reads. */
+/** The `detail.reason` of a REFUSED error when too many members do not support these reads. */
 export const OLDER_RELEASE = "OLDER_RELEASE";
 
 export interface Asking {
@@ -93,7 +93,7 @@ class Poll<Q, P> {
     });
   }
 
-  /** A member's word is only a hint. If it is false, or the attempt fails, the view stays. */
+  /** A member's claim of a newer view is only a hint. If it is false, or the attempt fails, the view is unchanged. */
   #follow(): void {
     const { session } = this.#asking;
     if (this.#following || !("submit" in session)) return;

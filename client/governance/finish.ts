@@ -1,11 +1,11 @@
 /**
  * Sends the steps of an approved proposal (protocol section 11). It keeps nothing between runs, and the cluster executes
- * no step twice. So anybody can run it again after a crash, and several parties can run it at once.
+ * no step twice. So anyone can run it again after a crash, and several parties can run it at once.
  *
  * Guarantees:
  * 1. Steps are sent in their order, each after the one before it is done, and none once any step is void.
- * 2. A step has only signatures of the administrators of the view that it meets.
- * 3. An error counts only if the step is still not done, because somebody else may have been quicker.
+ * 2. A step has only signatures of the administrators of the view in which it runs.
+ * 3. An error counts only if the step is still not done, because another party may have executed it.
  */
 import { z } from "zod";
 import { hex, textOf } from "../../protocol/base/bytes.ts";
@@ -53,7 +53,7 @@ export class Finisher {
   readonly #wait: WaitOptions;
   #steps: readonly StepInfo[];
 
-  /** `steps` is what was last read about them. */
+  /** `steps` is the last known state of each step. */
   constructor(parts: FinishParts, tally: Tally, steps: readonly StepInfo[], options: FinishOptions & WaitOptions) {
     this.#parts = parts;
     this.#tally = tally;
@@ -97,7 +97,7 @@ export class Finisher {
       await this.#send(index, signed);
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code === "ABORTED") throw error;
-      // The cluster may also refuse this key by now, if the step removed it. Then the first error says more.
+      // The cluster may also refuse this key by now, if the step removed it. The first error is then more useful.
       await this.#look().catch(() => undefined);
       if (this.#steps[index]?.state !== "waiting") return;
       throw new QuorateError(error.code, `${title}: ${error.message}`, error.detail, error);
@@ -150,7 +150,7 @@ export class Finisher {
       clock,
       ask: (at, request) => this.#parts.members.ask(at, request),
       look: async () => {
-        // A quorum that is silent for a moment is no reason to give up a long wait.
+        // A brief quorum outage is no reason to abandon a long wait.
         await this.#look().catch(() => undefined);
         requireView();
         this.#isDone();
@@ -167,7 +167,7 @@ export class Finisher {
   }
 
   /**
-   * An UPGRADE that too few members know delays all requests for 30 s (protocol section 9), and releases may have
+   * An UPGRADE that too few members support delays all requests for 30 s (protocol section 9), and releases may have
    * changed since the approvals. @throws QuorateError LEVEL_UNKNOWN
    */
   async #requireQuorumFor({ body }: Statement): Promise<void> {
@@ -214,7 +214,7 @@ export class Finisher {
     }
   }
 
-  /** A step that was seen done stays so: below level 6 the cluster forgets it with the next one. */
+  /** A step that was once seen as done stays done: below level 6 the cluster forgets it at the next step. */
   async #look(): Promise<void> {
     const [steps = []] = (await progressOf(this.#parts, [this.#tally.proposal], this.#wait)).steps;
     this.#steps = steps.map((step, index) => (this.#steps[index]?.state === "done" ? DONE : step));
@@ -237,7 +237,7 @@ function joinerOf(view: View, change: Change): Member | undefined {
   return member && { ...member, signKey: change.signKey, boxKey: change.boxKey };
 }
 
-/** For a proposal that is not open. */
+/** The error for a proposal that is not open. */
 export function closed({ state, reason }: ReturnType<typeof stateOf>): QuorateError {
   const what = state === "expired" ? "can no longer be executed" : `is ${state}`;
   const message =

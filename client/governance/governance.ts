@@ -53,9 +53,9 @@ export interface GovernanceOptions extends AdminSessionOptions {
 }
 
 /**
- * A connection with one key, for changes that several administrators approve on their own machines. `connectGovernance` opens it.
+ * A connection that uses one key, for changes that several administrators approve on their own machines. `connectGovernance` opens it.
  *
- * `propose`, `approve` and `reject` need an administrator's key. For the other methods, that of a client that may read every key is
+ * `propose`, `approve` and `reject` need an administrator's key. For the other methods, the key of a client that may read every key is
  * enough. An `id` may be shortened to 4 digits, as long as only one proposal begins with them. Every method can throw NOT_PERMITTED,
  * QUORUM_UNAVAILABLE, ABORTED and CLOSED, and those with an `id` INVALID_ARGUMENT.
  */
@@ -119,7 +119,7 @@ export class Governance implements AsyncDisposable {
   }
 
   /**
-   * Makes a proposal, and approves it. If the threshold is 1, this also finishes it.
+   * Creates a proposal and approves it. If the threshold is 1, this also finishes it.
    * @throws QuorateError INVALID_ARGUMENT, and the errors of `approve`
    * @example
    * ```ts
@@ -152,7 +152,7 @@ export class Governance implements AsyncDisposable {
     });
   }
 
-  /** All proposals that the replicas keep, oldest first. Unlike `get`, it does not warn how they affect each other. */
+  /** Lists all proposals that the replicas keep, oldest first. Unlike `get`, it does not warn about how they affect each other. */
   list(options: CallOptions = {}): Promise<ProposalInfo[]> {
     return this.#call(options, async (wait) => {
       const survey = await Survey.take(this.#parts, wait);
@@ -160,7 +160,7 @@ export class Governance implements AsyncDisposable {
     });
   }
 
-  /** One proposal, with every signed field in `review`. */
+  /** Returns one proposal, with every signed field in `review`. */
   get(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
     return this.#with(id, options, async (survey, tally, wait) => {
       if (isOpen(survey.stateOf(tally))) await survey.look(tally.proposal.steps, wait);
@@ -169,7 +169,7 @@ export class Governance implements AsyncDisposable {
   }
 
   /**
-   * Signs all steps of a proposal. This cannot be taken back, so pass the whole id of a proposal that you have read. The approval that
+   * Signs all steps of a proposal. An approval cannot be withdrawn, so pass the full id of a proposal that you have read. The approval that
    * reaches the threshold also finishes the proposal. If that fails, the approval stays, and the error has the id in `detail.proposal`.
    * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if the review refuses it, or it is void or expired; the errors of `finish`
    */
@@ -186,7 +186,7 @@ export class Governance implements AsyncDisposable {
   }
 
   /**
-   * Tells the others that you are against a proposal. They can still approve it, and so can you.
+   * Records your objection to a proposal. The others can still approve it, and so can you.
    * @throws QuorateError NOT_ADMINISTRATOR; REFUSED if you have approved it, or it is done, void or expired
    */
   reject(id: string, options: CallOptions = {}): Promise<ProposalInfo> {
@@ -204,7 +204,7 @@ export class Governance implements AsyncDisposable {
   }
 
   /**
-   * Executes the steps that are not done yet. Before a replica joins, it waits until that has the state. It is safe to call this again
+   * Executes the steps that are not done yet. Before adding a replica, it waits until that replica has the state. It is safe to call this again
    * after any error, and from several machines at once.
    * @throws QuorateError REFUSED (`detail.reason` is PENDING, VOID, EXPIRED or SUPERSEDED), TIMEOUT (the joining replica is not ready),
    * LEVEL_UNKNOWN (too few replicas run the new release), UNKNOWN_OUTCOME
@@ -213,7 +213,7 @@ export class Governance implements AsyncDisposable {
     return this.#with(id, options, (survey, tally, wait) => this.#finish(survey, tally, { ...options, ...wait }));
   }
 
-  /** The text of a file with the proposal, its ballots and the chain of views, which `kv sign` signs without a connection. */
+  /** Returns the text of a file with the proposal, its ballots and the chain of views, which `kv sign` signs without a connection. */
   export(id: string, options: CallOptions = {}): Promise<string> {
     return this.#with(id, options, async ({ names }, tally) =>
       proposalFileText(proposalFileOf(this.#parts.crypto, tally, { chain: this.#session.chain, names })),
@@ -221,7 +221,7 @@ export class Governance implements AsyncDisposable {
   }
 
   /**
-   * Posts the ballots in the content of such a file, and finishes the proposal if it then has enough approvals.
+   * Posts the ballots from an exported file, and finishes the proposal if it then has enough approvals.
    * @throws QuorateError CONFIG_INVALID, CLUSTER_MISMATCH, REFUSED if the proposal has expired; the errors of `finish`
    */
   import(file: string | Uint8Array, options: ImportOptions = {}): Promise<ProposalInfo> {
@@ -239,7 +239,7 @@ export class Governance implements AsyncDisposable {
     });
   }
 
-  /** What administrators have changed, when, and who signed. */
+  /** Returns the audit log: what administrators changed, when, and who signed. */
   log(options: LogOptions = {}): Promise<ChangeLog> {
     return this.#call(options, async (wait) => {
       const [page, names] = await Promise.all([this.#reads.log({ ...options, ...wait }), this.#reads.names(wait)]);
@@ -253,7 +253,7 @@ export class Governance implements AsyncDisposable {
     return this.#call(options, (wait) => this.#reads.names(wait));
   }
 
-  /** The founding clients and all clients with a grant, in the order of their ids. */
+  /** Lists the founding clients and all clients with a grant, sorted by id. */
   clients(options: CallOptions = {}): Promise<ClientList> {
     return this.#call(options, (wait) => this.#reads.clients(wait));
   }
@@ -282,7 +282,7 @@ export class Governance implements AsyncDisposable {
     return this.close();
   }
 
-  /** The first steps show which keys a joint write must compare. */
+  /** Builds the steps twice: the first pass shows which keys a joint write must compare. */
   async #stepsOf(survey: Survey, change: ProposedChange, wait: WaitOptions): Promise<Step[]> {
     const { crypto } = this.#parts;
     const clients = OF_PARTIES.includes(change.type) ? await this.#reads.clients(wait) : NO_CLIENTS;
@@ -306,7 +306,7 @@ export class Governance implements AsyncDisposable {
     });
   }
 
-  /** Reads the ballots again afterwards, so that of two who approve at the same time, at least one sees both. */
+  /** Reads the ballots again afterwards, so that at least one of two concurrent approvers sees both. */
   async #post(
     id: string,
     ballots: readonly Ballot[],

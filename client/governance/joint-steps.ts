@@ -47,7 +47,7 @@ export function jointStep(change: JointChange, present?: Present | null): Step {
   const operations = operationsOf(change);
   const conditions = change.type === "write" ? (change.if ?? []).map((each) => comparisonOf(scope, each)) : [];
   const pinned = operations.map(rangeOf);
-  // Whoever wrote a key last owns it, so the keys under a new rule must stay as the approvers see them.
+  // A key's last writer owns it, so the keys under a new rule must stay as the approvers see them.
   if (change.type === "rule" && change.kind === "owned" && !present?.rules.includes(latin1(boundOf(change.prefix))))
     pinned.push(rangeOfPrefix(latin1(boundOf(change.prefix))));
   const guarded = guardedBy(conditions);

@@ -1,4 +1,4 @@
-/** An APPLY in words, with the guarantees of describe.ts. The fields `now` are not signed: they show what it replaces. */
+/** Describes an APPLY, with the guarantees of describe.ts. The `now` fields are not signed: they show what it replaces. */
 import { bytesOf, hex, latin1, prefixEnd } from "../../protocol/base/bytes.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";

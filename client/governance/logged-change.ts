@@ -1,4 +1,4 @@
-/** The log of changes in the words that approvers see. */
+/** The audit log of changes, with the descriptions that approvers see. */
 import { hex } from "../../protocol/base/bytes.ts";
 import { describeStatement } from "./describe.ts";
 import type { Description } from "./description.ts";
@@ -14,7 +14,7 @@ export interface LoggedChange {
   readonly description: Description;
   /** Keys in hexadecimal digits, with the names that they have now. */
   readonly signers: readonly { readonly key: string; readonly name: string | null }[];
-  /** Why it changed nothing, or null. */
+  /** Why the statement was refused, or null. */
   readonly refusal: string | null;
 }
 
@@ -22,11 +22,11 @@ export interface LoggedChange {
 export interface ChangeLog {
   /** Newest first. */
   readonly entries: readonly LoggedChange[];
-  /** The option `before` for the next page. Null if this is the last. */
+  /** Pass this as `before` to get the next page. Null on the last page. */
   readonly before: number | null;
   /**
-   * Why the whole log lacks older statements, or null if it has all. `cut`: the record was full. `before-level-6`: lower levels keep no
-   * record. Changes of the view are never missing.
+   * Why older statements are missing from the log, or null if it is complete. `cut`: the record was full. `before-level-6`: lower levels keep no
+   * record. Membership changes are never missing.
    */
   readonly missing: "cut" | "before-level-6" | null;
 }

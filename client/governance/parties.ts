@@ -1,13 +1,13 @@
 /**
- * How many replicas and administrators' keys each party has, as far as names tell (protocol section 11). No program can
- * see that two names belong to one party.
+ * Counts each party's replicas and administrator keys by their names (protocol section 11). Software cannot detect that two names belong to
+ * the same party.
  */
 
 import { hex } from "../../protocol/base/bytes.ts";
 import { partyOf } from "../../protocol/governance/names.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 
-/** What one party holds. */
+/** The number of replicas and administrator keys that one party holds. */
 export interface PartyShare {
   /** Null for all keys without a name. */
   readonly party: string | null;
@@ -17,7 +17,7 @@ export interface PartyShare {
 
 export interface NamedView {
   readonly view: View;
-  /** By signing key or client id, in hexadecimal digits. */
+  /** Names by signing key or client id, in hex. */
   readonly names: ReadonlyMap<string, string>;
 }
 
@@ -39,11 +39,11 @@ export function sharesOf({ view, names }: NamedView): PartyShare[] {
   }));
 }
 
-/** The parties that a change gives too much power, or more of it. What was so before is not the change's doing. */
+/** Warns of parties that a change gives too much power, or even more. Existing concentrations are not reported. */
 export function concentrations(before: NamedView, after: NamedView): string[] {
   const shares = sharesOf(before);
   const { f } = after.view;
-  // If f is 0 all along, every replica is trusted anyway.
+  // If f is 0 already, every replica is trusted anyway.
   const most = (view: View): number => (before.view.f === 0 ? Math.max(1, view.f) : view.f);
   return sharesOf(after).flatMap(({ party, replicas, administrators }) => {
     if (party === null) return [];
@@ -85,7 +85,7 @@ export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
   return unnamed(after).filter((text) => !known.has(text));
 }
 
-/** Whoever carried the file with the keys could have exchanged it. */
+/** The key file could have been swapped in transit. */
 export function newKeys(before: NamedView, after: NamedView): string[] {
   const keys = ({ view }: NamedView): string[] =>
     [...view.members.map(({ signKey }) => signKey), ...view.administrators].map(hex);
@@ -94,7 +94,7 @@ export function newKeys(before: NamedView, after: NamedView): string[] {
   return ["confirm the new keys with their owner, over a channel that the proposer does not control"];
 }
 
-/** f liars should not reach the threshold, and the others should. */
+/** f faulty administrators should not reach the threshold, but the others should. */
 export function weakThreshold({ view: before }: NamedView, { view }: NamedView): string[] {
   const { f, administratorThreshold: threshold } = view;
   const keys = view.administrators.length;

@@ -13,7 +13,7 @@ interface Change {
   readonly after: NamedView;
 }
 
-/** `rest` has the steps that the title does not explain. Null if the proposal is no change of parties. */
+/** `rest` has the steps that the title does not explain. Null if the proposal does not change the parties. */
 export function partyTitle(crypto: Crypto, change: Change): { title: string; rest: Description[] } | null {
   const { before, after } = change;
   const [had, has] = [placesIn(before), placesIn(after)];
@@ -37,7 +37,7 @@ export function partyTitle(crypto: Crypto, change: Change): { title: string; res
   return { title: sizes(before) === sizes(after) ? meaning : `${meaning} (then ${sizes(after)})`, rest };
 }
 
-/** The party of each member and administrator, by all that the view says about it. */
+/** The party of each member and administrator, keyed by all of its fields in the view. */
 type Places = ReadonlyMap<string, string | null>;
 
 function placesIn({ view, names }: NamedView): Places {

@@ -1,5 +1,5 @@
 /**
- * The effects of a change of the view, shown before an administrator signs it. All functions are pure. A change that
+ * The effects of a membership change, shown before an administrator signs it. All functions are pure. A change that
  * the cluster would refuse is refused here with the same code.
  */
 
@@ -19,7 +19,7 @@ import {
   type View,
 } from "../../protocol/ordering/view.ts";
 
-/** A new replica may skip so many ids without a note. */
+/** A new replica may skip this many ids without a note. */
 const IDS_SKIPPED_MAX = 1_000;
 
 export interface Sizes {

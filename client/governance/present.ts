@@ -17,9 +17,9 @@ import type { GovernanceReads } from "./reads.ts";
 export interface Present extends ClientList {
   /** The prefixes that have a rule. */
   readonly rules: readonly string[];
-  /** For each range that a step writes, and for the prefix of each rule that it sets. */
+  /** The current content of each range that a step writes, and of the prefix of each rule that it sets. */
   of(range: KeyRange): PresentPage["ranges"][number] | undefined;
-  /** How many keys a client that a step names has written last. */
+  /** The number of keys last written by a client that a step names. */
   keysOf(client: string): number;
 }
 
@@ -66,7 +66,7 @@ export function idOf({ from, to }: KeyRange): string {
   return JSON.stringify([from, to]);
 }
 
-/** The ids of the ranges that a comparison can protect from being overwritten unseen. */
+/** The ids of the ranges that a comparison can protect from being silently overwritten. */
 export function guardedBy(conditions: readonly Comparison[]): Set<string> {
   const pinning = conditions.filter(
     ({ relation, target }) => TARGETS[target] !== "lease" && ["=", "<"].includes(RELATIONS[relation] ?? ""),

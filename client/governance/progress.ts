@@ -1,6 +1,6 @@
 /**
- * How far a proposal has got (protocol section 11). The cluster keeps no state for proposals, so this follows from what
- * became of each step. All functions are pure.
+ * Computes a proposal's progress (protocol section 11). The cluster keeps no state for proposals, so progress is derived from each step's
+ * outcome. All functions are pure.
  */
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -22,7 +22,7 @@ export const DONE: StepInfo = { state: "done", reason: null };
 export interface Facts {
   readonly chain: ViewChain;
   readonly level: number;
-  /** One for each step. */
+  /** One outcome per step. */
   readonly outcomes: readonly Outcome[];
   /** May be null unless a step `needsRights`. */
   readonly rights: Rights | null;
@@ -52,7 +52,7 @@ export function stepInfosOf({ steps }: Proposal, facts: Facts): StepInfo[] {
   );
 }
 
-/** Gives each invitation the state of the next change of the view. */
+/** Gives each invitation the state of the next membership change. */
 export function withInvitations(steps: readonly Step[], infos: readonly StepInfo[]): StepInfo[] {
   return infos.map((info, index) => {
     if (steps[index]?.type !== "invite") return info;
@@ -65,7 +65,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
   if (step.type === "reconfigure") return viewChangeInfo(step, facts.chain);
   const level = step.type === "upgrade" ? decoded(() => decodeUpgrade(step.body)) : null;
   if (typeof level === "number" && level <= facts.level) return DONE;
-  // So a client that was revoked in the meantime does not stop the removal of its party.
+  // A client that was revoked in the meantime must not block the removal of its party.
   if (facts.rights && needsRights(step, outcome) && isInForce(step, facts.rights)) return DONE;
   switch (outcome.state) {
     case "open":
@@ -102,7 +102,7 @@ function viewChangeInfo({ body }: Step, chain: ViewChain): StepInfo {
   return WAITING;
 }
 
-/** A GRANT or REVOKE that will not be executed counts as done while what it says is in force. */
+/** A GRANT or REVOKE that will not be executed counts as done while its effect is in place. */
 export function needsRights(step: Step, { state }: Outcome): boolean {
   const ofClient = step.type === "grant" || (step.type === "revoke" && !partyRevocationIn(step));
   return ofClient && state !== "open" && state !== "executed";
@@ -145,7 +145,7 @@ export function firstOf({ steps }: Proposal, infos: readonly StepInfo[], state: 
   return at >= 0 ? at : infos.findIndex((info) => info.state === state);
 }
 
-/** Its remaining steps can still be executed. */
+/** Whether the proposal's remaining steps can still be executed. */
 export function isOpen({ state }: Pick<ProposalInfo, "state">): boolean {
   return state === "pending" || state === "approved" || state === "partly-done";
 }

@@ -1,9 +1,9 @@
 /**
- * The file that carries a proposal to a key without a connection, and its ballot back (protocol section 11). It is JSON
+ * The file that carries a proposal to an offline key, and its ballot back (protocol section 11). It is JSON
  * with short lines, so that mail and editors do not damage it.
  *
- * Guarantee: everything in a file that was read is verified from the cluster file alone, except the names. Whoever
- * carries the file can still leave out ballots and the newest views.
+ * Guarantee: everything in a file that was read is verified from the cluster file alone, except the names. Ballots
+ * and the newest views can still be removed in transit.
  */
 import { z } from "zod";
 import { fromHex, hex, sameBytes } from "../../protocol/base/bytes.ts";
@@ -33,12 +33,12 @@ import { administers, Tallies, type Tally } from "./tally.ts";
 /** Enough for the largest proposal with every administrator's approval, in UTF-16. */
 export const PROPOSAL_FILE_BYTES_MAX = 24 * 1024 * 1024;
 const LIMITS = { bytesMax: PROPOSAL_FILE_BYTES_MAX, valuesMax: 400_000 };
-/** Room for those of the members, the administrators and the steps. */
+/** Enough for the names of all members, administrators and steps. */
 const NAMES_MAX = 1_000;
 const LINE = /.{1,64}/g;
 const TYPE = /"type"\s*:\s*"proposal"/;
 
-/** Checked before the items, each of which could add an issue. */
+/** Checks the count before the items, each of which could add a validation issue. */
 const atMost = (count: number): z.ZodType =>
   z
     .unknown()
@@ -65,7 +65,7 @@ export interface ProposalFile {
   /** At most one for each administrator of the newest view. */
   readonly ballots: readonly Ballot[];
   readonly approvers: readonly Uint8Array[];
-  /** By key or client id, in hexadecimal. Nothing proves them. */
+  /** Unverified names, by key or client id in hex. */
   readonly names: ReadonlyMap<string, string>;
 }
 
@@ -103,7 +103,7 @@ export function proposalFileText({ id, chain, ballots, names }: ProposalFile): s
   return `${JSON.stringify(file, null, 1)}\n`;
 }
 
-/** Whether the file claims to be one. It may still be damaged. */
+/** Whether the file claims to be a proposal file. It may still be damaged. */
 export function isProposalFile(bytes: Uint8Array): boolean {
   return TYPE.test(fileText(bytes));
 }

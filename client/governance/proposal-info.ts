@@ -1,23 +1,23 @@
-/** What the SDK says about a proposal, and the options of the calls that act on one. */
+/** The SDK's information about a proposal, and the options of the calls that act on one. */
 import type { CallOptions } from "../base/kv-types.ts";
 import type { Finding, Review } from "./review.ts";
 
 /**
  * - `pending`: it has too few approvals.
- * - `approved`: it has enough, and no step is done. Anybody can finish it.
+ * - `approved`: it has enough, and no step is done. Anyone can finish it.
  * - `partly-done`: some steps are done. The others need `finish`, and more approvals if the administrators have changed.
- * - `done`: all steps are executed, or what they say is in force.
+ * - `done`: all steps are executed, or their effect is already in place.
  * - `void`: a step can never be executed. Others may be done.
- * - `expired`: its time is over. Some steps may be done.
- * - `superseded`: it was approved, and a later change has come since. The cluster does not remember whether it was executed before that.
+ * - `expired`: its validity period has ended. Some steps may be done.
+ * - `superseded`: it was approved, and a later change has been made since. The cluster does not remember whether it was executed before that.
  *   This is usual below level 6, which keeps no record.
  */
 export type ProposalState = "pending" | "approved" | "partly-done" | "done" | "void" | "expired" | "superseded";
 
-/** What became of one step of a proposal. An invitation has the state of the change that it prepares. */
+/** The state of one step of a proposal. An invitation has the state of the change that it prepares. */
 export interface StepInfo {
   readonly state: "waiting" | "done" | "void" | "superseded";
-  /** Why it is void or superseded; otherwise null. */
+  /** Why the step is void or superseded; otherwise null. */
   readonly reason: string | null;
 }
 
@@ -26,35 +26,35 @@ export interface Voter {
   /** The signing key: 64 hexadecimal digits. */
   readonly key: string;
   readonly name: string | null;
-  /** When, in milliseconds since 1970, by the administrator's own word. */
+  /** When the ballot was cast, in milliseconds since 1970, as stated by the administrator. */
   readonly castMs: number;
 }
 
-/** A proposal with its ballots and its state. It can be written as JSON. */
+/** A proposal with its ballots and its state. It is JSON-serializable. */
 export interface ProposalInfo {
-  /** 64 hexadecimal digits. */
+  /** The proposal's id: 64 hexadecimal digits. */
   readonly id: string;
   readonly state: ProposalState;
-  /** Why it is void, expired or superseded, in one line; otherwise null. */
+  /** Why the proposal is void, expired or superseded, in one line; otherwise null. */
   readonly reason: string | null;
-  /** Of the present administrators, oldest first. */
+  /** The approvals of current administrators, oldest first. */
   readonly approvals: readonly Voter[];
-  /** A rejection is advice: it does not prevent anything. */
+  /** Rejections are advisory: they do not block the proposal. */
   readonly rejections: readonly Voter[];
-  /** The present threshold. */
+  /** The number of approvals currently required. */
   readonly needed: number;
-  /** In the order of `review.steps`. */
+  /** The state of each step, in the order of `review.steps`. */
   readonly steps: readonly StepInfo[];
   readonly review: Review;
 }
 
-/** What `finish` does at the moment. */
+/** A progress report from `finish`. */
 export interface FinishProgress {
-  /** The position of the step, from 0. */
+  /** The zero-based index of the step. */
   readonly step: number;
-  /** One line. It is repeated while a replica is waited for. */
+  /** A one-line status. It is repeated while waiting for a replica. */
   readonly text: string;
-  /** More about it, or null. */
+  /** Further detail, or null. */
   readonly detail: string | null;
 }
 
@@ -63,7 +63,7 @@ export interface FinishOptions extends CallOptions {
   /** Milliseconds to wait until a joining replica has the state; 10 minutes by default. */
   readonly waitMs?: number | undefined;
   readonly onProgress?: ((progress: FinishProgress) => void) | undefined;
-  /** @internal Gets the warnings about absent members directly before each change of the view. Throw to send nothing. */
+  /** @internal Receives the warnings about absent members just before each membership change. Throw to cancel the change. */
   readonly beforeViewChange?: ((warnings: readonly Finding[]) => Promise<void>) | undefined;
 }
 
@@ -77,17 +77,17 @@ export interface PostOptions extends FinishOptions {
 export interface ApproveOptions extends PostOptions {
   /** Accepts the `risks` of the review. */
   readonly force?: boolean | undefined;
-  /** Called after the review, and before anything is signed. Throw to sign nothing. */
+  /** Called after the review, and before anything is signed. Throw to cancel. */
   readonly confirm?: ((review: Review) => void | Promise<void>) | undefined;
 }
 
 /** Options of `Governance.propose`. */
 export interface ProposeOptions extends ApproveOptions {
-  /** A text for the approvers, of at most 1,024 bytes. */
+  /** A note for the approvers, of at most 1,024 bytes. */
   readonly note?: string | undefined;
   /** Milliseconds until the proposal expires: 7 days by default, and at most 30 days. */
   readonly validMs?: number | undefined;
-  /** Accepts that programs with an SDK that does not know level 6 cannot follow a join. Only a cluster of `kv init` needs it. */
+  /** Accepts that clients whose SDK does not support level 6 cannot follow a join. Needed only for clusters created by `kv init`. */
   readonly dropOldClients?: boolean | undefined;
 }
 

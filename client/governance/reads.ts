@@ -1,6 +1,6 @@
 /**
- * Reads names, clients, the record and the standing (protocol section 11). Each page comes from a quorum of equal
- * answers, and has the time-out to itself. Pages are read one after the other, so a long list is no snapshot.
+ * Reads names, clients, the record and the standing (protocol section 11). Each page comes from a quorum of matching
+ * answers and has its own timeout. Pages are read sequentially, so a long list is not a snapshot.
  */
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -39,7 +39,7 @@ const LOG_ENTRIES = 100;
 const UNNUMBERED = new Set<Statement["type"]>(["reconfigure", "invite", "list"]);
 
 /**
- * What became of a statement.
+ * The outcome of a statement.
  * - `open`: nothing has used up its number. It may still have expired, or lack signatures.
  * - `executed`, `refused`: it was ordered, with this result.
  * - `overtaken`: it was not executed, and never will be.
@@ -51,23 +51,23 @@ export type Outcome =
 
 export interface Standing {
   readonly level: number;
-  /** The highest number that a statement has used up, or 0. */
+  /** The highest statement number used so far, or 0. */
   readonly highest: number;
-  /** In the order in which they were given. */
+  /** The outcomes, in the order of the given statements. */
   readonly statements: readonly Outcome[];
 }
 
 /** A statement that the cluster has ordered, with its signatures and its result. */
 export interface LogEntry extends RecordEntry {
-  /** For a change of the view, the id of the view that it made. Otherwise null. */
+  /** For a membership change, the id of the resulting view. Otherwise null. */
   readonly view: number | null;
 }
 
 /** Selects a page of the log. */
 export interface LogOptions extends CallOptions {
-  /** By default 100. A page has up to 15 more entries, because it ends with a whole instance. */
+  /** The number of entries; 100 by default. A page may have up to 15 more, because it never splits an instance. */
   readonly limit?: number | undefined;
-  /** Only entries of lower instances. By default the page begins with the newest entry. */
+  /** Return only entries before this instance. By default the page begins with the newest entry. */
   readonly before?: number | undefined;
 }
 
@@ -81,7 +81,7 @@ export interface LogPage {
 export interface GovernanceReadsOptions extends Asking {
   readonly session: Pick<Session, "known" | "submit" | "clusterMs">;
   readonly crypto: Crypto;
-  /** For calls that name none. */
+  /** The default timeout. */
   readonly timeoutMs: number;
 }
 
@@ -93,7 +93,7 @@ export class GovernanceReads {
     this.#options = options;
   }
 
-  /** By signing key or client id, in hexadecimal digits. Empty below level 6. */
+  /** Names by signing key or client id, in hex. Empty below level 6. */
   async names(options: CallOptions = {}): Promise<Map<string, string>> {
     const names = new Map<string, string>();
     for (let after: Uint8Array | null = null; ; ) {
@@ -145,7 +145,7 @@ export class GovernanceReads {
     return { level: newest.level, highest: newest.highest, statements: outcomes };
   }
 
-  /** The record and the changes of the view. @throws QuorateError INVALID_ARGUMENT */
+  /** Reads the record and the membership changes. @throws QuorateError INVALID_ARGUMENT */
   async log(options: LogOptions = {}): Promise<LogPage> {
     const { limit = LOG_ENTRIES, before = Number.MAX_SAFE_INTEGER } = options;
     if (!Number.isSafeInteger(limit) || limit < 1 || !Number.isSafeInteger(before) || before < 0) {

@@ -1,5 +1,5 @@
 /**
- * What an administrator sees before it approves a proposal, and what it must not approve (protocol section 11, "What an
+ * What an administrator sees before approving a proposal, and what must be refused (protocol section 11, "What an
  * approver sees"). The proposer may lie, so everything comes from the signed bytes, and nothing assumes that steps.ts
  * made them.
  */
@@ -45,26 +45,26 @@ import { type PendingProposal, rivalries } from "./rivals.ts";
 export type { Finding } from "./description.ts";
 export type { PendingProposal } from "./rivals.ts";
 
-/** Every signed field of a proposal in words, and what speaks against it. */
+/** A description of every signed field of a proposal, and any reasons not to approve it. */
 export interface Review {
-  /** 64 hexadecimal digits. */
+  /** The proposal's id: 64 hexadecimal digits. */
   readonly id: string;
-  /** When it was made, in microseconds since 1970, by the proposer's word. */
+  /** When the proposal was created, in microseconds since 1970, as stated by the proposer. */
   readonly number: number;
   readonly notAfterMs: number;
   /** The proposer's text, escaped and in quotes; empty if there is none. Nothing checks that it is true. */
   readonly note: string;
   readonly dropsOldClients: boolean;
-  /** One line, from the steps. */
+  /** A one-line summary, derived from the steps. */
   readonly title: string;
   readonly steps: readonly Description[];
   /** The highest level that a step raises the cluster to, or null. */
   readonly raisesLevelTo: number | null;
-  /** What each party holds afterwards. */
+  /** Each party's replicas and administrator keys after the change. */
   readonly parties: readonly PartyShare[];
-  /** Why it cannot be approved. */
+  /** Reasons why the proposal cannot be approved. */
   readonly refusals: readonly Finding[];
-  /** Why it can only be approved with `force`. */
+  /** Reasons why the proposal can only be approved with `force`. */
   readonly risks: readonly Finding[];
   readonly warnings: readonly Finding[];
 }
@@ -74,7 +74,7 @@ export interface ReviewContext extends Omit<DescriptionContext, "later"> {
   readonly nowMs: number;
   /** The level in force; null without a connection. */
   readonly level: number | null;
-  /** The parties founded the cluster together, so no client of an earlier release has used it. */
+  /** True if the parties founded the cluster together, so no client of an earlier release has used it. */
   readonly chartered: boolean;
   /** The proposals that can still be executed. The reviewed one may be among them. */
   readonly pending: readonly PendingProposal[];
@@ -89,7 +89,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const course = new Course(context);
   for (const step of proposal.steps) course.take(step);
   const before = { view: chain.newest, names: context.names };
-  // Anybody can stop after any step, so each view on the way counts.
+  // Execution can stop after any step, so each intermediate view counts.
   const stages = (course.later.length > 0 ? course.later : [course.view]).map((view) => ({
     view,
     names: course.names,
@@ -195,7 +195,7 @@ const PRESENT_UNKNOWN: Finding = {
 const DROPS_OLD_CLIENTS =
   "drops old clients: programs with an SDK that does not support level 6 cannot follow this change; update them first";
 
-/** Follows the steps in their order: the view, the names and the level that each one meets. */
+/** Simulates the steps in order, tracking the view, names and level under which each one runs. */
 class Course implements NamedView {
   readonly #context: ReviewContext;
   /** The views that the steps create. */
@@ -203,7 +203,7 @@ class Course implements NamedView {
   readonly steps: Description[] = [];
   readonly refusals: Finding[] = [];
   readonly names: Map<string, string>;
-  /** The names that steps give. */
+  /** The names that the steps assign. */
   readonly given = new Set<string>();
   view: View;
   level: number | null;
@@ -272,7 +272,7 @@ const KINDS: Partial<Record<StatementType, string>> = {
   move: "move of the leader",
 };
 
-/** The first step that is more than a preparation, and the kinds of the others, so that none can hide behind it. */
+/** Names the first step that is not preparatory, and the kinds of the others, so that no step is hidden. */
 function titleOf({ steps, given: names }: Course, ofParties: ReturnType<typeof partyTitle>): string {
   const upgrades = steps.every(({ type }) => type === "upgrade");
   const main = upgrades ? steps.at(-1) : (steps.find(({ type }) => type !== "invite" && type !== "name") ?? steps[0]);

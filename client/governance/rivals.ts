@@ -11,7 +11,7 @@ export interface PendingProposal {
   /** 64 hexadecimal digits. */
   readonly id: string;
   readonly proposal: Proposal;
-  /** The signing keys of those who approved it. */
+  /** The approvers' signing keys. */
   readonly approvers: readonly Uint8Array[];
 }
 
@@ -60,7 +60,7 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
   });
 }
 
-/** Invitations and changes of the view use up no number. */
+/** Invitations and membership changes do not consume a number. */
 function numbered(crypto: Crypto, proposal: Proposal): { subject: string; number: number }[] {
   return statementsOf(proposal)
     .filter(({ type }) => type !== "invite" && type !== "reconfigure")

@@ -1,7 +1,7 @@
 /**
- * The steps that a change becomes in a proposal (protocol section 11). Their order is: invitation, change of members,
- * rights, names, and last the administrators, because that step can void the signatures on the others. A change of the
- * view expects the result of the one before it.
+ * Turns a change into a proposal's steps (protocol section 11). Their order is: invitation, membership change,
+ * rights, names, and last the administrators, because that step can void the signatures on the others. Each membership change expects the
+ * result of the one before it.
  */
 
 import { type Digest, hex, latin1 } from "../../protocol/base/bytes.ts";
@@ -51,21 +51,23 @@ import type { Present } from "./present.ts";
 export interface KeyName {
   /** The signing key of a member or an administrator, or the id of a client: 64 hexadecimal digits. */
   readonly key: string;
-  /** `party` or `party/label`. The empty name deletes. */
+  /** `party` or `party/label`. An empty string deletes the name. */
   readonly name: string;
 }
 
 /** A party that joins. */
 export interface JoiningParty {
-  /** What `kv party init --join` wrote. Its signatures are verified. */
+  /** The file written by `kv party init --join`. Its signatures are verified. */
   readonly file: PartyFile;
-  /** Its client reads everything, and writes under `NAME/` (`own`, the default) or everywhere (`all`); or has no rights. */
+  /**
+   * The party's client may read everything, and write under `NAME/` (`own`, the default) or everywhere (`all`). `none` grants no rights.
+   */
   readonly clients?: "own" | "all" | "none" | undefined;
 }
 
 /**
- * What a proposal changes. `name` and `moveLeader` need level 6. The `threshold` of a change of parties is by default the new quorum if
- * it was the quorum before, and otherwise stays.
+ * What a proposal changes. `name` and `moveLeader` need level 6. When parties change, `threshold` defaults to the new quorum if it equalled
+ * the old quorum, and is otherwise unchanged.
  */
 export type ProposedChange =
   | JointChange
@@ -106,15 +108,15 @@ export type MembershipChange = Extract<ProposedChange, { readonly type: Change["
 export interface StepContext {
   readonly view: View;
   readonly level: number;
-  /** By signing key or client id, in hexadecimal digits. */
+  /** Names by signing key or client id, in hex. */
   readonly names: ReadonlyMap<string, string>;
-  /** Only changes of parties read it. */
+  /** Used only when parties change. */
   readonly clients: ClientList;
-  /** Only joint writes read it. */
+  /** Used only for joint writes. */
   readonly present?: Present | null | undefined;
 }
 
-/** @throws QuorateError INVALID_ARGUMENT; REFUSED if the cluster would refuse a change of the view */
+/** @throws QuorateError INVALID_ARGUMENT; REFUSED if the cluster would refuse a membership change */
 export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepContext): Step[] {
   const { view, names } = context;
   const alone = (single: MembershipChange): Step[] => new ViewSteps(crypto, view).of(changeOf(single, view));
@@ -198,7 +200,7 @@ function administratorsChange(keys: readonly Uint8Array[], threshold: number): C
   return { type: "administrators", keys: sorted.map(([, key]) => key), threshold };
 }
 
-/** Changes of the view, each of which expects the result of the one before. */
+/** Builds membership changes, each of which expects the result of the previous one. */
 class ViewSteps {
   readonly #crypto: Crypto;
   view: View;
@@ -208,7 +210,7 @@ class ViewSteps {
     this.view = view;
   }
 
-  /** With the invitation of a replica that joins. */
+  /** Includes the invitation if a replica joins. */
   of(change: Change): Step[] {
     const expected = this.view.digest;
     this.view = planOf(this.#crypto, this.view, change).next;
@@ -225,7 +227,7 @@ interface PartyChange {
   readonly threshold: number | undefined;
 }
 
-/** The keys of a party that leaves keep their names, so that the record still tells who signed. */
+/** The keys of a party that leaves keep their names, so that the record still shows who signed. */
 function partySteps(crypto: Crypto, context: StepContext, change: PartyChange): Step[] {
   const { view, names, clients } = context;
   const { leaves } = change;
@@ -272,7 +274,7 @@ function requireParties({ view, names }: StepContext, leaves: string | null, joi
   }
 }
 
-/** f falls first if the remaining replicas are too few for it. */
+/** Lowers f first if too few replicas would remain for it. */
 function memberChanges({ n, f, mode }: View, leaving: readonly ReplicaId[], member: Member | null): Change[] {
   const [first, ...others] = leaving;
   const removed = member ? others : leaving;

@@ -1,4 +1,4 @@
-/** Reads what the cluster knows about proposals, and puts it together for people (protocol section 11). */
+/** Reads what the cluster knows about proposals, and assembles it for display (protocol section 11). */
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Ballot } from "../../protocol/governance/ballot.ts";
@@ -20,11 +20,11 @@ export interface Sources extends AbsenceSources {
   readonly box: Pick<BallotBox, "read">;
   readonly reads: Pick<GovernanceReads, "names" | "clients" | "standing" | "present">;
   readonly tallies: Tallies;
-  /** The parties founded the cluster together. */
+  /** True if the parties founded the cluster together. */
   readonly chartered: boolean;
 }
 
-/** What became of the steps of these proposals. It also brings the session to the current view. */
+/** The state of each step of these proposals. Also advances the session to the current view. */
 export async function progressOf(
   { reads, session }: Sources,
   proposals: readonly Proposal[],
@@ -43,7 +43,7 @@ export async function progressOf(
   return { level, steps };
 }
 
-/** All proposals at one moment. Ballots are counted by the session's newest view. */
+/** A snapshot of all proposals. Ballots are counted by the session's newest view. */
 export class Survey {
   readonly #sources: Sources;
   readonly #ballots: readonly Ballot[];
@@ -52,9 +52,9 @@ export class Survey {
   readonly level: number;
   /** Oldest first. */
   readonly tallies: readonly Tally[];
-  /** For the steps of the last `look`. Null if it failed. */
+  /** The state that the last inspected steps would replace. Null if reading it failed. */
   present: Present | null | undefined;
-  /** For the steps of the last `look`. */
+  /** Warnings about absent members, for the last inspected steps. */
   absence: readonly Finding[] = [];
 
   private constructor(
@@ -78,12 +78,15 @@ export class Survey {
     return new Survey(sources, { names, ballots, tallies, ...(await progressOf(sources, proposals, wait)) });
   }
 
-  /** With every signature verified. @throws QuorateError INVALID_ARGUMENT */
+  /** Finds a proposal and verifies all its signatures. @throws QuorateError INVALID_ARGUMENT */
   find(digits: string): Tally {
     return this.#sources.tallies.find(this.#sources.session.chain.newest, this.#ballots, digits);
   }
 
-  /** Reads what these steps would replace, and which members are running. A client can keep its keys changing, so a review does without if that takes long. */
+  /**
+   * Reads what these steps would replace, and which members are running. A client can keep its keys changing, so a review skips the read if
+   * it takes too long.
+   */
   async look(steps: readonly Step[], wait: WaitOptions, { required = false } = {}): Promise<void> {
     const timeoutMs = required ? wait.timeoutMs : Math.min(wait.timeoutMs, LOOK_MS);
     this.present = await readPresent(this.#sources, { steps, level: this.level }, { ...wait, timeoutMs }).catch(
@@ -102,7 +105,7 @@ export class Survey {
     return this.#steps.get(id) ?? [];
   }
 
-  /** Without `rivals`, a review does not compare a proposal with all others, which takes long in a flood. */
+  /** Without `rivals`, a review does not compare a proposal with all others, which is slow if there are many. */
   reviewContext({ rivals } = { rivals: true }): ReviewContext & { readonly level: number } {
     const { crypto, session, chartered } = this.#sources;
     const pending = (rivals ? this.tallies : [])
@@ -142,7 +145,7 @@ export class Survey {
       rejections: this.#voters(tally.rejections),
       needed: this.#sources.session.chain.newest.administratorThreshold,
       steps,
-      // Findings are advice for an approver, and would only confuse once nobody can approve.
+      // Findings are advice for an approver, and are irrelevant once the proposal is closed.
       review: isOpen(state) ? review : { ...review, refusals: [], risks: [], warnings: [] },
     };
   }

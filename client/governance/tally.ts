@@ -3,7 +3,7 @@
  *
  * Guarantees:
  * 1. Only the administrators of the given view count, each once. An approval outweighs its administrator's rejection.
- * 2. A ballot whose content is not the proposal that its id names counts for nothing.
+ * 2. A ballot whose content is not the proposal that its id names is ignored.
  */
 import { type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
@@ -55,7 +55,7 @@ export class Tallies {
       .sort((a, b) => a.proposal.number - b.proposal.number || (a.id < b.id ? -1 : 1));
   }
 
-  /** For ballots with one id. Every approval in the result signs every step. Null if there is no such approval. */
+  /** Tallies ballots with the same id. Every approval in the result signs every step. Null if there is no such approval. */
   verified(view: View, ballots: readonly Ballot[]): Tally | null {
     return this.#tally(view, ballots, (ballot) => this.isSound(ballot));
   }
@@ -86,7 +86,7 @@ export class Tallies {
     throw new QuorateError("INVALID_ARGUMENT", message, { reason: "NOT_FOUND" });
   }
 
-  /** An approval of the proposal that its id names, with a valid signature on every step. */
+  /** Whether the ballot approves the proposal that its id names, with a valid signature on every step. */
   isSound(ballot: Ballot): boolean {
     const approval = this.#contentOf(ballot);
     if (isRejection(approval)) return false;

@@ -18,7 +18,7 @@ import { equalAnswer } from "./equal-answers.ts";
 const NAMES_MS = 2_000;
 
 /**
- * By signing key, in hexadecimal digits. Null if no quorum confirms them. Nobody is asked unless a quorum has just
+ * Names by signing key, in hex. Null if no quorum confirms them. No replica is asked unless a quorum has just
  * reported that it votes in this view at a level with names, so a cluster that cannot answer causes no wait. The
  * connections of those reports are still open.
  */
@@ -41,7 +41,7 @@ export async function viewNames(
   try {
     const asking = { members: { ask }, session: { known }, clock: systemClock() };
     const names = await equalAnswer(asking, VIEW_NAMES_READ, {}, { timeoutMs });
-    // In crash mode nothing rules out a liar, and a name goes to the terminal.
+    // Crash mode does not protect against false answers, and names are printed to the terminal.
     return new Map(names.flatMap(({ key, name }) => (isName(name) ? [[hex(key), name]] : [])));
   } catch (error) {
     if (error instanceof QuorateError) return null;

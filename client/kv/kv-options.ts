@@ -1,6 +1,6 @@
 /**
- * Warns of misspelt options: `ifrevision` would silently make a write unconditional. It is one warning and no error, so
- * that programs that pass further options keep working.
+ * Warns of misspelt options: `ifrevision` would silently make a write unconditional. It warns once instead of throwing, so
+ * that programs that pass extra options keep working.
  */
 import type {
   CallOptions,
@@ -139,7 +139,7 @@ function warn(call: string, name: string, known: readonly string[]): void {
 
 const letters = (name: string): string => name.toLowerCase().replace(/[^a-z]/g, "");
 
-/** The names differ only in case and punctuation, or in one letter. */
+/** Whether the names differ only in case and punctuation, or in one letter. */
 function resembles(known: string, name: string): boolean {
   const [a, b] = [letters(known), letters(name)];
   if (a === b) return true;

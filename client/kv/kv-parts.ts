@@ -1,4 +1,4 @@
-/** What the methods of `Kv` work with. */
+/** The internals that the methods of `Kv` share. */
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { Codec } from "../base/codecs.ts";
 import type { Consistency } from "../base/kv-types.ts";
@@ -7,7 +7,7 @@ import { Scope } from "../commands/scope.ts";
 import { Leases } from "../leases/leases.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 
-/** All `Kv` objects of one connection share them, except `scope`. */
+/** All `Kv` objects of one connection share these parts, except `scope`. */
 export interface KvParts<T> {
   readonly commands: Commands;
   readonly leases: Leases;

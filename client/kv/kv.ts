@@ -1,4 +1,4 @@
-/** `Kv`: the key-value store for callers (docs/guides/sdk.md). */
+/** `Kv`: the SDK's interface to the key-value store (docs/guides/sdk.md). */
 
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -56,7 +56,7 @@ const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new U
 
 /**
  * A connection to a cluster, with a codec for its values. Reads and writes are linearizable, unless a read asks for
- * `consistency: "local"`. Calls may run concurrently; those of one turn of the event loop share a request, and may be
+ * `consistency: "local"`. Calls may run concurrently; calls in the same turn of the event loop share a request, and may be
  * executed in any order.
  *
  * @example
@@ -74,7 +74,7 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   readonly service: ServiceProxy;
   readonly #parts: KvParts<T>;
 
-  /** Makes a `Kv` on a connection that `connectService` has opened. Most programs use `connect()`. */
+  /** Creates a `Kv` on a connection that `connectService` has opened. Most programs use `connect()`. */
   constructor(service: ServiceProxy, codec: Codec<T>, defaults: KvDefaults);
   /** @internal */
   constructor(parts: KvParts<T>);
@@ -92,8 +92,8 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Returns the same connection for the keys below a prefix, which its methods add and remove. The names of locks and
-   * elections get the prefix too, the ids of leases do not.
+   * Returns the same connection, restricted to the keys under a prefix, which its methods add and strip. Lock and
+   * election names are prefixed too; lease ids are not.
    * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, INVALID_ARGUMENT
    * @example
    * ```ts
@@ -188,8 +188,8 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Deletes all keys with a prefix; an empty prefix stands for all keys. Up to 32,768 keys are deleted at one revision (below level 4:
-   * 10,000). If there are more keys, they are deleted in several steps, and other clients can see the states in between.
+   * Deletes all keys with a prefix; an empty prefix matches all keys. Up to 32,768 keys are deleted at one revision (below level 4:
+   * 10,000). If there are more keys, they are deleted in several steps, and other clients can see the intermediate states.
    * @throws the errors of `put`, except CONFLICT. After an error some of the keys may be deleted, and it is safe to call this method again.
    * @example
    * ```ts
@@ -227,9 +227,9 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Writes what `change` makes of the value, or of null if the key is absent. If another client wrote the key
-   * meanwhile, it starts again, until it succeeds or `timeoutMs` is over. So `change` may run several times. If it
-   * throws, nothing is written. The write detaches the key from its lease.
+   * Atomic read-modify-write: calls `change` with the current value (null if the key is absent) and writes the result. If another client
+   * wrote the key in between, it retries until it succeeds or `timeoutMs` expires, so `change` may run several times. If `change` throws,
+   * nothing is written. The write detaches the key from its lease.
    * @throws the errors of `get` and `cas`. After an `UnknownOutcomeError` the change may have been written.
    * @example
    * ```ts
@@ -261,7 +261,7 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Reads a range in key order, page by page, at `revision` or at that of the first page. Below level 2 only each page
+   * Reads a range in key order, page by page, at `revision` or at the first page's revision. Below level 2 only each page
    * is atomic, and writes during the iteration may or may not appear.
    * @throws the errors of `page`, during the iteration.
    * @example
@@ -292,7 +292,7 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Reads all versions of a key that the store still keeps, the newest first. A deletion is a version, too.
+   * Reads all versions of a key that the store still keeps, newest first. A deletion is a version, too.
    * @throws QuorateError LEVEL_TOO_LOW, and the errors of `get`, during the iteration
    * @example
    * ```ts
@@ -330,11 +330,11 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Creates a lease. The SDK renews the lease until you release it, or until the lease is lost. When the lease ends, the cluster deletes
-   * the keys that were put with `{ lease }`. If this process ends without a release, the lease ends `seconds` later. A lying leader can end
-   * a lease 10 seconds too early. If the lease has less than 16 seconds, this can happen before the SDK renews it.
+   * Creates a lease with a TTL of `seconds`. The SDK renews it until it is released or lost. When the lease ends, the cluster deletes
+   * the keys that were put with `{ lease }`. If this process exits without releasing it, the lease expires after its TTL. A malicious leader
+   * can end a lease 10 seconds early. With a TTL below 16 seconds, this can happen before the SDK renews it.
    * @throws QuorateError INVALID_ARGUMENT, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT. After an `UnknownOutcomeError` the
-   *   lease may exist; it then ends by itself.
+   *   lease may exist; it then expires.
    * @example
    * ```ts
    * await using lease = await kv.lease(60);
@@ -347,7 +347,8 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Lists the leases of all clients, which needs all rights. With rules or quotas, these and main clients see their own party's.
+   * Lists the leases of all clients, which needs all rights. With rules or quotas, it lists only the caller's party's leases, and main
+   * clients may call it too.
    * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `page`, during the iteration
    * @example
    * ```ts
@@ -360,8 +361,8 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Renews a lease once, also one of another process, and returns its duration in seconds. The leases of `lease()` do
-   * not need this.
+   * Renews a lease once, even one that another process created, and returns its TTL in seconds. Leases from `lease()` are renewed
+   * automatically.
    * @throws QuorateError LEASE_NOT_FOUND, NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `page`
    * @example
    * ```ts
@@ -387,9 +388,9 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Waits until this client has the lock. Clients get the lock in the order in which they asked for it. Each client that has the lock or
-   * waits for the lock has a key below `name/`, so do not delete keys there. To take the lock away from a client, revoke its lease.
-   * The call also waits through an outage, and tells `onQuorum`. With the option `lease` it waits only as long as that lease is not lost.
+   * Waits until this client holds the lock. Clients acquire it in the order in which they asked. Each holder and waiter has a key under
+   * `name/`, so do not delete keys there. To take the lock away from a client, revoke its lease. The call keeps waiting during an outage,
+   * and calls `onQuorum`. With the `lease` option, it stops waiting if that lease is lost.
    * @throws QuorateError ABORTED, CLOSED, LEASE_NOT_FOUND (the lease was lost or revoked), NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH,
    *   KEY_EMPTY, KEY_TOO_LARGE, LEVEL_TOO_LOW
    * @example
@@ -404,7 +405,7 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Takes the lock if no other client has it or waits for it. Otherwise returns null.
+   * Acquires the lock if no other client holds it or waits for it. Otherwise returns null.
    * @throws the errors of `lock` and `put`
    * @example
    * ```ts
@@ -418,8 +419,8 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Waits until this client is elected. Candidates are elected in the order of their calls. `leader` shows others the
-   * `value` of the elected one.
+   * Waits until this client is elected. Candidates are elected in the order of their calls. Other clients read the winner's
+   * `value` with `leader`.
    * @throws the errors of `lock`
    * @example
    * ```ts
@@ -434,8 +435,8 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Returns the entry of the leader of an election, or null if there is none. The `createRevision` of this entry is the leader's fencing
-   * number (see `Lock.fencingNumber`).
+   * Returns the entry of an election's leader, or null if there is none. The `createRevision` of this entry is the leader's fencing
+   * token (see `Lock.fencingNumber`).
    * @throws the errors of `page`, and LEVEL_TOO_LOW
    * @example
    * ```ts
@@ -466,7 +467,7 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
 
   /**
    * Raises the revision of the store to at least `revision`, and deletes the history before it at once. A watch that continues from an
-   * earlier revision, for example one of the system that this cluster replaces, then ends with COMPACTED. It needs all rights and level 6.
+   * earlier revision, for example one from the system that this cluster replaces, then fails with COMPACTED. It needs all rights and level 6.
    * @returns the oldest revision that can be read
    * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
    * @example
@@ -510,12 +511,12 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Returns every change of a key, a prefix or a range exactly once, in the order of the revisions. A quorum proves each change, and a read
-   * that begins after you receive a change sees that change. The watch continues by itself after a lost connection, a change of the leader
-   * or a change of the members. It ends when your loop ends. `signal`, `return()`, `throw()` and `await using` also end it while it waits.
-   * Without a quorum it waits, and tells `onQuorum`. A slow loop needs little memory, because the client asks for the next changes when the
+   * Returns every change of a key, a prefix or a range exactly once, in revision order. A quorum proves each change, and a read
+   * that begins after you receive a change sees that change. The watch resumes automatically after a lost connection, a leader change
+   * or a membership change. It ends when your loop ends. `signal`, `return()`, `throw()` and `await using` also end it while it waits.
+   * Without a quorum it waits, and calls `onQuorum`. A slow loop needs little memory, because the client asks for the next changes when the
    * loop needs them. This works as long as the cluster keeps these changes in its history. The cluster must be at level 2.
-   * @throws QuorateError during the iteration: COMPACTED (the cluster does not keep the next changes any more), NOT_PERMITTED, REFUSED,
+   * @throws QuorateError during the iteration: COMPACTED (the next changes are no longer in the history), NOT_PERMITTED, REFUSED,
    *   CLUSTER_MISMATCH (the cluster was replaced), LEVEL_TOO_LOW, BUSY (1,024 watches on one connection), ABORTED, CLOSED, and at the
    *   beginning the errors of `page`
    * @example
@@ -537,7 +538,7 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Reads a key, a range or their changes, and has a quorum sign the result. Anybody can check its `text` with `verifyReceipt`.
+   * Reads a key, a range or their changes, and has a quorum sign the result. Anyone can check its `text` with `verifyReceipt`.
    * @throws QuorateError NOTE_TOO_LARGE, NOT_PERMITTED, REFUSED (as in crash mode), LEVEL_TOO_LOW (below 6), and the errors of `page`
    * @example
    * ```ts
@@ -550,9 +551,9 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Finds out whether a write was executed, and cancels it for good if it was not. Every answer except "unknown" is
+   * Finds out whether a write was executed, and cancels it permanently if it was not. Every answer except "unknown" is
    * final.
-   * @throws QuorateError TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED: ask again
+   * @throws QuorateError TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED: retry
    * @example
    * ```ts
    * try {
@@ -572,7 +573,7 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Returns the cluster's level, which fixes the rules of execution (docs/operating/upgrading.md). A cluster that
+   * Returns the cluster's level, which determines the rules of execution (docs/operating/upgrading.md). A cluster that
    * the first release created is at level 0 until `kv view upgrade`. A call that needs a higher level rejects with
    * LEVEL_TOO_LOW.
    * @throws the errors of `page`

@@ -23,7 +23,7 @@ export interface Comparable {
   modRevision(relation: Relation, revision: bigint): Condition<never>;
   /** Compares how often the key was written since it was created. */
   version(relation: Relation, version: bigint): Condition<never>;
-  /** Compares the lease of the key. Null stands for no lease. */
+  /** Compares the key's lease. Null means no lease. */
   lease(relation: "=" | "!=", lease: Lease | LeaseId | null): Condition<never>;
   /** This condition is true if the key exists, or if the range has a key. */
   exists(): Condition<never>;
@@ -62,9 +62,9 @@ export function compare(of: Key | Bounds): Comparable {
 
 /** The functions that create the operations of a transaction. To create a nested transaction, use `kv.txn()` instead. */
 export interface Operations {
-  /** Writes a key. Without `lease`, the key is detached from the lease that it had. The result is `Written`. */
+  /** Writes a key. Without `lease`, the key is detached from its lease. The result is `Written`. */
   put<T>(key: Key, value: T, options?: { readonly lease?: Lease | LeaseId | undefined }): PutOperation<T>;
-  /** Reads a key as earlier operations have left it, or at `revision`. The result is an `Entry`, or null. */
+  /** Reads a key with the changes of earlier operations, or at `revision`. The result is an `Entry`, or null. */
   get(key: Key, options?: { readonly revision?: bigint | undefined }): GetOperation;
   /** Deletes a key. The result is `Deleted`. */
   delete(key: Key): DeleteOperation;

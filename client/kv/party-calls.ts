@@ -73,7 +73,7 @@ export abstract class PartyCalls {
 
   /**
    * Deletes the offer of a key. The key's owner and both parties of the offer may do this. An offer counts towards its writer's quota
-   * until it is deleted, also after it was accepted.
+   * until it is deleted, even after it was accepted.
    * @throws QuorateError NOT_PERMITTED, and the errors of `Kv.delete`
    * @example
    * ```ts
@@ -88,7 +88,7 @@ export abstract class PartyCalls {
 
   /**
    * Adds a client to this client's party, without administrators. Only a main client may do this. Adding the same key again replaces
-   * its name and rights. The new client shares this one's quota and its turn in the queues, and loses a right when this one does.
+   * its name and rights. The new client shares this client's quota and request scheduling, and loses any right that this client loses.
    * @throws QuorateError NOT_PERMITTED, INVALID_ARGUMENT, REFUSED (the key is in use, or the party has too many clients), LEVEL_TOO_LOW,
    *   KEY_FILE_UNREADABLE, and the errors of `Kv.put`
    * @example
@@ -114,8 +114,8 @@ export abstract class PartyCalls {
   }
 
   /**
-   * Revokes a client named `PARTY/LABEL` of this client's party, or this client itself, for good: the key can never get rights again.
-   * Only a main client may do this. The revoked client's keys, and its leases that hold keys, stay.
+   * Revokes a client named `PARTY/LABEL` of this client's party, or this client itself, permanently: the key can never get rights again.
+   * Only a main client may do this. The revoked client's keys, and its leases that hold keys, remain.
    * @throws QuorateError NOT_PERMITTED, INVALID_ARGUMENT, LEVEL_TOO_LOW, and the errors of `Kv.put`
    * @example
    * ```ts

@@ -9,19 +9,19 @@ export type { RuleKind };
 export interface Rule {
   readonly prefix: Uint8Array;
   readonly kind: RuleKind;
-  /** Every party's main client may read and write the prefix without a grant. */
+  /** If true, every party's main client may read and write the prefix without a grant. */
   readonly shared: boolean;
 }
 
-/** What a party holds in the store. */
+/** A party's storage usage. */
 export interface PartyUsage {
-  /** Null for all clients without a party together. */
+  /** The party's name. Null for the total of all clients without a party. */
   readonly party: string | null;
-  /** Null means unlimited. */
+  /** The quota in bytes. Null means unlimited. */
   readonly quotaBytes: number | null;
-  /** What counts towards the quota: the values, 8 bytes for each byte of a key, and 2 KiB for each key and lease. */
+  /** The bytes that count towards the quota: the values, 8 bytes for each byte of a key, and 2 KiB for each key and lease. */
   readonly usedBytes: number;
-  /** The keys whose newest version the party wrote. */
+  /** The number of keys whose newest version the party wrote. */
   readonly keys: number;
   readonly valueBytes: number;
   readonly leases: number;
@@ -32,17 +32,17 @@ export interface PartyUsage {
 
 /** The rules and quotas in force. */
 export interface RuleList {
-  /** Sorted by prefix. */
+  /** The rules, sorted by prefix. */
   readonly rules: readonly Rule[];
   /** The party `*` stands for the default quota. */
   readonly quotas: readonly { readonly party: string; readonly bytes: number }[];
-  /** Of each party, and last of the clients without one. */
+  /** The usage of each party, followed by that of the clients without a party. */
   readonly usage: readonly PartyUsage[];
 }
 
 /** A client of the same party. */
 export interface PartyClient {
-  /** 64 hexadecimal digits. */
+  /** The client's id: 64 hexadecimal digits. */
   readonly id: string;
   readonly name: string;
   /** The id of the main client that added it; null if administrators granted its rights. */
@@ -53,21 +53,21 @@ export interface PartyClient {
 
 /** What the cluster knows about the calling client. */
 export interface Whoami {
-  /** 64 hexadecimal digits. */
+  /** The client's id: 64 hexadecimal digits. */
   readonly id: string;
   readonly name: string | null;
-  /** The part of the name before the slash, if an administrator has that party. */
+  /** The part of the name before the slash, if an administrator belongs to that party. */
   readonly party: string | null;
   /** A *main client* has exactly its party's name, and may add and revoke the party's clients. */
   readonly isMain: boolean;
   /** The id of the main client that added this one, or null. */
   readonly parent: string | null;
-  /** The prefixes that the client may read and write now, including shared ones. An empty prefix stands for all keys. */
+  /** The prefixes that the client may read and write now, including shared ones. An empty prefix matches all keys. */
   readonly read: readonly Uint8Array[];
   readonly write: readonly Uint8Array[];
   /** When the rights expire, in milliseconds since 1970. Null means never. */
   readonly expiresMs: number | null;
-  /** Of the client's party. */
+  /** The usage of the client's party. */
   readonly usage: PartyUsage;
   /** The rules for keys that the client may read or write. */
   readonly rules: readonly Rule[];
@@ -85,7 +85,7 @@ export interface AddClientOptions extends WriteOptions {
   readonly identity: Identity | string;
   /** `PARTY/LABEL`, with the party of the calling client. */
   readonly name: string;
-  /** Whole prefixes, also in a namespace. The calling client must have these rights itself. By default none. */
+  /** The prefixes to grant; a namespace's prefix is not added. The calling client must have these rights itself. None by default. */
   readonly read?: readonly Key[] | undefined;
   readonly write?: readonly Key[] | undefined;
   /** When the rights expire, in milliseconds since 1970 in the cluster's time. By default never. */

@@ -33,7 +33,7 @@ import type { Condition, NestedTxn, Operation, TxnResult } from "../commands/txn
 import { checkCall } from "./kv-options.ts";
 
 /**
- * A transaction: conditions, operations for the case that all are true, and operations for the other case. It is
+ * A transaction: conditions, operations to run if all are true, and operations to run otherwise. It is
  * immutable: each method returns a new one. It can itself be an operation of `do` and `else`.
  */
 export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly Operation<T>[] = []> {
@@ -68,7 +68,7 @@ export class Txn<T, S extends readonly Operation<T>[] = [], F extends readonly O
   }
 
   /**
-   * Adds operations for the case that all conditions are true. They run in order, and a read sees the changes before
+   * Adds operations that are executed if all conditions are true. They run in order, and a read sees the changes before
    * it.
    * @example
    * ```ts
@@ -137,7 +137,7 @@ function changes<T>({ success, failure }: NestedTxn<T>): boolean {
   });
 }
 
-/** Replicas do not take a transaction above the limits as a command. @throws QuorateError TXN_TOO_LARGE */
+/** Replicas treat a transaction above the limits as malformed. @throws QuorateError TXN_TOO_LARGE */
 function requireSize<T>(txn: NestedTxn<T>): void {
   const { parts, depth, longest } = sizeOf(txn);
   if (parts <= TXN_PARTS_MAX && longest <= TXN_LIST_MAX && depth <= TXN_DEPTH_MAX) return;

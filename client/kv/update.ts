@@ -1,4 +1,4 @@
-/** `Kv.update`: optimistic read, change and write, with exponential backoff. */
+/** `Kv.update`: optimistic read-modify-write, with exponential backoff. */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { pause } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
@@ -40,7 +40,7 @@ export async function update<T>(
     const value = await change(entry === null ? null : entry.value);
     const { swapped, revision } = await kv.cas(key, { ...call, expect: entry?.modRevision ?? "absent", value });
     if (swapped) return { value, revision };
-    // Jitter keeps the clients that lost together from trying again together.
+    // Jitter keeps conflicting clients from retrying at the same time.
     const tryMs = clock.monotonicMs() - begunAt;
     const pauseMs = clock.random() * tryMs * Math.min(PAUSE_TRIES_MAX, 2 ** (lost + 1));
     await pause(clock, Math.min(pauseMs, endsAt - clock.monotonicMs()), signal);

@@ -1,6 +1,6 @@
 /**
- * Asks for leases (docs/internals/store.md, "Ids of leases"). Below level 6, replicas count ids from 1, so others can
- * guess them and a restored cluster repeats them. The client gives such a lease back, and chooses random ids itself.
+ * Requests leases (docs/internals/store.md, "Ids of leases"). Below level 6, replicas count ids from 1, so others can
+ * guess them and a restored cluster repeats them. The client revokes such a lease, and chooses random ids itself.
  */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { isCounted, randomReservedId } from "../../protocol/store/lease-ids.ts";
@@ -17,7 +17,7 @@ export class LeaseGranting {
     this.#random = random;
   }
 
-  /** The cluster was below level 6 at the last grant. */
+  /** Whether the cluster was below level 6 at the last grant. */
   get choosesIds(): boolean {
     return this.#choosesIds;
   }

@@ -1,7 +1,7 @@
 /**
  * Renews a group of leases with one command. A lease's signal aborts before the cluster can end it: the client counts
- * from the sending of the last successful renewal, and leaves the last part of the duration unused. The signal can be
- * late only if the client's clock runs much slower than the cluster's, or if a lying leader ends a short lease early
+ * from the sending of the last successful renewal, and leaves the last part of the TTL unused. The signal can be
+ * late only if the client's clock runs much slower than the cluster's, or if a malicious leader ends a short lease early
  * (see `Kv.lease`).
  *
  * Groups are renewed at different times, so that a program's leases do not all end at the same moment.
@@ -16,21 +16,18 @@ import type { Scheduled } from "../base/ports.ts";
 import { refusal } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 
-/** Four replicas on two cores need about 0.2 s to end so many leases. */
+/** Four replicas on two cores need about 0.2 s to end this many leases. */
 export const GROUP_LEASES_MAX = 5_000;
-/** Within the shortest duration in the group. */
+/** The number of renewals within the group's shortest TTL. */
 const RENEWALS = 3;
-/** Its multiples modulo 1 are spread evenly, for any number of groups. */
+/** Staggers the groups: its multiples modulo 1 are spread evenly, for any number of groups. */
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
 /** After a failed renewal, the pause is this many times shorter. */
 const SOONER = 4;
-/**
- * A lease counts as lost so long before its end, or with a third of its duration left if that is less. This allows for
- * a slow clock.
- */
+/** A lease counts as lost this long before it expires, or with a third of its TTL left if that is less. This allows for a slow clock. */
 const UNUSED_SECONDS = 10;
 
-/** With each renewal, so many exposed leases have their owners checked, in turn. */
+/** Each renewal checks the owners of this many exposed leases, round-robin. */
 const OWNERS_CHECKED_MAX = 64;
 
 /** How long after sending a renewal the client can rely on the lease. */
@@ -46,7 +43,7 @@ export function renewalMsMaxOf(seconds: number): number {
 export class LeaseGroup {
   readonly #commands: Commands;
   readonly #leases = new Map<LeaseId, KeptLease>();
-  /** The first renewal comes after this part of the usual time. */
+  /** The first renewal comes after this fraction of the usual interval. */
   readonly #firstPeriod: number;
   #renewAt = Number.POSITIVE_INFINITY;
   #ownersChecked = 0;
@@ -64,7 +61,7 @@ export class LeaseGroup {
     return this.#leases.size >= GROUP_LEASES_MAX;
   }
 
-  /** `sentAt` is when its grant was sent. */
+  /** `sentAt` is when the lease's grant request was sent. */
   add(lease: KeptLease, sentAt: number): void {
     const part = this.#leases.size === 0 ? this.#firstPeriod : 1;
     this.#leases.set(lease.id, lease);
@@ -191,7 +188,7 @@ function shortestPeriodMs(leases: readonly KeptLease[]): number {
   return leases.reduce((shortest, lease) => Math.min(shortest, periodMsOf(lease)), Number.POSITIVE_INFINITY);
 }
 
-/** The seconds of each lease; 0 if it is over. */
+/** The TTL of each lease in seconds; 0 if it has ended. */
 export function keptOf(result: StoreResult): number[] {
   if (result.type !== "leasesKept") throw refusal(result);
   return result.seconds;

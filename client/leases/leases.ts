@@ -45,7 +45,7 @@ export class Leases {
     return this.#keep(hex(granted.id), granted.seconds, sentAt);
   }
 
-  /** Renews a lease from now on. Its time has begun after `sentAt`. */
+  /** Starts renewing a lease, whose TTL began after `sentAt`. */
   #keep(id: LeaseId, seconds: number, sentAt: number): Lease {
     const safeUntil = sentAt + safeMsOf(seconds);
     const kept = { id, seconds, safeUntil, exposed: this.#granting.choosesIds, over: new AbortController() };
@@ -55,7 +55,7 @@ export class Leases {
     return lease;
   }
 
-  /** Waits for the cluster, and takes up a lease that was given up for lack of renewals. Returns null if it has ended. */
+  /** Waits for the cluster, and resumes a lease that was abandoned after failed renewals. Returns null if it has ended. */
   async resume(lease: Lease, signal: AbortSignal): Promise<Lease | null> {
     const { clock } = this.#commands;
     for (;;) {
@@ -63,7 +63,7 @@ export class Leases {
       const command = () => ({ type: "keepLeases" as const, ids: [leaseIdOf(lease)] });
       const [seconds] = await this.#commands.repeat({ signal, timeoutMs: Number.POSITIVE_INFINITY }, command, keptOf);
       if (!seconds) return null;
-      // A renewal that has waited long proves too little.
+      // A slow renewal leaves too little guaranteed time, so it is repeated.
       if (clock.monotonicMs() < sentAt + safeMsOf(seconds) / 2) return this.#keep(lease.id, seconds, sentAt);
     }
   }
@@ -73,7 +73,7 @@ export class Leases {
     for (const group of this.#groups) group.end(id, reason);
   }
 
-  /** Renews any lease of this client once. Returns its duration in seconds. @throws QuorateError LEASE_NOT_FOUND */
+  /** Renews any lease of this client once. Returns its TTL in seconds. @throws QuorateError LEASE_NOT_FOUND */
   async renew(lease: LeaseId | Lease, options: CallOptions): Promise<number> {
     const command = () => ({ type: "keepLeases" as const, ids: [leaseIdOf(lease)] });
     const [seconds] = await this.#commands.repeat(options, command, keptOf);

@@ -1,7 +1,7 @@
 /**
  * Locks and elections (docs/internals/store.md, "Locks and elections"). Each contender puts a key with a lease below
  * `name/`. The keys form a queue by createRevision: the first has the lock, and each other one waits until the key
- * before it is deleted. The createRevision is also the fencing number.
+ * before it is deleted. The createRevision is also the fencing token.
  *
  * Safety does not depend on time: a suspended client may believe that it still has the lock, so every write that needs
  * it must check `held`.
@@ -16,20 +16,20 @@ export interface LockOptions {
   /** Stops waiting for the lock, for example `AbortSignal.timeout(5_000)`. */
   readonly signal?: AbortSignal | undefined;
   /**
-   * When this lease ends, the lock is lost. By default the lock gets its own lease of 30 seconds, which is released
+   * When this lease ends, the lock is lost. By default the lock gets its own lease with a 30-second TTL, which is released
    * with it.
    */
   readonly lease?: Lease | undefined;
-  /** Learns that the quorum is lost while the call waits, and that it is back. If this function throws, the call rejects with the error. */
+  /** Called when the quorum is lost while the call waits, and when it returns. If this function throws, the call rejects with the error. */
   readonly onQuorum?: QuorumListener | undefined;
 }
 
-/** A place in the queue of a lock. */
+/** A contender's entry in a lock's queue. */
 export interface Place {
-  /** With the prefix of a namespace. */
+  /** The full key, including any namespace prefix. */
   readonly key: Uint8Array;
   readonly lease: Lease;
-  /** The lease serves only this place. */
+  /** True if the lease was created for this entry alone. */
   readonly ownLease: boolean;
 }
 
@@ -46,16 +46,13 @@ export type Holding = ConstructorParameters<typeof Lock>;
  * ```
  */
 export class Lock implements AsyncDisposable {
-  /**
-   * Each new holder gets a higher number. Systems outside the store should refuse a number below the highest that they
-   * have seen.
-   */
+  /** The fencing token: each new holder gets a higher one. External systems should reject a token below the highest they have seen. */
   readonly fencingNumber: bigint;
   /** This condition is true as long as this client has the lock. Use it in every transaction that needs the lock. */
   readonly held: Condition<never>;
   /**
    * Aborts within a second when the lock is taken away. Without a quorum it aborts before the lease can end; see `Lease.signal`. It also
-   * aborts if this client loses its rights or the cluster is replaced. Its `reason` is a `QuorateError` that says which it was.
+   * aborts if this client loses its rights or the cluster is replaced. Its `reason` is a `QuorateError` that names the cause.
    */
   readonly signal: AbortSignal;
   readonly #lease: Lease;
@@ -81,8 +78,8 @@ export class Lock implements AsyncDisposable {
   }
 
   /**
-   * Gives the lock to the next client that waits for it.
-   * @throws the errors of `Kv.delete`. Then the SDK continues to try, until the lock is free or its lease ends.
+   * Releases the lock, so that the next waiter acquires it.
+   * @throws the errors of `Kv.delete`. The SDK then keeps retrying until the lock is free or its lease ends.
    * @example
    * ```ts
    * await lock.release();

@@ -21,13 +21,13 @@ import { type Place as HeldPlace, type Holding, Lock, type LockOptions } from ".
 import { Queue, readQueue, WHOLE } from "./queue.ts";
 import { waitUntilDeleted } from "./wait-until-deleted.ts";
 
-/** The default lease. If the holder crashes, others wait this long. */
+/** The default TTL. If the holder crashes, others wait this long. */
 const LOCK_SECONDS = 30;
 /** A lock that is released within this time needs no watch. */
 const UNWATCHED_MS = 200;
 /** How long `close` waits until the keys of waiters are deleted. */
 const CLOSE_MS_MAX = 3_000;
-/** Right after an outage, a lease may be about to count as lost. A lock is not given out with less time than this. */
+/** Right after an outage, a lease may be about to count as lost. A lock is not returned with less time left. */
 const TRUSTED_MS_MIN = 5_000;
 const LEAVE_AGAIN_MS = 1_000;
 const FOR_EVER = Number.POSITIVE_INFINITY;
@@ -42,7 +42,7 @@ interface Wish extends LockOptions {
   /** The complete name of the lock in the store, with its slash. */
   readonly prefix: Uint8Array;
   readonly value: Uint8Array;
-  /** False for a caller that gives up if somebody is ahead. Its calls have the usual time-out. */
+  /** False for a caller that gives up if another client is ahead. Its calls have the usual timeout. */
   readonly waits: boolean;
 }
 
@@ -61,7 +61,7 @@ const placesOf = new WeakMap<Lease, number>();
 
 const connections = new WeakMap<Leases, Locks>();
 
-/** All `Kv` objects of one connection get the same object. */
+/** Returns the same object for all `Kv` objects of one connection. */
 export function locksOf({ commands, leases }: LockParts<unknown>): Locks {
   const locks = connections.get(leases) ?? new Locks(commands, leases);
   connections.set(leases, locks);
@@ -113,7 +113,7 @@ class Locks {
   readonly #leases: Leases;
   readonly #queues = new Map<string, { readonly queue: Queue; users: number }>();
   readonly #closing = new AbortController();
-  /** The waits, and the deletions of keys that nobody waits for. */
+  /** The pending waits, and the background deletions of keys. */
   readonly #unfinished = new Set<Promise<unknown>>();
 
   constructor(commands: Commands, leases: Leases) {
@@ -121,7 +121,7 @@ class Locks {
     this.#leases = leases;
   }
 
-  /** Returns null if the caller does not wait and somebody is ahead. @throws the errors of `Kv.lock` */
+  /** Returns null if the caller does not wait and another client is ahead. @throws the errors of `Kv.lock` */
   async take(wish: Wish): Promise<Holding | null> {
     const stop = new AbortController();
     const ends = [
@@ -161,7 +161,7 @@ class Locks {
 
   async #take(wish: Wish, stop: AbortSignal): Promise<Holding | null> {
     const { prefix, waits } = wish;
-    // Otherwise the key of one client that only tries could make the lock seem taken to another.
+    // Read first: otherwise the key of a failed `tryLock` could make the lock seem taken to another client.
     const read = { signal: stop, consistency: "linearizable" } as const;
     if (!waits && (await readQueue(this.#commands, prefix, read)).length > 0) return null;
     for (;;) {
@@ -207,7 +207,7 @@ class Locks {
     }
   }
 
-  /** Ends the lease that this request has granted, if it has. */
+  /** Revokes the lease that this request granted, if any. */
   async #giveBack(requestId: RequestId): Promise<void> {
     const outcome = await this.#commands.service.outcome(requestId, { timeoutMs: FOR_EVER });
     const result = outcome.type === "replied" ? readResult(outcome.bytes) : null;
@@ -230,8 +230,8 @@ class Locks {
   }
 
   /**
-   * Like `#turn`, but also waits through an outage in which the lease could not be renewed. The cluster's clock stands still while the
-   * cluster does, so the lease and the place often still exist afterwards. Returns "expired" if they do not.
+   * Like `#turn`, but also waits through an outage in which the lease could not be renewed. The lease clock stops during an
+   * outage, so the lease and the queue entry often still exist afterwards. Returns "expired" if they do not.
    */
   async #outlast(place: Place, queue: Queue, wish: Wish, stop: AbortSignal): Promise<number | "taken" | "expired"> {
     for (;;) {
@@ -311,7 +311,7 @@ class Locks {
     return [place, BigInt(createRevision), release, lost.signal];
   }
 
-  /** @throws QuorateError if the key could not be deleted; the client then continues to try */
+  /** @throws QuorateError if the key could not be deleted; the client then keeps retrying */
   async #release(place: Place): Promise<void> {
     if (!place.ownLease && place.lease.signal.aborted) return this.#leaveLater(place);
     try {
@@ -322,7 +322,7 @@ class Locks {
     }
   }
 
-  /** Tries without a time-out. Otherwise the key could stay as long as the program renews the lease, and all other clients would wait. */
+  /** Retries without a timeout. Otherwise the key could stay as long as the program renews the lease, and all other clients would wait. */
   #leaveLater(place: Place): void {
     const leave = (): Promise<void> =>
       this.#leave(place, FOR_EVER).catch(async (error: unknown) => {

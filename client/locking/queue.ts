@@ -1,7 +1,7 @@
 /**
  * The queue of a lock, as one connection sees it (docs/internals/store.md, "Locks and elections"). Only the first of
- * its callers looks at the store, so thousands cost no more than one. Nobody gets into the queue before a key that
- * exists, so one read shows everybody who can ever be ahead of the keys in it.
+ * its callers reads the store, so thousands cost no more than one. New keys always join at the end, so one read shows
+ * every key that can ever be ahead of the existing ones.
  */
 import { hex, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -16,9 +16,9 @@ import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import { Scope } from "../commands/scope.ts";
 
 const WHOLE_PAGE = { limit: RANGE_ENTRIES_MAX, reverse: false, keysOnly: true } as const;
-/** For complete keys in the store. */
+/** A scope without a namespace, for full keys. */
 export const WHOLE = new Scope(bytes);
-/** So many keys are read one by one rather than with the whole queue. */
+/** Up to this many keys are read individually instead of reading the whole queue. */
 const FEW = 32;
 
 /** A key in the queue, which existed at `revision`. */
@@ -107,7 +107,7 @@ export async function readQueue(commands: Commands, prefix: Uint8Array, options:
 
 /**
  * After `name/`, the key of a holder or waiter has the id of its own lease. The SDK adds `-`
- * and a number. etcd's libraries write the id as a signed number without leading zeros. Other keys below `name/` do not count.
+ * and a number. The etcd libraries write the id as a signed number without leading zeros. Other keys below `name/` do not count.
  */
 function isPlace({ key, lease }: StoreEntry, prefix: Uint8Array): boolean {
   if (lease.length === 0) return false;

@@ -1,4 +1,4 @@
-/** Waits until a key is deleted: a waiter for the key before its own, the holder for its own. Any number may wait. */
+/** Waits until a key is deleted: a waiter waits for its predecessor's key, the holder for its own. Any number of waits is allowed. */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
@@ -9,7 +9,7 @@ import { watch } from "../commands/watch.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import { WHOLE } from "./queue.ts";
 
-/** So many waits of a connection use a watch. The others poll, all at the same time and so in few requests. */
+/** This many waits per connection use a watch. The others poll in step, so that they share requests. */
 const WATCHES_MAX = WATCH_RANGES_MAX / 4;
 const READ_MS = 700;
 
@@ -35,7 +35,7 @@ export async function waitUntilDeleted(
         const options = { key, fromRevision: seenAt + 1n, puts: false, keysOnly: true, signal } as const;
         for await (const _ of watch(commands, WHOLE, options)) return;
       } catch (error) {
-        // The history is gone, or there is no room for the watch.
+        // The history was compacted, or the watch limit is reached.
         if (!(error instanceof QuorateError && ["COMPACTED", "BUSY", "REFUSED"].includes(error.code))) throw error;
       } finally {
         count(-1);

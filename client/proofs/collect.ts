@@ -1,7 +1,7 @@
 /**
  * Collects the signatures of a quorum for one note (protocol section 12, "Signing notes"). Invariants:
  * 1. A signature counts only if it is verified, with the key that its sender has in the client's view, and once for each member.
- * 2. The result has Q signatures of one view on one text, and values that fit the hashes in that text.
+ * 2. The result has Q signatures of one view on one text, and values that match the hashes in that text.
  * 3. A call ends early only with a reason that a correct replica has given (declines.ts).
  * 4. It holds at most one answer of each member, and verifies at most one signature for each request that it sent.
  */
@@ -52,7 +52,7 @@ export interface Collected {
   /** The view whose members signed, and all views that the client knows. */
   readonly view: View;
   readonly chain: ViewChain;
-  /** Other well-formed notes that members have signed. Not each of them is a lie. */
+  /** Other well-formed notes that members have signed. They are not necessarily false. */
   readonly differing: readonly (MemberSignature & { readonly text: string; readonly note: Note })[];
 }
 
@@ -68,16 +68,16 @@ export async function collectNote(
   return await new Promise((resolve, reject) => new Collection(polls, question, given, { resolve, reject }).begin());
 }
 
-/** What is known of one member. */
+/** The state of one member in the collection. */
 interface Heard {
   readonly member: Member;
   readonly position: number;
-  /** Its last valid signature. It stays true whatever the member says later. */
+  /** The member's last valid signature. It stays valid whatever the member sends later. */
   signed: { readonly text: string; readonly signature: Uint8Array; values: readonly Uint8Array[] | null } | null;
-  /** Its last answer. */
+  /** The member's last answer. */
   said: Reason | "SIGNED" | "NOT_READY" | "INVALID" | null;
   oldest: number;
-  /** It was asked for the values in this round. */
+  /** Whether the member was asked for the values in this round. */
   askedForValues: boolean;
   waiting: boolean;
   retryMs: number;
@@ -96,9 +96,9 @@ class Collection implements PollEvents {
   readonly #caller: Caller;
   #view: View;
   #heard: readonly Heard[] = [];
-  /** Values that fit the text of the quorum, so that they are hashed only once. */
+  /** Values that match the quorum's text, cached so that they are hashed only once. */
   #values: readonly Uint8Array[] | null = null;
-  /** Kept, because a liar among its signers may sign another note while the collection waits for further members. */
+  /** Kept, because a faulty signer may sign another note while the collection waits for further members. */
   #complete: Collected | null = null;
   /** The position of the member that is asked for large values. */
   #replier = 0;
@@ -125,7 +125,7 @@ class Collection implements PollEvents {
     if (!this.#over) this.viewChanged();
   }
 
-  /** Signatures of different views do not add up, so the collection begins again. */
+  /** Signatures of different views cannot be combined, so the collection restarts. */
   viewChanged(): void {
     if (this.#grace) {
       this.#finish();
@@ -256,7 +256,7 @@ class Collection implements PollEvents {
     this.#ask(next);
   }
 
-  /** Null while signatures or values are missing. Forgets values that are false. */
+  /** Null while signatures or values are missing. Discards invalid values. */
   #result(): Collected | null {
     const { crypto, chain } = this.#around;
     const signers = this.#signers();
@@ -312,7 +312,7 @@ class Collection implements PollEvents {
     if (this.#end()) this.#caller.reject(error);
   }
 
-  /** False if the collection has ended before. */
+  /** False if the collection had already ended. */
   #end(): boolean {
     if (this.#over) return false;
     this.#over = true;

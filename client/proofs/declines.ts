@@ -1,4 +1,4 @@
-/** The reasons for which replicas do not sign: how many must give one, and the caller's error. No text comes from a replica. */
+/** Why replicas decline to sign, how many must give each reason, and the resulting errors. No error text comes from a replica. */
 import { assertNever, QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -9,10 +9,10 @@ import { levelTooLow } from "../base/results.ts";
 /** LEVEL_TOO_LOW: the replica does not know `sign`. */
 export type Reason = Decline | "LEVEL_TOO_LOW";
 
-/** A correct replica gives these only while it lags or its clock is wrong. Together with f liars it must not end a call. */
+/** A correct replica gives these reasons only while it lags or its clock is wrong, and must not fail a call together with f faulty ones. */
 const PASSING: ReadonlySet<Reason> = new Set(["NOT_PERMITTED", "LEVEL_TOO_LOW", "TIME_AHEAD"]);
 
-/** For a lasting reason: so many that the others are no quorum. That is more than f, so one of them is correct. */
+/** A permanent reason needs enough members that the rest cannot form a quorum. That is more than f, so one of them is correct. */
 export function membersToBelieve(reason: Reason, { n, quorum }: View): number {
   return PASSING.has(reason) ? quorum : n - quorum + 1;
 }

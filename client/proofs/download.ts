@@ -1,4 +1,4 @@
-/** Fetches one answer of a mirror, within a bound on its time and on its bytes. It follows no redirect and sends no cookie. */
+/** Fetches one response from a mirror, with a timeout and a size limit. It follows no redirects and sends no cookies. */
 import { concat } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { aborted, onAbort } from "../base/cancelling.ts";

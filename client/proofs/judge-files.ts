@@ -1,5 +1,5 @@
 /**
- * Judges files of any kind that `kv verify` reads, each alone, and then compares the notes of the receipts. It prints
+ * Verifies each file that `kv verify` reads on its own, and then compares the notes of the receipts. It prints
  * nothing, and runs in browsers.
  */
 import { hex } from "../../protocol/base/bytes.ts";
@@ -22,9 +22,9 @@ import { receiptOf, type VerifiedReceipt } from "./verified-receipt.ts";
 
 export interface Signer {
   readonly replica: number;
-  /** In hexadecimal digits. */
+  /** The signing key, in hex. */
   readonly signKey: string;
-  /** The newest view has this key. Otherwise whoever got the old key may have signed. */
+  /** Whether the newest view has this key. If not, the signer may be anyone who obtained the old key. */
   readonly current: boolean;
 }
 
@@ -32,21 +32,21 @@ export interface Contradicted {
   /** Positions among the files, or among the notes of one file of evidence. */
   readonly between: readonly [number, number];
   readonly why: string;
-  /** They signed both notes. */
+  /** The replicas that signed both notes. */
   readonly culprits: readonly Signer[];
-  /** They signed against a quorum. */
+  /** The replicas that signed a note contradicting a quorum. */
   readonly dissenters: readonly Signer[];
-  /** It rests on no key that was given up. */
+  /** True if the finding relies on no retired key. */
   readonly current: boolean;
 }
 
-/** Two different WRITEs of one member for one ballot. */
+/** Two different WRITEs of one member in one voting round. */
 export interface DoubleVote {
   readonly signer: Signer;
   readonly view: number;
   readonly regency: number;
   readonly instance: number;
-  /** The known views have this key as the member's. Otherwise only the view links in the file say so. */
+  /** Whether the known views list this key for the member. If not, only the view links in the file do. */
   readonly keyKnown: boolean;
 }
 
@@ -57,9 +57,9 @@ export type Verdict =
   | { readonly type: "refused"; readonly reason: RefusalReason; readonly message: string };
 
 export interface Judgement {
-  /** One for each file. */
+  /** One verdict per file. */
   readonly verdicts: readonly Verdict[];
-  /** Between receipts, also those with too few signatures. */
+  /** Contradictions between receipts, including those with too few signatures. */
   readonly contradictions: readonly Contradicted[];
   /** The text of a file that shows `contradictions` to others, or null. */
   readonly evidence: string | null;
@@ -146,7 +146,7 @@ function evidenceOf(trust: Trust, involved: readonly SeenNote[]): string | null 
   return noteEvidence({ ...trust, chain }, first, others)?.text ?? null;
 }
 
-/** Whether the file rests on no key that was given up. */
+/** Whether the file relies on no retired key. */
 export function isVerdictCurrent(verdict: Exclude<Verdict, { type: "refused" }>): boolean {
   if (verdict.type === "votes") return verdict.signer.current;
   return verdict.type === "receipt" ? verdict.receipt.current : verdict.contradictions.every(({ current }) => current);

@@ -24,7 +24,7 @@ export interface Accepted extends ProvenPage {
   readonly parts: SignedNote & Pick<ReceiptParts, "proof">;
 }
 
-/** `detail.reason` of STALE. Waiting helps against the last two. */
+/** `detail.reason` of STALE. The last two may resolve with time. */
 type Staleness = "TOO_OLD" | "FUTURE" | "BEHIND" | "OLD_VIEW";
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });
@@ -33,7 +33,7 @@ export class MirrorAnswers {
   #trust: Trust;
   #revision: number;
   readonly #maxAgeMs: number;
-  /** By the signed note. They were verified with the views of `#trust`. */
+  /** Heads that were verified with the views of `#trust`, keyed by signed note. */
   readonly #heads = new Map<string, Accepted["head"]>();
 
   constructor(trust: Trust, { maxAgeMs, minRevision }: { maxAgeMs: number; minRevision: number }) {
@@ -50,7 +50,7 @@ export class MirrorAnswers {
     return this.#trust.chain;
   }
 
-  /** Takes the answer of `/views`. A shorter chain changes nothing. @throws QuorateError RECEIPT_INVALID */
+  /** Processes the response of `/views`. A shorter chain changes nothing. @throws QuorateError RECEIPT_INVALID */
   learn(views: Uint8Array): void {
     const links = linksOfChain(views);
     if (isRejection(links)) throw refusal("LINK", "its list of view links is malformed");

@@ -10,7 +10,7 @@ import type { MirrorPageOptions } from "./mirror-types.ts";
 export interface MirrorRequest {
   readonly range: KeyRange;
   readonly limit: number;
-  /** Relative to the URL of a mirror. Equal questions have equal targets, so that caches can answer them. */
+  /** Relative to the URL of a mirror. Identical queries have equal targets, so that caches can answer them. */
   readonly target: string;
 }
 
@@ -24,7 +24,7 @@ export function refuseOthers(options: object): void {
   if (name !== undefined) throw invalid(`a reader of mirrors has no option ${quoted(name)} here`);
 }
 
-/** With a slash at its end. In a web page it may be relative. */
+/** Returns the URL with a trailing slash. In a web page it may be relative. */
 export function baseUrl(text: string): string {
   try {
     const page = (globalThis as { location?: { href: string } }).location?.href;

@@ -4,19 +4,19 @@ import type { ErrorCode } from "../base/errors.ts";
 import type { Bounds, Entry, Key } from "../base/kv-types.ts";
 import type { VerifyOptions } from "./trust.ts";
 
-/** Options of `connectMirror()`. Only `cluster` and `urls` are necessary. */
+/** Options of `connectMirror()`. Only `cluster` and `urls` are required. */
 export interface MirrorOptions<T> extends VerifyOptions {
-  /** Mirrors of one prefix, or caches before them. They are tried in this order, beginning with the one that answered last. */
+  /** Mirrors of one prefix, or caches in front of them. They are tried in this order, beginning with the one that answered last. */
   readonly urls: readonly string[];
-  /** How far the time of a head may be from this machine's clock. 60,000 by default. */
+  /** The maximum difference between a head's time and this machine's clock. 60,000 by default. */
   readonly maxAgeMs?: number | undefined;
-  /** No answer is older than this revision, for example the `revision` of an earlier reader. */
+  /** Rejects answers older than this revision, for example the `revision` of an earlier reader. */
   readonly minRevision?: bigint | undefined;
-  /** The time for each answer, and how long a read waits for mirrors that are behind. 10,000 by default. */
+  /** The timeout for each request, and how long a read waits for mirrors that are behind. 10,000 by default. */
   readonly timeoutMs?: number | undefined;
   /** Decodes values. UTF-8 text by default. */
   readonly codec?: Pick<Codec<T>, "decode"> | undefined;
-  /** Learns of the mirrors that failed in a read that another mirror then answered. */
+  /** Called for each mirror that failed during a read that another mirror then answered. */
   readonly onFault?: ((fault: MirrorFault) => void) | undefined;
 }
 
@@ -29,25 +29,25 @@ export interface MirrorFault {
 
 /** Options of every read from a mirror. */
 export interface MirrorReadOptions {
-  /** The answer is not older than this revision. To read your own write, give its `revision`: the read waits for it. */
+  /** The minimum revision of the answer. To read your own write, pass its `revision`: the read waits for it. */
   readonly minRevision?: bigint | undefined;
   /** Aborts the read. */
   readonly signal?: AbortSignal | undefined;
 }
 
-/** Options of `Mirror.page`. The keys must lie inside the mirrored prefix. */
+/** Options of `Mirror.page`. The keys must be within the mirrored prefix. */
 export interface MirrorPageOptions extends Bounds, MirrorReadOptions {
   /** Only this key. Use either `key`, or `prefix`, or `from` and `to`. */
   readonly key?: Key | undefined;
-  /** The greatest number of entries. A page ends after 1,000 entries or 1 MiB anyway. */
+  /** The maximum number of entries. A page ends after 1,000 entries or 1 MiB anyway. */
   readonly limit?: number | undefined;
   /** The `continuation` of the previous page. The bounds must stay the same. */
   readonly continuation?: string | undefined;
 }
 
-/** Options of `Mirror.range`. The keys must lie inside the mirrored prefix. */
+/** Options of `Mirror.range`. The keys must be within the mirrored prefix. */
 export interface MirrorRangeOptions extends Bounds, MirrorReadOptions {
-  /** The greatest number of entries. By default there is no limit. */
+  /** The maximum number of entries. By default there is no limit. */
   readonly limit?: number | undefined;
   /** How many entries each request fetches. By default a full page. */
   readonly pageSize?: number | undefined;

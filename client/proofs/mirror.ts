@@ -1,6 +1,6 @@
 /**
- * Reads from mirrors, which it does not trust (protocol section 12, "Mirrors"). Any fault of a mirror leads to the next
- * one. mirror-answers.ts decides what is accepted.
+ * Reads from mirrors, which it does not trust (protocol section 12, "Mirrors"). On any fault it fails over to the next
+ * mirror. mirror-answers.ts decides what is accepted.
  */
 import { bytesOf, hex, textOf } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
@@ -32,8 +32,8 @@ const AGAIN_MS = 200;
 const WORST_FIRST: readonly ErrorCode[] = ["RECEIPT_INVALID", "STALE", "NOT_MIRRORED", "MIRROR_UNAVAILABLE"];
 
 /**
- * Reads from mirrors. Every answer is a true state of the store, at most `maxAgeMs` old, and never older than an earlier answer. A read that
- * no mirror answers so throws RECEIPT_INVALID (a false answer), STALE, NOT_MIRRORED (keys outside the prefix) or MIRROR_UNAVAILABLE.
+ * Reads from mirrors. Every answer is a true state of the store, at most `maxAgeMs` old, and never older than an earlier answer. If no mirror
+ * returns such an answer, a read throws RECEIPT_INVALID (a false answer), STALE, NOT_MIRRORED (keys outside the prefix) or MIRROR_UNAVAILABLE.
  */
 export class Mirror<T = string> {
   readonly #clock = systemClock();
@@ -42,7 +42,7 @@ export class Mirror<T = string> {
   readonly #codec: Exclude<MirrorOptions<T>["codec"], undefined>;
   readonly #onFault: MirrorOptions<T>["onFault"];
   readonly #hasSlowName: ((url: string) => Promise<boolean>) | undefined;
-  /** The one that answered last is the first. */
+  /** The mirror that answered last comes first. */
   #urls: readonly string[];
 
   /** @internal Use `connectMirror()`. */
@@ -66,12 +66,12 @@ export class Mirror<T = string> {
     this.#hasSlowName = hasSlowName;
   }
 
-  /** No later answer is older than this revision. Give it as `minRevision` to a later reader. */
+  /** No later answer is older than this revision. Pass it as `minRevision` to a later reader. */
   get revision(): bigint {
     return BigInt(this.#answers.revision);
   }
 
-  /** The views that this reader has verified. Give them as `views` to a later reader. */
+  /** The views that this reader has verified. Pass them as `views` to a later reader. */
   get views(): Uint8Array {
     return encodeChain(this.#answers.chain);
   }
@@ -145,7 +145,7 @@ export class Mirror<T = string> {
     }
   }
 
-  /** Each request to a dead name would leave a lookup in the queue that the other mirrors need too (decision 100). */
+  /** Each request to an unresolvable host would leave a DNS lookup in the queue that the other mirrors need too (decision 100). */
   async *#slowNamesLast(urls: readonly string[]): AsyncGenerator<string> {
     const slow: string[] = [];
     for (const url of urls) {
@@ -156,8 +156,7 @@ export class Mirror<T = string> {
   }
 
   /**
-   * Null after a fault. A stale answer may be a cache's, so the question is asked again with `min`. A mirror lets no cache
-   * keep an answer that is below `min`.
+   * Returns null after a fault. A stale answer may come from a cache, so the request is repeated with `min`. Mirrors forbid caching an answer below `min`.
    */
   async #ask(
     url: string,

@@ -23,7 +23,7 @@ import { type Collected, collectNote } from "./collect.ts";
 import { declinedError } from "./declines.ts";
 import type { Receipt, ReceiptOptions } from "./receipt-types.ts";
 
-/** The history of the revision that `now` gave can be removed before the replicas sign. A later one is then tried. */
+/** The revision that `now` returned may be compacted before the replicas sign. The client then retries with a later one. */
 const ATTEMPTS_MAX = 3;
 
 export async function takeReceipt(
@@ -64,7 +64,7 @@ function now(commands: Commands, options: CallOptions): Promise<{ revision: numb
   return commands.repeat(options, () => ({ type: "now" }) as const, momentOf);
 }
 
-/** One replica cannot tell a revision that it lacks from one that does not exist. A quorum can, and shows another service too. */
+/** One replica cannot tell a revision that it lacks from one that does not exist. A quorum can, and also detects another service. */
 async function requireReached(commands: Commands, revision: number, options: CallOptions): Promise<void> {
   const asked = { consistency: "linearizable", ...options } as const;
   const state = await commands.read(asked, () => ({ type: "history" }) as const, historyStateOf);
@@ -111,7 +111,7 @@ export function rangeOf(scope: Scope<unknown>, one: Key | Bounds): KeyRange {
   return { from: latin1(from), to: to && latin1(to) };
 }
 
-/** With the view links from view 0 on, and each value once. `proof` is for a head. */
+/** The receipt's text, with all view links and each value once. `proof` is passed for a head. */
 export function collectedText(crypto: Crypto, collected: Collected, proof: Uint8Array | null = null): string {
   const { note, chain } = collected;
   const puts = entriesOf(note).filter((entry) => entry.type === "put");

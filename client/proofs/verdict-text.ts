@@ -1,4 +1,4 @@
-/** What `kv verify` and the console say about a file, in words. Keys and values are quoted, so none can pass for a line of its own. */
+/** Formats a file's verdict for `kv verify` and the console. Keys and values are quoted, so none can pass for a line of its own. */
 
 import { latin1, prefixEnd } from "../../protocol/base/bytes.ts";
 import { assertNever } from "../../protocol/base/errors.ts";
@@ -7,10 +7,10 @@ import { quoted, quotedBytes, timeText } from "../base/text.ts";
 import type { Contradicted, DoubleVote, Signer, Verdict } from "./judge-files.ts";
 import type { ReceiptEntry, ReceiptPut, ReceiptRange, VerifiedReceipt } from "./verified-receipt.ts";
 
-/** By signing key or client id, in hexadecimal digits. */
+/** Names by signing key or client id, in hex. */
 export type Names = ReadonlyMap<string, string>;
 
-/** A label, and the lines beside it. */
+/** A label, and the lines next to it. */
 export type Row = readonly [label: string, ...lines: string[]];
 
 export interface Block {

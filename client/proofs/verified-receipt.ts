@@ -1,4 +1,4 @@
-/** Verifies a receipt without a connection, and says what it proves. */
+/** Verifies a receipt without a connection, and reports what it proves. */
 import { bytesOf, type Digest, hex, isBytes, latin1, textOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -28,9 +28,9 @@ export interface ReceiptPut extends ReceiptChange {
   readonly type: "put";
   readonly createRevision: bigint;
   readonly version: bigint;
-  /** The value as text. Null if it is not UTF-8, or if the receipt leaves it out. */
+  /** The value as text. Null if it is not UTF-8, or if the receipt omits it. */
   readonly value: string | null;
-  /** Null if the receipt leaves the value out. Anybody can remove a value from a receipt, but not its hash. */
+  /** The value, or null if the receipt omits it. Anyone can remove a value from a receipt, but not its hash. */
   readonly valueBytes: Uint8Array | null;
   /** SHA-256 of the value, in hexadecimal digits. */
   readonly valueHash: string;
@@ -62,9 +62,9 @@ export interface VerifiedReceipt {
   readonly timeMs: number;
   /** Null unless the kind is "changes". */
   readonly after: bigint | null;
-  /** The keys of which the receipt speaks. */
+  /** The key ranges that the receipt covers. */
   readonly ranges: readonly ReceiptRange[];
-  /** Keys in ascending order; changes by revision, and then by key. */
+  /** Keys are sorted in ascending order; changes by revision, then by key. */
   readonly entries: readonly ReceiptEntry[];
   /** The view whose members signed. */
   readonly view: number;
@@ -72,13 +72,13 @@ export interface VerifiedReceipt {
   readonly signers: readonly number[];
   /** The newest view that `views` or the receipt shows. */
   readonly newestView: number;
-  /** More than f signers have the same keys in that newest view. If false, the receipt rests on keys that were given up. */
+  /** True if more than f signers still have the same keys in the newest view. If false, the receipt relies on retired keys. */
   readonly current: boolean;
   /** All views up to `newestView`, for the option `views` of later calls. */
   readonly views: Uint8Array;
   /**
    * The key at the revision, or null if it was absent. In a receipt of changes: its last change, or null if it had none.
-   * @throws QuorateError INVALID_ARGUMENT for a key outside `ranges`, of which the receipt says nothing
+   * @throws QuorateError INVALID_ARGUMENT for a key outside `ranges`, which the receipt does not cover
    */
   get(key: string | Uint8Array): ReceiptEntry | null;
 }
@@ -101,7 +101,7 @@ export function verifiedReceipt(trust: Trust, saved: string | Uint8Array): Verif
 export function receiptOf(crypto: Crypto, checked: CheckedNote, parts: ReceiptParts): VerifiedReceipt {
   const { note, signers, chain, current } = withQuorum(crypto, checked);
   const { ranges, entries: noted, values } = statementOf(crypto, note, parts);
-  // A value stands once in the file, however many entries have it. So they share its text too.
+  // A value appears once in the file, however many entries have it, so they share its text too.
   const decoded = new Map([...values].map(([hash, bytes]) => [hash, { bytes, text: textOf(bytes) }]));
   const entries = noted.map((entry) => receiptEntry(entry, decoded));
   return {

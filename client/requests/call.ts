@@ -36,14 +36,14 @@ export const LANE_KINDS: Readonly<Record<Lane, RequestKind>> = {
   administer: "administer",
 };
 
-/** Who has got a request (router.ts). Members are given by their positions in the view. */
+/** Which replicas a request was sent to (router.ts). Members are given by their positions in the view. */
 export type Route =
-  /** All replicas had it from the beginning, so its latency shows how quick the cluster is. */
+  /** Sent to all replicas from the start, so its latency measures the cluster's speed. */
   | { readonly type: "sample" }
-  /** All replicas got it after a shortcut had failed. */
+  /** Sent to all replicas after a narrower route failed. */
   | { readonly type: "fallback" }
   | { readonly type: "leader"; readonly position: number }
-  /** An unordered read that all but the `spared` members have got: Q of them, or W if it is `weak`. */
+  /** An unordered read, sent to all but the `spared` members: Q of them, or W if it is `weak`. */
   | { readonly type: "quorum"; readonly spared: readonly number[]; readonly weak?: true }
   /** A local read, which goes to `InFlight.replier`. */
   | { readonly type: "one" };
@@ -67,21 +67,19 @@ export interface Call {
   /** The lane in use now. `asked` is the one that the caller chose. */
   lane: Lane;
   readonly asked: Lane;
-  /** In milliseconds since 1970; 0 means none. */
+  /** The deadline in milliseconds since 1970; 0 means none. */
   readonly deadlineMs: number;
-  /** On the monotonic clock. */
+  /** When the call times out, on the monotonic clock. */
   readonly timeoutAt: number;
-  /**
-   * The time-out without the time in which the cluster answers earlier calls (timeouts.ts). 0 if `timeoutAt` is final.
-   */
+  /** The timeout, excluding time that the cluster spends on earlier calls (timeouts.ts). 0 if `timeoutAt` is final. */
   readonly ownMs: number;
   readonly settle: (result: Uint8Array) => void;
   readonly reject: (error: unknown) => void;
   /** Recognizes a read's result for which the reply had no room. The read is then sent again. */
   readonly crowdedOut: ((result: Uint8Array) => boolean) | null;
-  /** The caller has said that the result never changes, so one correct replica is enough. */
+  /** True if the caller guarantees that the result never changes, so one correct replica is enough. */
   readonly immutable: boolean;
-  /** Every replica sends a large result in full, not only the replier. */
+  /** If true, every replica sends a large result in full, not only the replier. */
   readonly everybody: boolean;
   readonly onReply: ((reply: ReplicaReply) => void) | null;
   done: boolean;
@@ -91,11 +89,11 @@ export interface Call {
   forget: (() => void) | null;
 }
 
-/** What one channel knows of a request. */
+/** A request's delivery state on one channel. */
 export interface Delivery {
   /** "sent", or the gateway's last answer. Null before either. */
   body: BodyState | "sent" | null;
-  /** A REPEAT has no answer yet. */
+  /** Set while a REPEAT is unanswered. */
   asked: "probe" | "repeat" | null;
 }
 
@@ -116,7 +114,7 @@ export interface InFlight {
   readonly calls: readonly Call[];
   /** Callers of `outcome()` that ask about this request. */
   readonly waiters: Call[];
-  /** Of the members of one view, for which `proof` authenticates the request. */
+  /** The votes of the members of the view for which `proof` authenticates the request. */
   votes: Votes;
   readonly sentAt: number;
   proof: RequestProof;
@@ -128,9 +126,9 @@ export interface InFlight {
   route: Route;
   attempts: number;
   resendAt: number;
-  /** Earlier requests and large results, for which the replicas get time, too. */
+  /** The size of earlier requests and large results, which extends the time allowed to the replicas. */
   otherBytes: number;
-  /** Since when the replicas can work on the request. Infinity from a BUSY until the resend. Progress on a slow link renews it. */
+  /** When the replicas could start on the request. Infinity from a BUSY until the resend. Progress on a slow link resets it. */
   heldSince: number;
   timeoutAt: number;
   open: number;
@@ -142,7 +140,7 @@ export interface InFlight {
 export interface CallOptions {
   readonly lane: Lane;
   readonly timeoutMs: number;
-  /** The time in which the cluster answers earlier calls does not count towards `timeoutMs`. */
+  /** If true, time that the cluster spends on earlier calls does not count towards `timeoutMs`. */
   readonly extendable?: boolean;
   readonly deadlineMs?: number | undefined;
   readonly signal?: AbortSignal | undefined;
