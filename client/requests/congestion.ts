@@ -2,13 +2,13 @@
  * Congestion control of a session (protocol section 3, "Bytes in flight"). Commands that exceed a window wait in the client, where they
  * cost nothing.
  * - The window of requests is halved by BUSY, and grows by one for each window of answers. BUSY also starts a pause, with exponential backoff.
- * - The window of bytes follows the latency, so that BUSY does not come: after it, large requests would go to all replicas and make them
+ * - The window of bytes follows the latency, to avoid BUSY, after which large requests would go to all replicas and make them
  *   even slower. It never falls below `BYTES_MIN`, so it never delays a client that sends little.
  */
 import type { Clock } from "../base/ports.ts";
 import type { Latency } from "./latency.ts";
 
-/** For each kind of request. */
+/** The maximum number of requests in flight, per kind. */
 const REQUESTS_MAX = 64;
 const PAUSE_MS_MIN = 50;
 const PAUSE_MS_MAX = 5_000;
@@ -19,7 +19,7 @@ export const IN_FLIGHT_BYTES_MAX = 16 * KIB * KIB;
 const REQUEST_BYTES_MAX = KIB * KIB;
 /** An answer is slow if it takes this much longer than the quickest recent one. */
 const QUEUED_MS_MAX = 250;
-/** Any longer answer is slow, too. Replicas answer BUSY after a second. */
+/** Any answer that takes longer is slow too. Replicas answer BUSY after one second. */
 const SLOW_MS = 750;
 
 export class Congestion {
@@ -45,7 +45,7 @@ export class Congestion {
     return this.#bytes;
   }
 
-  /** The limit for the commands of one request. Two requests fit into the window, so one can travel while the other is ordered. */
+  /** The size limit of one request. Two requests fit into the window, so one can travel while the other is ordered. */
   get requestBytes(): number {
     return Math.min(REQUEST_BYTES_MAX, this.#bytes / 2);
   }
@@ -56,8 +56,8 @@ export class Congestion {
   }
 
   /**
-   * An ordered request of `bytes` has its answer; `inFlight` still includes it. Slow answers halve the window within one round trip. Quick
-   * ones add a half, as long as the client uses the window.
+   * Called when an ordered request of `bytes` is answered; `inFlight` still includes it. Slow answers halve the window within one round
+   * trip. Fast ones grow it by half, as long as the client uses the window.
    */
   carried({ latencyMs, bytes, inFlight }: { latencyMs: number; bytes: number; inFlight: number }): void {
     const slow = latencyMs > Math.min(this.#latency.quickestMs + QUEUED_MS_MAX, SLOW_MS);
@@ -65,7 +65,7 @@ export class Congestion {
     else if (2 * inFlight > this.#bytes) this.#bytes = Math.min(IN_FLIGHT_BYTES_MAX, this.#bytes + bytes / 2);
   }
 
-  /** A weak quorum is busy. Halves the window once for each pause, and returns the end of the pause. */
+  /** Called when a weak quorum is busy. Halves the window once for each pause, and returns the end of the pause. */
   busy(now: number): number {
     if (!this.paused(now)) this.#requests = Math.max(1, this.#requests / 2);
     return this.pause(now);

@@ -47,7 +47,7 @@ export function interrupted(call: Call, code: "ABORTED" | "CLOSED", cause: unkno
   return new QuorateError(code, what, call.lane === "write" ? { outcome: "not-sent" } : {}, cause);
 }
 
-/** The same error for a write that is proven to be executed, although no quorum has given its result. */
+/** Adapts the error to a write that is known to be executed, although no quorum returned its result. */
 export function asExecuted(error: unknown): unknown {
   if (!(error instanceof UnknownOutcomeError)) return error;
   const { code, message, requestId, detail, cause } = error;
@@ -57,7 +57,7 @@ export function asExecuted(error: unknown): unknown {
 
 const UNKNOWN = "whether the write was executed before is unknown";
 
-/** `ending` says why no replica will answer this client any more. */
+/** `ending` is the reason why no replica will answer this client again. */
 export function cutOff(call: Call, ending: QuorateError): QuorateError {
   const requestId = sentWrite(call);
   if (requestId === null) return ending;

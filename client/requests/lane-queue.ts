@@ -12,7 +12,7 @@ const BUNDLE_COMMANDS_MAX = 1_024;
 const READ_BUNDLE_BYTES_TARGET = 1024 * 1024;
 const SMALL_RESULT_BYTES = 1_024;
 /**
- * One command can get a whole request refused, such as a put while only deletes are accepted. So after a refusal, this
+ * One command, such as a put while only deletes are accepted, can cause a whole request to be refused. So after a refusal, this
  * many commands each get their own request.
  */
 const ALONE = 1_000;
@@ -20,7 +20,7 @@ const ALONE = 1_000;
 assert(BUNDLE_COMMANDS_MAX <= REQUEST_COMMANDS_MAX, "a bundle fits a request");
 assert(BUNDLE_COMMANDS_MAX * WRITTEN_BYTES_MAX < CACHED_REPLY_BYTES_MAX, "a bundle's write results stay cached");
 
-/** Such a command is alone in its request. */
+/** A command of this size is alone in its request. */
 export const COMMAND_BYTES_MAX = REQUEST_BYTES_MAX - HEADER_BYTES;
 
 export class LaneQueue {
@@ -58,7 +58,7 @@ export class LaneQueue {
   }
 
   /**
-   * Feeds the estimate, which grows at once and shrinks slowly. It keeps the results of a request near 1 MiB for reads,
+   * Updates the estimate, which grows at once and shrinks slowly. It keeps the results of a request near 1 MiB for reads,
    * and for writes below `CACHED_REPLY_BYTES_MAX`, above which replicas do not keep them for a resend.
    */
   observe(resultBytes: number): void {

@@ -1,17 +1,17 @@
 /**
- * How long answers take (protocol section 3, "Sending again"). Resends, the choice of routes and the congestion window read this estimate.
+ * Estimates response latency (protocol section 3, "Sending again"). Resends, the choice of routes and the congestion window read this estimate.
  *
- * Invariant: only a *sample* raises `usualMs`. That is a request that all replicas had from the beginning. So a replica that is asked
+ * Invariant: only a *sample* raises `usualMs`. That is a request that was sent to all replicas from the start. So a replica that is asked
  * alone cannot make the client wait longer for it.
  */
 import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 
 /** The latency of a request that was sent again is not known exactly. It counts as at most this. */
 const RESENT_MS_MAX = 400;
-/** The quickest answer fades over about this many answers, because the network may have become slower. */
+/** The minimum latency decays over about this many answers, because the network may have become slower. */
 const QUICKEST_KEPT = 1_024;
 
-/** How long bytes take to the leader and on to each follower, at the default minimum bandwidth. */
+/** The time to send the bytes to the leader and from there to each follower, at the default minimum bandwidth. */
 export function slowestMs(bytes: number, { n }: { readonly n: number }): number {
   return (n * bytes) / (BANDWIDTH_MBIT_MIN * 125);
 }
@@ -54,12 +54,12 @@ export class Latency {
     this.#usualMs = this.#usualMs === 0 ? counted : this.#usualMs + (counted - this.#usualMs) * this.#gain;
   }
 
-  /** An answer that is no sample can only lower the estimate, and only if it was much quicker. */
+  /** An answer that is not a sample can only lower the estimate, and only if it was much quicker. */
   undercut(latencyMs: number): void {
     if (2 * latencyMs < this.#usualMs) this.sampled(2 * latencyMs);
   }
 
-  /** A sample has had no answer for this long. */
+  /** Raises the estimate when a sample has been unanswered for this long. */
   atLeast(latencyMs: number): void {
     this.#usualMs = Math.max(this.#usualMs, latencyMs);
   }

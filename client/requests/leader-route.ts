@@ -22,12 +22,12 @@ import { type Route, SAMPLE } from "./call.ts";
 import type { Latency } from "./latency.ts";
 import { credibleMaximum } from "./quorum.ts";
 
-/** At most so many requests, and so much time, lie between two samples. */
+/** The maximum number of requests, and the maximum time, between two samples. */
 const SAMPLED = 255;
 const SAMPLE_MS = 4_000;
 /** Extends `SAMPLE_MS` for a large request, which would cost all replicas much work. */
 const SAMPLE_MS_PER_KIB = 10;
-/** Extends `SAMPLE_MS` in a slow cluster by the time of so many answers. Otherwise a large part of the requests would be samples. */
+/** Extends `SAMPLE_MS` in a slow cluster by this many latencies. Otherwise a large part of the requests would be samples. */
 const SAMPLE_LATENCIES = 32;
 /** A larger request goes to the leader even against its advice. At 100 Mbit/s, three more copies of this size take 16 ms. */
 const DIRECT_BYTES_MAX = 64 * 1024;
@@ -37,18 +37,18 @@ const DISTRUST_MS_MAX = 600_000;
 const SLOWER_MS = 5;
 /** When the recent delays add up to this, the next request is a sample. */
 const DELAY_MS_MAX = 100;
-/** The leader is distrusted when so many samples have confirmed its delays, and quick answers have not made up for them. */
+/** The leader is distrusted when this many samples have confirmed its delays, and fast answers have not made up for them. */
 const CONFIRMATIONS_MAX = 4;
 const FAULTS_MAX = 4;
-/** What a good answer cancels. */
+/** Each good answer reduces the fault count by this much. */
 const FAULTS_PER_ANSWER = 1 / 8;
 /** A sample is *slow* above this plus 1 ms for each KiB, and above `SLOW_TIMES` the accepted latency. */
 const SLOW_MS = 200;
 const SLOW_TIMES = 3;
-/** The replicas need so many proposals to find out that a leader is slow (protocol section 5, "Slow leader"). */
+/** The replicas need this many proposals to detect that a leader is slow (protocol section 5, "Slow leader"). */
 const SLOW_SAMPLES_MAX = 8;
 
-/** What the client has seen of one leader. */
+/** The client's statistics for one leader. */
 class Conduct {
   faults = 0;
   lastSampleMs = 0;
@@ -70,7 +70,7 @@ class Conduct {
     return this.answersMs - this.answers * (2 * sampleMs + SLOWER_MS);
   }
 
-  /** Books the unjudged answers with this delay. Returns whether the leader is too slow. */
+  /** Records the unjudged answers with this delay. Returns whether the leader is too slow. */
   judge(delayMs: number): boolean {
     this.answers = 0;
     this.answersMs = 0;
@@ -157,7 +157,7 @@ export class LeaderRoute {
     return SAMPLE;
   }
 
-  /** What a sample takes. A slow one in the past, for example during a change of the leader, must not excuse the leader for long. */
+  /** The latency of a sample. A slow past sample, for example during a leader change, must not excuse the leader for long. */
   get #sampleMs(): number {
     return Math.min(this.#latency.usualMs, 2 * this.#conduct.lastSampleMs);
   }
@@ -173,7 +173,7 @@ export class LeaderRoute {
     if (delayMs <= 0 && conduct.late === 0) conduct.judge(delayMs);
   }
 
-  /** The recent answers are compared with this very sample, too. So a rising load does not make the leader seem slower than the others. */
+  /** The recent answers are compared with this sample too, so a rising load does not make the leader seem slower than the others. */
   sampled(latencyMs: number, bytes: number, now: number): void {
     const conduct = this.#conduct;
     conduct.lastSampleMs = latencyMs;
@@ -219,7 +219,7 @@ export class LeaderRoute {
     this.#conduct.forgetDelays();
     const last = this.#distrust.get(member);
     if (last && now < last.untilMs) return;
-    // The backoff begins anew if the last pause ended ten times its length ago.
+    // The backoff resets once ten times the last pause's length has passed.
     const again = last !== undefined && now < last.untilMs + 10 * last.pauseMs;
     const pauseMs = again ? Math.min(DISTRUST_MS_MAX, 2 * last.pauseMs) : DISTRUST_MS_MIN;
     this.#distrust.set(member, { untilMs: now + pauseMs, pauseMs });

@@ -1,6 +1,6 @@
 /**
  * A *poll* is an unordered request that is never ordered, and whose answers differ from member to member, as signatures do (protocol
- * section 12). Its owner says whom to ask and when, and judges the answers. Invariants:
+ * section 12). Its owner chooses which members to ask and when, and judges the answers. Invariants:
  * 1. The owner gets only authenticated replies, and only from members of the newest known view.
  * 2. It gets at most as many replies from a member as it has sent requests there.
  */
@@ -17,10 +17,10 @@ import type { LoneRequest, Sender } from "./sender.ts";
 /** Members are given by their positions in the view. */
 export interface PollEvents {
   answered(position: number, reply: Reply): void;
-  /** What was sent to this member before is lost. */
+  /** Anything sent to this member earlier is lost. */
   connected(position: number): void;
   disconnected(position: number): void;
-  /** Positions have a new meaning, and no earlier request is answered any more. */
+  /** Positions now refer to the new view, and earlier requests will not be answered. */
   viewChanged(): void;
   failed(error: QuorateError): void;
 }
@@ -36,11 +36,11 @@ interface Open {
   readonly events: PollEvents;
   request: (LoneRequest & { readonly session: number }) | null;
   signed: boolean;
-  /** By position: the request that the member got last, and how many replies it may still send. */
+  /** By position: the request last sent to the member, and how many replies it may still send. */
   readonly owed: Map<number, { readonly digest: Digest; replies: number }>;
 }
 
-/** What the owner of a poll may use of the session. */
+/** The parts of the session that a poll's owner may use. */
 export interface Surroundings {
   readonly clock: Clock;
   readonly crypto: Crypto;

@@ -6,7 +6,7 @@ import { type Digest, EMPTY } from "../../protocol/base/bytes.ts";
 import type { Reply, ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 
-/** By the members' positions in the view. */
+/** The votes, indexed by the members' positions in the view. */
 export class Votes {
   readonly #replies: (Reply | undefined)[] = [];
   #voters = 0;
@@ -30,9 +30,7 @@ export class Votes {
     this.#replies[position] = reply;
   }
 
-  /**
-   * For bytes that do not match the digest. The vote stays, because the MAC proves that the member sent this digest.
-   */
+  /** Drops result bytes that do not match the digest. The vote stays, because the MAC proves that the member sent this digest. */
   dropBody(position: number): void {
     const reply = this.#replies[position];
     if (reply) this.#replies[position] = { ...reply, body: "digest", result: EMPTY };
@@ -69,7 +67,7 @@ export class Votes {
     return count;
   }
 
-  /** Counts the members that do not have the result's bytes any more. */
+  /** Counts the members that no longer have the result's bytes. */
   countGone(status: ReplyStatus, resultDigest: Digest): number {
     let count = 0;
     for (const reply of this.#replies) {

@@ -10,17 +10,17 @@ import type { Replicas } from "../connections/replicas.ts";
 import { type Call, type InFlight, type Route, SAMPLE } from "./call.ts";
 import { Latency } from "./latency.ts";
 
-/** So many reads are samples when a session begins, and after a time-out. */
+/** This many reads are samples when a session begins, and after a time-out. */
 const FIRST_READS = 16;
-/** At most so many reads, and so much time, lie between two samples. */
+/** The maximum number of reads, and the maximum time, between two samples. */
 const SAMPLED = 31;
 const SAMPLE_MS = 2_000;
 const QUORUM_WAIT_MS_MIN = 50;
 const ALL_WAIT_MS_MIN = 100;
-/** Until a read was answered, the handshakes tell how far away the replicas are. */
+/** Until a read is answered, the handshake times estimate the latency. */
 const FIRST_WAIT_HANDSHAKES = 2;
 const WAIT_MS_MAX = 1_000;
-/** A caller with less time than this has none for a second attempt, so all replicas get its read. */
+/** A caller with a shorter timeout has no time for a second attempt, so its read goes to all replicas. */
 const HURRY_MS = 1_000;
 
 export class ReadRoute {
@@ -64,7 +64,7 @@ export class ReadRoute {
     this.#creditMs = Math.min(this.waitMs(SAMPLE), this.#creditMs + Math.max(1, usualMs) / 2);
   }
 
-  /** Reads are samples until one of them has its result. */
+  /** After a failure, reads are samples until one of them succeeds. */
   failed(lostMs: number): void {
     this.#creditMs -= lostMs;
     this.#view = null;

@@ -62,7 +62,7 @@ export class Replies {
     }
   }
 
-  /** Each reply with a right MAC counts as that of its member. */
+  /** Each collected reply with a valid MAC counts as its member's vote. */
   receiveCollected(position: number, { own, others }: CollectedReply): void {
     const { view, connections } = this.#options.replicas;
     const entry = this.#requests.answeredBy(own);
@@ -192,7 +192,7 @@ export class Replies {
   #end(entry: InFlight, status: EndStatus): void {
     const { clock, opening } = this.#options;
     if (status === "WINDOW_FULL" || status === "SEQUENCE_CONFLICT") opening.mustEnd = true;
-    // The deadline has not passed on the own clock, so the correction is wrong. In a new session the replicas report
+    // The deadline has not passed on the local clock, so the correction is wrong. In a new session the replicas report
     // their time again.
     if (status === "DEADLINE" && (entry.calls[0]?.deadlineMs ?? 0) > clock.wallMs()) opening.mustEnd = true;
     const again = entry.lane !== "write" && status !== "DEADLINE" && status !== "CANCELLED";
@@ -207,7 +207,7 @@ export class Replies {
     for (const call of entry.calls) if (!call.done) this.#options.calls.reject(call, errorOf(call));
   }
 
-  /** Rejects the callers, but keeps the request, so that its outcome can still be found out. */
+  /** Rejects the callers, but keeps the request, so that its outcome can still be resolved. */
   #giveUpAll(entry: InFlight, errorOf: (call: Call) => QuorateError): void {
     for (const call of entry.calls) if (!call.done) this.#requests.giveUp(call, errorOf(call));
   }

@@ -5,7 +5,7 @@
  * 2. The sequence of every write and ordered read is below its own `ackedBelow` + SESSION_WINDOW. Replicas move the
  *    window before they check a request, so it is inside.
  *
- * Unordered requests are never executed in the session, so they have their own sequences and take no place in the
+ * Unordered requests are never executed in the session, so they have their own sequences and no slot in the
  * window.
  */
 
@@ -83,9 +83,7 @@ export class RequestTable {
     return true;
   }
 
-  /**
-   * No caller waits any more. The request stays until its outcome is known, because a caller may still ask for that.
-   */
+  /** Called when no caller waits. The request stays until its outcome is known, because a caller may still ask for it. */
   abandon(entry: InFlight): void {
     this.#count(entry, -1);
     entry.abandoned = true;
@@ -96,7 +94,7 @@ export class RequestTable {
     yield* this.unordered.values();
   }
 
-  /** For another session. Returns the requests that were in the tables. */
+  /** Resets the tables for a new session. Returns the requests that were in the tables. */
   reset(): InFlight[] {
     const entries = [...this.all()];
     this.ordered.clear();

@@ -1,5 +1,5 @@
 /**
- * The life of a session's requests (protocol section 3): bundles the commands of one turn of the event loop, sends them
+ * The life cycle of a session's requests (protocol section 3): bundles the commands of one turn of the event loop, sends them
  * within the windows (congestion.ts) along their routes (router.ts), and handles resends, time-outs and unknown
  * outcomes. replies.ts ends them.
  *
@@ -80,7 +80,7 @@ export class Requests {
   #flushAskedAt: number | null = null;
   #armedAt = 0;
   #timer: Scheduled | null = null;
-  /** Infinity without a timer. */
+  /** Infinity if no timer is set. */
   #tickAt = Number.POSITIVE_INFINITY;
   #closed = false;
 
@@ -96,7 +96,7 @@ export class Requests {
   }
 
   enqueue(call: Call): void {
-    // Only the first call of a queue, or a stream of calls would keep the refusals from adding up.
+    // Only for the first call of a queue; otherwise a stream of calls would keep the refusals from accumulating.
     if (this.queues[call.lane].empty)
       for (const connection of this.#replicas.connections) connection.recheckRevocation();
     this.queues[call.lane].push(call);
@@ -184,7 +184,7 @@ export class Requests {
     return (isUnordered(lane) ? 0 : this.#table.liveBytes) + this.queues[lane].largeResultBytes(this.#calls.pending);
   }
 
-  /** Learns from the result of a write or a read. Must precede `conclude`. */
+  /** Updates the latency and congestion estimates from a result. Must precede `conclude`. */
   measure(entry: InFlight, now: number): void {
     this.#router.answered(entry, now);
     this.#congestion.answered();
@@ -197,7 +197,7 @@ export class Requests {
   }
 
   /**
-   * Rejects the unsent commands if so many replicas refuse this client that the others are no quorum. Sent commands,
+   * Rejects the unsent commands if the replicas that accept this client cannot form a quorum. Sent commands,
    * and calls without a time-out such as those of locks, end only if no answer can ever come.
    */
   #turnedAway(): void {
@@ -346,7 +346,7 @@ export class Requests {
     if (this.#opening.mustEnd && this.#table.ordered.size === 0) this.#newSession(0);
   }
 
-  /** A quorum says that the session has expired. A liar among them may leave a write open that the remaining members will clear. */
+  /** Called when a quorum reports that the session has expired. A faulty member may leave a write undecided until the others report. */
   expired(watermark: number): void {
     const now = this.#clock.monotonicMs();
     this.#expiredAt ??= now;
@@ -377,7 +377,7 @@ export class Requests {
     this.#scheduleFlush();
   }
 
-  /** A former leader may never order what it alone has got, so all replicas get these requests. */
+  /** A former leader may never order requests that only it received, so they are sent to all replicas. */
   leaderTold(): void {
     if (!this.#router.leader.refresh()) return;
     const now = this.#clock.monotonicMs();
@@ -438,7 +438,7 @@ export class Requests {
   }
 
   /**
-   * Tells the replicas that the session is over, so that it takes no place from a living one. Nobody waits for the answer. If a caller
+   * Tells the replicas that the session has ended, so that it does not displace a live one. The answer is not awaited. If a caller
    * may not know the outcome of a write, the session stays, because another program may ask for it.
    */
   endSession(): void {
@@ -450,7 +450,7 @@ export class Requests {
     this.#dispatch("resolve", [call], this.#clock.monotonicMs());
   }
 
-  /** Rejects all pending calls with CLOSED. Nothing is sent any more. */
+  /** Rejects all pending calls with CLOSED. Nothing more is sent. */
   close(): void {
     this.#closed = true;
     this.#disarm();
@@ -485,7 +485,7 @@ export class Requests {
     this.#tickAt = Number.POSITIVE_INFINITY;
   }
 
-  /** Time-outs and resends. It runs only while a caller waits. */
+  /** Handles timeouts and resends. It runs only while a caller waits. */
   readonly #tick = (): void => {
     const now = this.#clock.monotonicMs();
     this.timeouts.late(this.#armedAt, now, now - this.#tickAt);

@@ -1,10 +1,10 @@
 /**
- * Chooses who gets a request (`Route`) and how long the client waits for them, and learns from each answer and failure (protocol section 3).
+ * Chooses which replicas receive a request (`Route`) and how long the client waits for them, and learns from each answer and failure (protocol section 3).
  * A route can cost time, but cannot make a result wrong: each needs Q equal answers, or W if the result never changes.
  *
  * Invariants:
  * 1. A request that fails on a shortcut (`leader` or `quorum`) goes to all replicas, and never takes a shortcut again.
- * 2. Shortcuts are measured against samples, which no single replica can delay unseen. leader-route.ts and read-route.ts bound what a faulty
+ * 2. Shortcuts are measured against samples, which no single replica can delay undetected. leader-route.ts and read-route.ts bound what a faulty
  *    replica can cost on each.
  */
 import type { Clock } from "../base/ports.ts";
@@ -21,16 +21,16 @@ const LOCAL_MS = 250;
 const BYTES_MISSING_MS_MIN = 50;
 /** Replicas need time to copy, hash and write bytes. */
 const BYTES_PER_MS = 1_024;
-/** Bounds the bytes that count besides those of the request, so that a lying replica cannot cause a long wait. */
+/** Caps the extra bytes that extend a request's wait, so that a faulty replica cannot cause a long one. */
 export const OTHER_BYTES_MAX = 1024 * 1024;
 
-/** The time that the replicas get for bytes besides those of the request: at most about a second. */
+/** The extra time allowed for bytes other than the request's own: at most about a second. */
 export function allowanceMs(bytes: number): number {
   return Math.floor(Math.min(bytes, OTHER_BYTES_MAX) / BYTES_PER_MS);
 }
 
 export class Router {
-  /** Of ordered requests. */
+  /** The latency of ordered requests. */
   readonly latency = new Latency(1 / 8);
   readonly leader: LeaderRoute;
   readonly #reads: ReadRoute;
@@ -42,7 +42,7 @@ export class Router {
     this.#reads = new ReadRoute(replicas);
   }
 
-  /** `provable` says that the followers can check the request when it comes in a proposal: it is not signed, and they know the keys. */
+  /** `provable` means that the followers can check the request when it comes in a proposal: it is not signed, and they know the keys. */
   choose(request: { lane: Lane; calls: readonly Call[]; bytes: number; provable: boolean }, now: number): Route {
     const { lane, calls, bytes, provable } = request;
     if (lane === "local") return ONE;
@@ -79,7 +79,7 @@ export class Router {
     }
   }
 
-  /** The route has not given the result: its replies were `bad` or `late`, or the callers have `givenUp`. */
+  /** Called when a route fails: its replies were `bad` or `late`, or the callers have `givenUp`. */
   failed(entry: InFlight, why: "bad" | "late" | "givenUp", now: number): void {
     const { route, lane, sentAt } = entry;
     if (route.type === "leader")
@@ -89,7 +89,7 @@ export class Router {
   }
 }
 
-/** The caller wants the reply of each replica. */
+/** Whether the caller wants the reply of each replica. */
 function wantsAll(call: Call): boolean {
   return call.everybody || call.onReply !== null;
 }

@@ -31,9 +31,9 @@ import { ADVICE } from "./verdict.ts";
 export type LoneRequest = Pick<InFlight, "sequence" | "bytes" | "digest" | "proof">;
 
 export class Sender {
-  /** The cluster, the caller or a weak quorum demands signatures. */
+  /** True if the cluster, the caller or a weak quorum requires signatures. */
   signed: boolean;
-  /** The replicas know the client's public keys, because a quorum has executed an ordered request of this session. */
+  /** True once the replicas know the client's public keys, because a quorum has executed an ordered request of this session. */
   keysKnown = false;
   #cluster: Cluster;
   readonly #crypto: Crypto;
@@ -62,7 +62,7 @@ export class Sender {
     this.#credentials = credentials;
   }
 
-  /** For a new view: the same bytes with a new proof, and no votes. */
+  /** Prepares a request for a new view: the same bytes with a new proof, and no votes. */
   renew(entry: InFlight): void {
     entry.votes = new Votes(this.#cluster.view.n);
     entry.proof = this.#credentials.prove(entry.digest, this.signed);
@@ -145,7 +145,7 @@ export class Sender {
     this.#replicas.connections[position]?.send(frame);
   }
 
-  /** Sends a read that only a quorum has got to the other members. */
+  /** Sends a read that went only to a quorum to the remaining members. */
   askSpared(entry: InFlight, spared: readonly number[], now: number): void {
     entry.route = FALLBACK;
     entry.resendAt = now + this.#router.waitMs(entry, entry.attempts);
@@ -210,7 +210,7 @@ export class Sender {
     if (vote?.status === "OK" && vote.result.length > LARGE_RESULT_BYTES && entry.lane === "write") return true;
     const { body, asked } = this.#deliveryOf(entry, position) ?? {};
     if (asked) return true;
-    // Asking first costs a round trip, which a replica that has not got a short request is not worth.
+    // Asking first costs a round trip, which is not worth it for a short request that the replica never received.
     if (body === "missing" || (body === null && entry.bytes.length <= PART_BYTES)) return false;
     return this.#ask(entry, position, "repeat");
   }
@@ -227,14 +227,14 @@ export class Sender {
     return true;
   }
 
-  /** Asks what has become of a request that only the leader has got. */
+  /** Asks for the state of a request that was sent only to the leader. */
   probe(entry: InFlight): void {
     for (const position of this.#replicas.connections.keys()) {
       if (!entry.votes.has(position)) this.#ask(entry, position, "probe");
     }
   }
 
-  /** Each answer needs a question, so a gateway cannot cause more uploads than the client's own retries. */
+  /** Unsolicited states are ignored, so a gateway cannot cause more uploads than the client's own retries. */
   stateTold(entry: InFlight, position: number, body: BodyState): void {
     const delivery = this.#deliveryOf(entry, position);
     if (!delivery?.asked) return;

@@ -9,13 +9,13 @@ import type { Clock } from "../base/ports.ts";
 const LOW = 1_024;
 /**
  * The random distance from the watermark (67 s). Without it, two processes with one identity and slow clocks could
- * choose the same number, and take each other's requests for their own.
+ * choose the same number, and mistake each other's requests for their own.
  */
 const ABOVE_FLOOR = 2 ** 26;
 /** Numbers keep rising as long as they stay within 20 min ahead of the clock. */
 const AHEAD_MAX = 20 * 60_000_000;
 
-/** Creates the session numbers of a process. Only simulators need their own, which they give to every connection. */
+/** Creates the session numbers of a process. Only simulators need their own, which they pass to every connection. */
 export class SessionNumbers {
   #last = 0;
 
@@ -42,7 +42,7 @@ export class SessionNumbers {
 const OFF_MS_MAX = 40 * 60_000;
 
 export class SessionOpening {
-  /** A new session begins as soon as all requests of this one are finished. */
+  /** If true, a new session begins as soon as all requests of this one are finished. */
   mustEnd = false;
   readonly #clock: Clock;
   readonly #numbers: SessionNumbers;
@@ -70,8 +70,8 @@ export class SessionOpening {
   }
 
   /**
-   * Whether a wrong clock has put the number far from the cluster's time, where replicas may refuse it or take it for
-   * expired. Only the first call in a session looks, before anything is sent.
+   * Whether a wrong clock has put the number far from the cluster's time, where replicas may refuse it or treat it as expired. Checked only
+   * once per session, before anything is sent.
    */
   isMisplaced(cluster: { readonly clockCorrectionMs: number }): boolean {
     if (this.#placed) return false;

@@ -1,9 +1,9 @@
 /**
- * Tells a request that is late because of a slow link from one that is lost (protocol section 3, "Slow links").
+ * Distinguishes a request that is late because of a slow link from one that is lost (protocol section 3, "Slow links").
  *
  * Invariants:
  * 1. Without evidence of progress, no timer waits longer than one round trip to the followers.
- * 2. What the leader can fake counts only as long as the request's bytes need at the minimum bandwidth.
+ * 2. Evidence that the leader can fake counts only as long as the request's bytes need at the minimum bandwidth.
  * 3. A call with a timeout of its own keeps a part of it for another route.
  */
 import { PART_BYTES } from "../../protocol/gateway/large-requests.ts";
@@ -38,14 +38,14 @@ export class SlowLinks {
     return replicas.connections.some(({ uploads, fault }) => (uploads ? uploads.capable === null : fault === null));
   }
 
-  /** Invariant 3. */
+  /** Whether every call still has time left for another route (invariant 3). */
   hasTime({ calls, sentAt }: InFlight, now: number): boolean {
     return calls.every(({ done, ownMs, timeoutAt }) => {
       return done || ownMs > 0 || now - sentAt < OWN_TIMEOUT_SHARE * (timeoutAt - sentAt);
     });
   }
 
-  /** The request, or one before it, is still on its way to the leader or to a correct replica. */
+  /** Whether the request, or an earlier one, is still on its way to the leader or to a correct replica. */
   uploads(entry: InFlight, now: number): boolean {
     if (isUnordered(entry.lane)) return false;
     const { connections, view } = this.#replicas;
@@ -56,17 +56,17 @@ export class SlowLinks {
     return connections.filter(({ uploads }) => uploads?.progresses(now)).length >= view.weakQuorum;
   }
 
-  /** A large frame, which may be the reply or delay it, is arriving from a replica that has not answered. */
+  /** Whether a large frame, which may be the reply or delay it, is arriving from a replica that has not answered. */
   downloads(entry: InFlight, now: number): boolean {
     const { lane, votes, bytes, sentAt } = entry;
     const cheapToRepeat = !isUnordered(lane) && lane !== "read" && bytes.length <= PART_BYTES;
     if ((cheapToRepeat && votes.countStatus("OK") === 0) || now - sentAt >= DOWNLOAD_MS_MAX) return false;
     const replicas = this.#replicas;
-    // Each of them is charged, because each is a witness of a slow link.
+    // Every replica is charged, because each is evidence of a slow link.
     return replicas.connections.filter((_, at) => isAwaited(entry, at) && replicas.waitsFor(at, now)).length > 0;
   }
 
-  /** Only the leader has got this large request, and W followers have not denied yet that its proposals are arriving. */
+  /** Whether only the leader has this large request, and W followers have not yet denied that its proposals are arriving. */
   mayBeProposed(entry: InFlight, now: number): boolean {
     const { route, bytes, deliveries, sentAt } = entry;
     if (route.type !== "leader" || bytes.length <= PART_BYTES || now - sentAt >= this.#allowedMs(entry)) return false;
@@ -75,7 +75,7 @@ export class SlowLinks {
     return hopeful[route.position] === true && hopeful.filter(Boolean).length > view.weakQuorum;
   }
 
-  /** A correct follower has said that large proposals are arriving. */
+  /** Whether a correct follower has reported that large proposals are arriving. */
   isExpected({ deliveries }: InFlight): boolean {
     const { connections, view } = this.#replicas;
     const expecting = connections.filter(({ uploads }) => uploads && deliveries?.get(uploads)?.body === "expected");

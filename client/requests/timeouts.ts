@@ -17,15 +17,12 @@ export class Timeouts {
   #oldestSince = Number.NEGATIVE_INFINITY;
   #blocked = { from: 0, graceUntil: Number.NEGATIVE_INFINITY, lateMs: 0 };
 
-  /**
-   * The only unfinished ordered request is sent. The time for which the caller kept the event loop busy before does not
-   * count.
-   */
+  /** Called when the only unfinished ordered request is sent. Earlier time in which the caller blocked the event loop does not count. */
   begin(now: number): void {
     this.#ordered = now;
   }
 
-  /** Something that was planned at `plannedAt` runs now, `lateMs` too late. Calls whose time had not ended then get a grace. */
+  /** Records that a task planned at `plannedAt` ran `lateMs` late. Calls that had not timed out by then get a grace period. */
   late(plannedAt: number, now: number, lateMs: number): void {
     const moreMs = graceMs(lateMs);
     if (moreMs > 0) this.#blocked = { from: plannedAt, graceUntil: now + moreMs, lateMs };
@@ -41,7 +38,7 @@ export class Timeouts {
     else this.#ordered = now;
   }
 
-  /** The request or its reply is moving over a slow link, which counts like an answer. */
+  /** Records progress of the request or its reply over a slow link, which counts like an answer. */
   progressed(entry: InFlight, now: number): void {
     entry.heldSince = Math.max(entry.heldSince, now);
     this.served(entry, now);

@@ -1,5 +1,5 @@
 /**
- * Knows which writes of an expired session were never executed, so that the client may send them again in a new session (protocol
+ * Tracks which writes of an expired session were never executed, so that the client may send them again in a new session (protocol
  * section 3, "Expired sessions"). Silence proves nothing; only the reports of replicas count (protocol/gateway/client-frames.ts).
  *
  * A report *clears* a write if the write was first sent after the report's connection was open, and has a higher sequence than any that the
@@ -30,7 +30,7 @@ export class Unexecuted {
     if (first !== undefined && !this.#cleared.has(member)) this.#cleared.set(member, Math.max(first, executedUpTo + 1));
   }
 
-  /** No report will come on the present connection: it is lost, or a replica of an earlier release has answered without one. */
+  /** Called when no report will come on this connection: it is lost, or a replica of an earlier release has answered without one. */
   giveUp(member: ReplicaId): void {
     this.#awaited.delete(member);
   }

@@ -1,5 +1,5 @@
 /**
- * Decides from the votes how a request ends (protocol section 3). It needs a quorum of equal votes, except for a local
+ * Decides from the votes the outcome of a request (protocol section 3). It needs a quorum of equal votes, except for a local
  * read and a result that never changes. Advice (BUSY, MUST_SIGN) needs a weak quorum, so that one correct replica gives it.
  */
 import { textOf } from "../../protocol/base/bytes.ts";
@@ -18,14 +18,14 @@ export type Verdict =
   /** A quorum agrees on a result, but no replica has sent its correct bytes yet. */
   | { readonly type: "bytesMissing" }
   | { readonly type: "result"; readonly result: Uint8Array }
-  /** The request was executed, and at least one correct replica does not have the result any more. */
+  /** The request was executed, and at least one correct replica no longer has the result. */
   | { readonly type: "gone" }
   | { readonly type: "ended"; readonly status: EndStatus }
   | { readonly type: "expired"; readonly watermark: number }
   | { readonly type: "refused"; readonly reason: string }
   | { readonly type: "busy" }
   | { readonly type: "mustSign" }
-  /** An unordered request cannot get a quorum of equal votes any more. */
+  /** An unordered request can no longer get a quorum of matching votes. */
   | { readonly type: "reorder" }
   /** The replica cannot answer a local read now. */
   | { readonly type: "elsewhere" };

@@ -1,5 +1,5 @@
 /**
- * Notices that the store is behind a revision that this session has seen, as after all machines were reset to older disks
+ * Detects a store that is behind a revision that this session has seen, as after all disks were restored from backups
  * (protocol section 3, "Going back"). Invariants:
  * 1. The floor comes only from results and changes that a quorum has confirmed.
  * 2. A result is compared only with the floor from before its call began, so a correct cluster never fails the comparison.
@@ -51,7 +51,9 @@ export class RevisionFloor {
     if (revision > this.#revision) this.#revision = revision;
   }
 
-  /** A quorum that went back includes `weakQuorum` correct members, which have lost their connections. Faulty ones alone cause no check. */
+  /**
+   * A quorum that was rolled back includes `weakQuorum` correct members, which have lost their connections. Faulty ones alone cause no check.
+   */
   connected(member: ReplicaId, weakQuorum: number): void {
     if (this.#known.has(member)) this.#reconnected.add(member);
     this.#known.add(member);
@@ -76,7 +78,7 @@ export class RevisionFloor {
     this.#doubtsCleared = Math.max(this.#doubtsCleared, doubts);
   }
 
-  /** For a linearizable result. `floor` is `revision` from before its call. */
+  /** Checks a linearizable result. `floor` is `revision` from before its call. */
   compare(result: StoreResult, floor: number): void {
     if (result.type === "written") this.#require(result.modRevision - 1, floor);
     else if (result.type === "deleted") this.#require(result.revision - 1, floor);

@@ -28,7 +28,7 @@ export interface OrderedOptions extends InvokeOptions, Pick<WriteOptions, "deadl
 
 /** Options of a command that changes nothing. */
 export interface UnorderedOptions extends InvokeOptions {
-  /** The consistency of the answer. By default the `consistency` option of the connection. */
+  /** The consistency of the answer. Defaults to the connection's `consistency` option. */
   readonly consistency?: Consistency | undefined;
   /** Order the command instead of asking a quorum directly. False by default. Not possible with the consistency "local". */
   readonly ordered?: boolean | undefined;
@@ -38,8 +38,8 @@ export interface UnorderedOptions extends InvokeOptions {
    */
   readonly crowdedOut?: ((result: Uint8Array) => boolean) | undefined;
   /**
-   * Says that the result never changes, so the client may accept it from f+1 replicas instead of a quorum. It can then be that of a
-   * replica that is behind. False by default.
+   * Declares that the result never changes, so the client may accept it from f+1 replicas instead of a quorum. It may then come from a
+   * lagging replica. False by default.
    */
   readonly immutable?: boolean | undefined;
 }
@@ -48,11 +48,11 @@ export interface UnorderedOptions extends InvokeOptions {
 export type ServiceOutcome =
   /** The cluster executed the command, and the replicas still have its result. */
   | { readonly type: "replied"; readonly status: ReplyStatus; readonly bytes: Uint8Array }
-  /** The command was executed, but no replica has its result any more. */
+  /** The command was executed, but its result is no longer available. */
   | { readonly type: "executed" }
   /** The cluster did not execute the command, and it will never execute it. */
   | { readonly type: "cancelled" }
-  /** The replicas have forgotten the session of the command, so its outcome cannot be found out any more. */
+  /** The replicas have forgotten the command's session, so its outcome can no longer be determined. */
   | { readonly type: "unknown" };
 
 /** A command that was submitted and may have no result yet. */
@@ -69,7 +69,7 @@ export interface Invocation {
 export interface OrderedInvocation extends Invocation {
   /**
    * Waits until `result` is settled, and returns the outcome. If the caller stopped waiting, a command that is not
-   * executed yet is cancelled for good.
+   * executed yet is cancelled permanently.
    * @throws QuorateError: the errors of `ServiceProxy.outcome`
    */
   outcome(options?: CallOptions): Promise<ServiceOutcome>;
@@ -114,7 +114,7 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /**
-   * Tells `listener` when the quorum is lost and when it is back. If it is lost already, the listener is called at once. The listener must
+   * Calls `listener` when the quorum is lost and when it returns. If it is lost already, the listener is called at once. The listener must
    * not throw. Returns the function that removes it.
    */
   onQuorum(listener: QuorumListener): () => void {
@@ -143,7 +143,7 @@ export class ServiceProxy implements AsyncDisposable {
   /**
    * Sends a command that changes nothing, without ordering it. Every replica sends the whole result. If no quorum
    * agrees within 100 ms, or the service says that it is not a query, the client orders it, so it may be executed more
-   * than once. With `consistency: "local"` the client believes one replica and orders nothing.
+   * than once. With `consistency: "local"` the client trusts one replica and orders nothing.
    * @throws QuorateError INVALID_ARGUMENT, REQUEST_TOO_LARGE, BUSY, REFUSED, TIMEOUT, QUORUM_UNAVAILABLE, ABORTED,
    * CLOSED
    */
@@ -181,9 +181,9 @@ export class ServiceProxy implements AsyncDisposable {
   }
 
   /**
-   * Finds out whether an ordered command was executed, and cancels it for good if it was not. Every answer except
+   * Finds out whether an ordered command was executed, and cancels it permanently if it was not. Every answer except
    * "unknown" is final.
-   * @throws QuorateError INVALID_ARGUMENT; TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED: ask again
+   * @throws QuorateError INVALID_ARGUMENT; TIMEOUT, QUORUM_UNAVAILABLE, ABORTED, CLOSED: retry
    */
   async outcome(requestId: RequestId, options: CallOptions = {}): Promise<ServiceOutcome> {
     const { session, sequence, index = 0 } = requestId;

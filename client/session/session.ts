@@ -1,5 +1,5 @@
 /**
- * One client session (protocol section 3). It joins the synchronous parts of the client, and returns a promise for each
+ * One client session (protocol section 3). It wires up the synchronous parts of the client, and returns a promise for each
  * command. Each is settled exactly once: by a quorum, the time-out, the caller's signal or `close()`.
  */
 
@@ -36,7 +36,7 @@ import { toldLeader } from "./told-leader.ts";
 const QUEUE_BYTES_MAX = 256 * 1024 * 1024;
 
 export interface SessionOptions {
-  /** As the cluster file describes it, with the first view. */
+  /** The cluster as the cluster file describes it, with the first view. */
   readonly cluster: Cluster;
   readonly chain: ViewChain;
   readonly list?: KnownAddresses["list"];
@@ -47,7 +47,7 @@ export interface SessionOptions {
   readonly clock: Clock;
   readonly numbers: SessionNumbers;
   readonly signed: boolean;
-  /** `chain` does not always show this: the key may belong to a view that the client does not know yet. */
+  /** Whether the identity is an administrator. `chain` may not show this, because the key may belong to a later view. */
   readonly administers?: boolean;
 }
 
@@ -149,7 +149,7 @@ export class Session {
     return this.#views.known;
   }
 
-  /** The cluster's time, in milliseconds since 1970: the own clock, unless the replicas report that it is wrong. */
+  /** The cluster's time, in milliseconds since 1970: the local clock, unless the replicas report that it is wrong. */
   get clusterMs(): number {
     return this.#options.clock.wallMs() + this.#replicas.clockCorrectionMs;
   }
@@ -158,7 +158,7 @@ export class Session {
     return this.#replicas.states;
   }
 
-  /** Not proven, and without meaning where leaders take turns. */
+  /** The leader that the replicas report. Unverified, and meaningless where leaders take turns. */
   get leader(): ReplicaId | null {
     return toldLeader(this.#replicas);
   }
@@ -203,7 +203,7 @@ export class Session {
   }
 
   /**
-   * The outcome of a request, also of an earlier session. Cancels it for good if it was not executed, unless callers in
+   * Resolves a request's outcome, even from an earlier session. Cancels it permanently if it was not executed, unless callers in
    * this session still wait for it: then it waits for the result.
    */
   resolve(target: ResolveTarget, options: WaitOptions): Promise<Resolution> {

@@ -20,7 +20,7 @@ import {
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
 
-/** Stands for a frame that was changed on the way. It is malformed, so the connection counts a fault and closes the channel. */
+/** Replaces a frame that was tampered with. It is malformed, so the connection counts a fault and closes the channel. */
 const BROKEN = EMPTY;
 
 export function encrypting(transport: Transport, crypto: Crypto): Transport {

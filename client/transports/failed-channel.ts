@@ -1,7 +1,7 @@
-/** A member whose address cannot be dialled counts as unreachable, so that the client goes on with the others. */
+/** A member whose address cannot be dialled counts as unreachable, so that the client continues with the others. */
 import type { Channel, ChannelEvents } from "../base/ports.ts";
 
-/** Reports its end after the caller has received it, like a channel whose connection was refused. */
+/** Returns a channel that closes asynchronously, like one whose connection was refused. */
 export function failedChannel(events: ChannelEvents, reason: string): Channel {
   queueMicrotask(() => events.onClosed({ code: 0, reason }));
   return { queuedBytes: 0, send: () => undefined, close: () => undefined };

@@ -21,7 +21,7 @@ const OPTIONS = {
   // After a close frame or a protocol error, the channel ends without waiting for the server.
   closeTimeout: 0,
   // RFC 6455 masks payloads to protect proxies from hostile scripts in web pages, and Node runs none. With a mask of zero, `ws` sends a
-  // frame without a copy. A random mask costs the client half as much CPU time again for puts of 64 KiB (decision 075).
+  // frame without a copy. A random mask costs the client 50% more CPU time for puts of 64 KiB (decision 075).
   generateMask: (mask: Buffer) => void mask.fill(0),
 };
 
@@ -46,7 +46,7 @@ class WebSocketChannel implements Channel {
   readonly #socket: WebSocket;
   /** The connection below the WebSocket. Null until the server has accepted the upgrade. */
   #stream: Socket | null = null;
-  /** What `#stream` had read when the last message or control frame was complete. */
+  /** The bytes that `#stream` had read when the last message or control frame was complete. */
   #completeBytes = 0;
   /** Why the channel ends, unless the server said so in a close frame. */
   #failure: string | null = null;

@@ -9,9 +9,9 @@ import { levelTooLow, refusal, unexpected } from "../base/results.ts";
 
 /**
  * `ends` has the result with which each member ended the stream, or null.
- * - "Compacted" counts if the other members are no quorum. Then a correct member says it, and removed changes never
+ * - "Compacted" counts if the other members cannot form a quorum. Then a correct member reports it, and removed changes never
  *   come back.
- * - A refusal needs a quorum, because a correct member that is late may not know the client's new rights yet.
+ * - A refusal needs a quorum, because a lagging correct member may not know the client's new rights yet.
  * - BUSY ends only a `shared` stream: the replicas may have room for half of its watches. A single watch asks again
  *   later.
  */

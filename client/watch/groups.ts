@@ -19,7 +19,7 @@ export interface Watch {
  * How far `after` may differ within a new group. The stream begins at the lowest, so it repeats changes for the others.
  */
 const DISTANCE_MAX = 1_000;
-/** Of all keys in the request for one stream. */
+/** The maximum total size of the keys in one stream's request. */
 const KEY_BYTES_MAX = 64 * 1024;
 
 /** The watches of a group want the same kinds of changes, and begin at nearly the same revision. */

@@ -21,9 +21,9 @@ import {
 } from "../../protocol/store/store-commands.ts";
 import { credibleMaximum } from "../requests/quorum.ts";
 
-/** Of changes that wait for confirmation. All changes of one revision must fit, with `CHANGE_BYTES` each. */
+/** The maximum size of unconfirmed changes. All changes of one revision must fit, with `CHANGE_BYTES` each. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
-/** Reports of one member that are ahead of the sender. */
+/** How many of a member's reports may be ahead of the sender. */
 const WAITING_MAX = 4_096;
 /** Members often confirm the same interval, so digests are cached. */
 const DIGESTS_MAX = 32;
@@ -65,7 +65,7 @@ interface ProofOptions {
   readonly crypto: Pick<Crypto, "sha256">;
   readonly view: View;
   readonly after: number;
-  /** Then all changes are `StampedChange`s. */
+  /** If true, all changes are `StampedChange`s. */
   readonly stamps?: boolean | undefined;
 }
 
@@ -81,7 +81,7 @@ export class Proof {
   #sent: number;
   #proven: number;
   #taken: number;
-  /** By interval: `4-9` stands for the revisions 5 to 9. */
+  /** Digests by interval: `4-9` means revisions 5 to 9. */
   readonly #digests = new Map<string, Digest>();
 
   constructor({ crypto, view, after, stamps = false }: ProofOptions) {
@@ -108,7 +108,7 @@ export class Proof {
     return this.#members.some(({ confirmed, waiting }) => confirmed > this.#proven || waiting.length > 0);
   }
 
-  /** The member is asked for the changes after `proven`. Its answers to earlier requests do not count. */
+  /** Records that the member was asked for the changes after `proven`. Its answers to earlier requests do not count. */
   asked(position: number): void {
     this.#restart(position, "asked");
   }
@@ -164,7 +164,7 @@ export class Proof {
     this.#advance();
   }
 
-  /** The changes are in order, none is after `upTo`, and all are newer than those sent or proven. */
+  /** Whether the changes are in order, none is after `upTo`, and all are newer than those sent or proven. */
   #continues({ upTo, changes }: Supply): boolean {
     let last = Math.max(this.#sent, this.#proven) + 1;
     for (const { revision } of changes) {

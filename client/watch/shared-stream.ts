@@ -1,5 +1,5 @@
 /**
- * Gives the proven changes of one stream to the watches that share it. Invariants:
+ * Distributes the proven changes of one stream to the watches that share it. Invariants:
  * 1. The stream begins at the lowest `after` of its watches, so no watch misses a change.
  * 2. A watch gets only changes above its own `after`, so it gets none twice.
  */
@@ -14,18 +14,18 @@ import { Stream, type StreamOptions, type Wanted } from "./stream.ts";
 
 /** Each watch learns its progress at least this often, even if all changes are for others. */
 const PROGRESS_MS = 10_000;
-/** Watches whose streams have so many answers should share one. */
+/** Streams with this many answers per second should be merged. */
 const BUSY_PER_SECOND = 5;
 /** Above this, the cost is mostly transport, which sharing does not save. */
 const BYTES_PER_SECOND_MAX = 1024 * 1024;
-/** After so many changes for ended watches, the stream should begin again. */
+/** After this many changes for ended watches, the stream should be restarted. */
 const UNWANTED_MAX = 64;
 
 export interface SharedStreamOptions
   extends Omit<StreamOptions, "wanted" | "after" | "shared" | "onProven" | "onEnded"> {
   readonly clock: Clock;
   readonly watches: readonly Watch[];
-  /** May close the stream. */
+  /** This callback may close the stream. */
   onDelivered(stream: SharedStream, watches: Iterable<Watch>): void;
   onEnded(stream: SharedStream, error: QuorateError): void;
 }
@@ -66,7 +66,7 @@ export class SharedStream {
     watch.after = Math.max(watch.after, this.stream.after);
   }
 
-  /** The replicas still send its changes. */
+  /** Removes a watch locally. The replicas still send its changes. */
   remove(watch: Watch): void {
     this.#move(watch);
     this.#watches.delete(watch);
@@ -76,12 +76,12 @@ export class SharedStream {
     return this.#watches.size * 2 <= this.#options.watches.length || this.#unwanted > UNWANTED_MAX;
   }
 
-  /** Some watches have ended, but the replicas still serve them. */
+  /** Whether some watches have ended, but the replicas still serve them. */
   get isPartlyUnused(): boolean {
     return this.#watches.size < this.#options.watches.length;
   }
 
-  /** Many answers with few bytes since the last call, `seconds` ago. */
+  /** Whether there were many answers with few bytes since the last call, `seconds` ago. */
   wasBusy(seconds: number): boolean {
     const busy = this.#answers >= BUSY_PER_SECOND * seconds && this.#bytes <= BYTES_PER_SECOND_MAX * seconds;
     this.#answers = 0;
@@ -113,7 +113,7 @@ export class SharedStream {
   }
 }
 
-/** Canonical, so that a replica can send one answer to all clients with the same watches. */
+/** The result is canonical, so that a replica can send one answer to all clients with the same watches. */
 function wantedBy(watches: readonly Watch[]): Wanted {
   const [first] = watches as [Watch];
   const ranges = new Map(watches.flatMap(({ wanted }) => wanted.ranges).map((range) => [nameOf(range), range]));

@@ -4,7 +4,7 @@
  * (proof.ts).
  *
  * If the sender fails, a new *round* begins with the next replica as the sender. The same happens after a reconnect, a
- * restart or a change of the view, so replicas need not remember the stream. Silent replicas are asked again with
+ * restart or a membership change, so replicas need not remember the stream. Silent replicas are asked again with
  * exponential backoff. Invariants:
  * 1. Only answers to the newest request to a replica count.
  * 2. Every proven change is delivered once and in order.
@@ -30,14 +30,14 @@ import { endOfWatch } from "./ending.ts";
 import { Proof, type Proven } from "./proof.ts";
 
 /**
- * The sender's time for changes that a correct replica knows. It doubles with each failure, because the connections may
+ * How long the sender may take to send changes that a correct replica knows. It doubles with each failure, because the connections may
  * be slow.
  */
 const LATE_MS = 200;
 const LATE_MS_MAX = 120_000;
-/** The failures that a timely answer cancels. */
+/** Each timely answer reduces the failure count by this much. */
 const LATE_PER_ANSWER = 1 / 8;
-/** After every replica has failed as the sender. */
+/** The pause after every replica has failed as the sender. */
 const PAUSE_MS = 100;
 const PAUSE_MS_MAX = 1_000;
 /** The first pause before a silent replica is asked again. */
@@ -53,7 +53,7 @@ export type Wanted = Omit<StoreCommandOf<"watch">, "type" | "after"> & { readonl
 /** Sends requests to single replicas. */
 export interface Post {
   build(command: StoreCommand): LoneRequest;
-  /** Answers belong to `stream`. */
+  /** Answers are routed to `stream`. */
   send(request: LoneRequest, to: { position: number; sender: number; stream: Stream | null }): void;
   /** Ignores all further answers to this request. */
   forget(position: number, digest: Digest): void;
@@ -70,7 +70,7 @@ export interface StreamOptions {
   /** The stream begins with the first change after this revision. */
   readonly after: number;
   readonly shared: boolean;
-  /** May close the stream. */
+  /** This callback may close the stream. */
   onProven(proven: Proven): void;
   /** The replicas have ended the stream. Nothing follows. */
   onEnded(error: QuorateError): void;
@@ -78,7 +78,7 @@ export interface StreamOptions {
 
 interface Asked {
   request: LoneRequest | null;
-  /** Since its last answer. */
+  /** The number of requests since the member's last answer. */
   attempts: number;
   againAt: number;
   /** The result with which the member ended the stream, or null. */
@@ -96,10 +96,10 @@ export class Stream {
   #sender = -1;
   #over = false;
   #deliveredAt = 0;
-  /** Since the last delivered change. */
+  /** The number of rounds since the last delivered change. */
   #rounds = 0;
   #roundAt = Number.POSITIVE_INFINITY;
-  /** The failures of senders, less what timely answers have cancelled. */
+  /** The senders' failure count, reduced by timely answers. */
   #late = 0;
   /** The sender must send the changes up to this revision before `#lateAt`. 0 if none are missing. */
   #due = 0;
@@ -115,18 +115,18 @@ export class Stream {
     return this.#after;
   }
 
-  /** A revision that the cluster is known to have reached. `after` alone may lie in the future, but then no correct member answers. */
+  /** A revision that the cluster is known to have reached. `after` alone may be in the future, but then no correct member answers. */
   get reached(): number {
     return this.#answered.size >= this.#options.replicas.view.quorum ? this.#after : 0;
   }
 
-  /** Starts the stream, or starts it again after a change of the view. */
+  /** Starts the stream, or restarts it after a membership change. */
   begin(): void {
     const { view } = this.#options.replicas;
     this.#answered.clear();
     const before = new Set(this.#asked.map(({ request }) => request));
     this.#asked = view.members.map(() => ({ request: null, attempts: 0, againAt: 0, end: null }));
-    // At all members, because positions may differ from those of the previous view.
+    // Cancel at all members, because positions may differ from those of the previous view.
     for (const request of before) if (request) this.#unwatch([...view.members.keys()], request);
     this.#begin();
   }
@@ -137,7 +137,7 @@ export class Stream {
     this.#stop();
   }
 
-  /** The replica does not know this stream yet. */
+  /** A newly connected replica does not know this stream yet. */
   connected(position: number): void {
     const asked = this.#asked[position];
     if (asked === undefined) return;
@@ -282,7 +282,7 @@ export class Stream {
   }
 
   /**
-   * A replica has ended the stream, and too few others answer or confirm. For example, the history has lost changes
+   * Whether a replica has ended the stream, and too few others answer or confirm. For example, the history has lost changes
    * that some replicas sent before. Asked again for the same changes, all correct replicas give the same answer.
    */
   #lacksQuorum(proof: Proof): boolean {

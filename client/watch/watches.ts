@@ -1,5 +1,5 @@
 /**
- * The watches of one session: gives them streams, and the streams their verified replies (docs/internals/store.md,
+ * Assigns a session's watches to streams, and routes verified replies to the streams (docs/internals/store.md,
  * "Watches"). Invariants:
  * 1. A stream gets only verified replies, and only from members of the newest known view.
  * 2. A watch has at most one stream. It has none while its reader is too slow.
@@ -30,7 +30,7 @@ export interface WatchesOptions {
   readonly replicas: Replicas;
   readonly sender: Sender;
   readonly requests: Requests;
-  /** Without it, a watch of a cluster that went back would wait for its revision, and miss what comes before. */
+  /** Without the floor, a watch on a rolled-back cluster would wait for its revision, and miss earlier changes. */
   readonly floor: { readonly error: QuorateError | null; raise(revision: number): void };
 }
 
@@ -47,7 +47,7 @@ export class Watches implements Post {
   readonly #joining = new Set<Watch>();
   #lookedAt = 0;
   #grownAt = 0;
-  /** By the member's position and the request's digest. */
+  /** Streams, keyed by member position and request digest. */
   readonly #waiting = new Map<string, Stream>();
   /** One replica alone can demand signatures here, because they cost little and only watches are affected. */
   #signed = false;

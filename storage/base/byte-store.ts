@@ -1,5 +1,5 @@
 /**
- * The sorted store of bytes, with atomic synced writes, on which the journal and the state are built. LevelDB
+ * The sorted byte store, with atomic synced writes, on which the journal and the state are built. LevelDB
  * implements it in production and memory in the simulator, so both run the same `StoredJournal` and `StoredState`.
  */
 import { systemCause } from "../../files/system-cause.ts";
@@ -32,7 +32,7 @@ export interface KeyRange {
   readonly to: Uint8Array;
 }
 
-/** The entries at one moment. It cannot be used after its store is closed. */
+/** A point-in-time view of the entries. It cannot be used after its store is closed. */
 export interface ByteSnapshot {
   /** The entries with from <= key < to, in chunks of at most 512 entries and about 256 KiB. @throws QuorateError */
   chunks(range: KeyRange): AsyncIterable<readonly Entry[]>;
@@ -47,10 +47,10 @@ export interface ByteStore {
    * writes before it was read. @throws QuorateError
    */
   chunks(range: KeyRange & { entriesMax: number }): AsyncIterable<readonly Entry[]>;
-  /** Contains all writes that were requested before. */
+  /** The snapshot contains all previously requested writes. */
   snapshot(): Promise<ByteSnapshot>;
   /**
-   * One atomic, synced write; only one may run at a time. Each change but a `FileValue` is copied before the next is
+   * One atomic, synced write; only one may run at a time. Each change except a `FileValue` is copied before the next is
    * taken, and must not be altered until then. A long write yields to the event loop between changes.
    * @throws QuorateError STORAGE_FULL, STORAGE_FAILED
    */
@@ -58,11 +58,11 @@ export interface ByteStore {
   /**
    * Flushes LevelDB's write-ahead log into tables, where damage to that log cannot reach the data, and frees the space
    * of deleted entries in the range. Reads and writes continue. False if parts were skipped for lack of free space;
-   * `liveBytes`, a bound on the entries in the whole store, shows that less space is enough.
+   * `liveBytes`, a bound on the entries in the whole store, can show that less space suffices.
    */
   compact(range: KeyRange, liveBytes?: number): Promise<boolean>;
   /**
-   * Frees the space of all that was deleted or replaced, except what a snapshot holds. Ends early if the store is
+   * Frees the space of deleted and replaced entries, except those that a snapshot holds. Ends early if the store is
    * closed. Otherwise like `compact`.
    */
   shrink(options?: { readonly thorough?: boolean; readonly liveBytes?: number }): Promise<boolean>;
@@ -82,7 +82,7 @@ export interface ReadLimits {
  * write, LevelDB keeps older versions of keys, and may later find one before the newest (decision 050).
  */
 export interface BareStore extends Omit<ByteStore, "chunks" | "shrink"> {
-  /** Rewrites one sparse value file. With `thorough`, a little waste makes a file sparse. It counts as a write. */
+  /** Rewrites one sparse value file. With `thorough`, even a little wasted space counts as sparse. It counts as a write. */
   rewriteSparse(thorough: boolean): Promise<"rewritten" | "none" | "noSpace">;
   /** The first entries of a range; empty only if the range is. @throws QuorateError */
   read(range: KeyRange, limits: ReadLimits): Promise<readonly Entry[]>;

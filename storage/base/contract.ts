@@ -1,7 +1,7 @@
 /**
  * Durable storage (protocol section 6). The journal syncs every write, and contains the log. The state follows later,
- * in *groups*: atomic synced writes of whole instances. A damaged store is *set aside*, into the folder `aside/` of the
- * data directory. Every implementation must pass `test/unit/storage/contract.ts`.
+ * in *groups*: atomic synced writes of whole instances. A damaged store is *set aside*, into `aside/` in the data directory. Every
+ * implementation must pass `test/unit/storage/contract.ts`.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -26,7 +26,7 @@ export interface Founding {
 export interface InstanceRecord {
   readonly view: number;
   readonly instance: number;
-  /** That of the WRITEs in the certificate, or else the regency in which the decision was learned. */
+  /** The regency of the certificate's WRITEs, or else the one in which the decision was learned. */
   readonly regency: number;
   readonly digest: Digest;
   /** SHA-256 of `batch`. */
@@ -56,12 +56,12 @@ export type JournalRecord =
   /** Removes the clean-stop record. Synced before a new vote is sent, which that record would lack. */
   | { readonly type: "started" };
 
-/** What a start needs from the journal, as it was when opened, without the batches. */
+/** The journal's contents at open, as far as startup needs them. Batches are not included. */
 export interface JournalSummary {
   readonly founding: Founding;
-  /** In a new journal: instance 0 and the genesis digest. */
+  /** In a new journal, this is instance 0 and the genesis digest. */
   readonly base: JournalBase;
-  /** The instances that have records, without gaps. Both are 0 if there are none. */
+  /** The first and last instance with a record; there are no gaps. Both are 0 if there are none. */
   readonly first: number;
   readonly last: number;
   /** The accept record with the highest instance. */
@@ -74,7 +74,7 @@ export interface JournalSummary {
    * The newest view, its newest regency, and the highest regency that was asked for in it. All are 0 in a new journal.
    */
   readonly regency: JournaledRegency;
-  /** The messages of the clean stop, perhaps none. Null without a valid record, as after a crash. */
+  /** The messages saved at a clean stop, possibly none. Null without a valid record, as after a crash. */
   readonly cleanStop: readonly Uint8Array[] | null;
 }
 
@@ -92,13 +92,13 @@ export interface JournalBase {
 
 export interface Journal {
   readonly summary: JournalSummary;
-  /** As it is on disk. */
+  /** The base as it is on disk. */
   readonly base: JournalBase;
-  /** The newest instance with a record on disk, or that of `base`. */
+  /** The newest instance with a record on disk, or `base.instance`. */
   readonly last: number;
   /** The approximate size of all instance records. */
   readonly logBytes: number;
-  /** The lowest instance from which on the records fit into `bytesMax`, but at most `last`. */
+  /** The first instance of the longest tail of records that fits in `bytesMax`, but at most `last`. */
   tailFrom(bytesMax: number): number;
   /**
    * Writes the records in one synced write, in the order of the calls; waiting calls share a write. The records must
@@ -111,8 +111,7 @@ export interface Journal {
   /** @throws QuorateError STORAGE_DAMAGED */
   read(instance: number): Promise<InstanceRecord | null>;
   /**
-   * The records from `from` to `to`, both included; none if `from` has none. Only a first record may exceed `maxBytes`
-   * of batches.
+   * The records from `from` to `to`, inclusive; empty if `from` has no record. Only the first record may exceed `maxBytes`.
    * @throws QuorateError STORAGE_DAMAGED
    */
   range(options: { from: number; to: number; maxRecords: number; maxBytes: number }): Promise<InstanceRecord[]>;
@@ -129,7 +128,7 @@ export interface Journal {
 }
 
 export interface StateStore {
-  /** The stored state is exactly that after this instance. In a new store: instance 0 and the genesis digest. */
+  /** The last instance that the stored state includes. In a new store, this is instance 0 and the genesis digest. */
   readonly applied: Position;
   /** The value after the last completed write. Keys are latin1 strings. @throws QuorateError STORAGE_DAMAGED */
   get(key: string): Uint8Array | undefined;
@@ -148,11 +147,11 @@ export interface StateStore {
   remove(keys: readonly string[]): Promise<void>;
   /** The entries at `applied`. No group may be in flight; later ones wait until the snapshot exists. */
   snapshot(): Promise<StateSnapshot>;
-  /** A *note* is a local record: it is neither replicated nor under the root. */
+  /** A *note* is a local record: it is neither replicated nor covered by the state root. */
   note(name: string): Uint8Array | null;
   /** Null deletes the note. Synced and ordered like `write`. */
   writeNote(name: string, value: Uint8Array | null): Promise<void>;
-  /** The parts of the saved index in the order of their names. They are local, like notes. A damaged one is null. */
+  /** The parts of the saved index in name order. They are local, like notes. A damaged one is null. */
   indexParts(): AsyncIterable<readonly [name: string, part: Uint8Array | null]>;
   /** Null deletes a part. Atomic, synced and ordered like `write`. */
   writeIndex(changes: readonly (readonly [name: string, part: Uint8Array | null])[]): Promise<void>;
@@ -225,18 +224,18 @@ export interface Storage {
   stage(): Promise<StagedState>;
   unstage(): Promise<void>;
   /**
-   * Closes everything, and atomically replaces the state by the staged one. If the journal ends before the new state,
-   * the next open empties it and lets it begin there. `certificate` becomes `JournalSummary.keptCertificate`, unless
+   * Closes everything, and atomically replaces the state with the staged one. If the journal ends before the new state,
+   * the next open empties it and restarts it there. `certificate` becomes `JournalSummary.keptCertificate`, unless
    * the journal has a newer one.
    */
   install(certificate: Certificate | null): Promise<void>;
   /**
-   * For damage that is found while running: closes everything and sets the store aside, so the next open creates a new
+   * Handles damage found at run time: closes everything and sets the store aside, so the next open creates a new
    * one. Returns the path, as in `Repair.setAside`.
    */
   condemn(store: "journal" | "state"): Promise<string | null>;
   /**
-   * For a replica that has executed other batches than the others: closes everything, sets both stores aside, and
+   * Handles a history that diverged from the other replicas': closes everything, sets both stores aside, and
    * writes a note that stays until an operator deletes it.
    */
   setHistoryAside(found: Pick<KeptHistory, "detail" | "sinceMs">): Promise<KeptHistory>;
@@ -245,7 +244,7 @@ export interface Storage {
   diskUse(): Promise<DiskUse>;
   /**
    * Frees the space of deleted entries and records, except what an open snapshot holds. Reads and writes continue.
-   * `thorough`: also where that takes much rewriting. False if parts were skipped for lack of free space.
+   * With `thorough`, it does so even where that takes much rewriting. False if parts were skipped for lack of free space.
    */
   shrink(thorough: boolean): Promise<boolean>;
   /** The store whose files were deleted or moved (the journal, if both), or null. Never rejects. */
@@ -264,6 +263,6 @@ export type OpenStorage = (options: {
   directory: string;
   founding: Founding;
   observer?: DiskObserver;
-  /** The setting `diskReserveBytes`, within which compactions must stay. */
+  /** The `diskReserveBytes` setting, which bounds the space that compactions use. */
   reserveBytes?: number;
 }) => Promise<Storage>;

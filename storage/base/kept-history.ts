@@ -1,16 +1,16 @@
 /**
- * If a replica has executed other batches than the others, both its stores are set aside as evidence (protocol section
- * 6, "Another history"). A *note* beside them says what was found, and causes an alarm at every start until an operator
+ * If a replica has diverged from the others, both its stores are set aside as evidence (protocol section
+ * 6, "Another history"). A *note* next to them says what was found, and causes an alarm at every start until an operator
  * deletes it.
  */
 
-/** In `aside/`. */
+/** The note's file name in `aside/`. */
 export const KEPT_HISTORY_NOTE = "other-history.json";
 /** How many damaged stores of one kind stay in `aside/`: the oldest, and the newest of the others. */
 const ASIDE_MAX = 4;
 
 export interface KeptHistory {
-  /** For operators: how the replica differs from the others. */
+  /** A description for operators of how the replica differs from the others. */
   readonly detail: string;
   readonly sinceMs: number;
   /** Paths relative to the data directory. */
@@ -36,8 +36,7 @@ export function parseKeptHistory(text: string): KeptHistory {
 }
 
 /**
- * Which of the stores of one kind (such as `journal-7`) to delete, so that `aside/` does not fill the disk. Never those
- * in `kept`.
+ * Which of the stores of one kind (such as `journal-7`) to delete, so that `aside/` does not fill the disk. Those in `kept` are never deleted.
  */
 export function surplusAside(names: readonly string[], kept: KeptHistory | null): string[] {
   const numberOf = (name: string): number => Number(name.slice(name.lastIndexOf("-") + 1));

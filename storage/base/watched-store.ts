@@ -6,7 +6,7 @@ export type DiskOperation = "write" | "read" | "checkpoint" | "compaction" | "st
 export interface DiskObserver {
   /** Settles like `running`. */
   during<T>(operation: DiskOperation, store: StoreName | null, running: Promise<T>): Promise<T>;
-  /** For a read that blocks the event loop. */
+  /** Observes a read that blocks the event loop. */
   blocking<T>(store: StoreName, read: () => T): T;
 }
 

@@ -22,7 +22,7 @@ export class WriteQueue<T> {
   #refusal: QuorateError | null = null;
   #idle: (() => void)[] = [];
 
-  /** `bytesMax` bounds the items of one write. With 0, each has its own. */
+  /** `bytesMax` bounds the size of one write. With 0, each item is written separately. */
   constructor(options: {
     store: StoreName;
     bytesMax: number;

@@ -1,6 +1,6 @@
 /**
- * Copies the stores of a stopped replica. Opening a store changes its files, so whoever only wants to read it opens such
- * a copy. The original is only read, and may be on a read-only file system.
+ * Copies the stores of a stopped replica. Opening a store changes its files, so read-only tools open a copy. The original is only read, and
+ * may be on a read-only file system.
  */
 import { constants } from "node:fs";
 import { chmod, copyFile, link, mkdir, readdir, stat, symlink } from "node:fs/promises";
@@ -14,7 +14,7 @@ import type { StoreDirectory } from "./directory.ts";
 const STORE_DIRECTORIES: readonly StoreDirectory[] = ["journal", "state", "staging", "removed"];
 const LOCK = "LOCK";
 
-/** `to` must be an empty folder. False if there is no store. @throws QuorateError STORAGE_LOCKED; errors of the system */
+/** `to` must be an empty directory. Returns false if there is no store. @throws QuorateError STORAGE_LOCKED; system errors */
 export async function copyStores({ from, to }: { readonly from: string; readonly to: string }): Promise<boolean> {
   const lock = await holdLock(from, join(to, "lock"));
   try {
@@ -52,7 +52,7 @@ async function holdLock(directory: string, probe: string): Promise<Level | null>
   }
 }
 
-/** Size and time of change, by relative path. Sub-folders of a store hold only copies for checkpoints. */
+/** Size and modification time, by relative path. A store's subdirectories hold only copies for checkpoints. */
 async function filesIn(directory: string): Promise<Map<string, string>> {
   const files = new Map<string, string>();
   for (const place of STORE_DIRECTORIES) {

@@ -1,5 +1,5 @@
 /**
- * The interface of a data directory, and the replacement of its state by the staged one (docs/internals/formats.md,
+ * The interface of a data directory, and the replacement of its state with the staged one (docs/internals/formats.md,
  * "Staging and installing a state"). After a crash, the next open completes or undoes it.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -24,7 +24,7 @@ export interface Directory {
   move(from: StoreDirectory, to: StoreDirectory): Promise<void>;
   /** The store may be open. Returns its new path in the directory, or null if it does not exist. */
   setAside(place: "journal" | "state"): Promise<string | null>;
-  /** See kept-history.ts. */
+  /** Reads the note about a diverged history (kept-history.ts). */
   keptHistory(): Promise<KeptHistory | null>;
   keepHistory(kept: KeptHistory): Promise<void>;
   /** Deletes a closed store, if it exists. */

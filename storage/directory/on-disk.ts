@@ -150,10 +150,7 @@ class DataDirectory implements Directory {
     }
   }
 
-  /**
-   * A repair renames the store, so it must not run while another server has it open. Whoever holds the journal's lock
-   * owns all stores.
-   */
+  /** A repair renames the store, so it must not run while another server has it open. The holder of the journal's lock owns all stores. */
   async #refuseLocked(place: StoreName): Promise<void> {
     // If the lock cannot be tested, as without hard links, the repair goes ahead.
     const locked = place === "journal" && (await isLocked(this.#path, place).catch(() => false));
@@ -217,7 +214,7 @@ class DataDirectory implements Directory {
     });
   }
 
-  /** So that repeated damage does not fill the disk. */
+  /** Deletes surplus stores in `aside/`, so that repeated damage does not fill the disk. */
   async #thinOut(place: "journal" | "state"): Promise<void> {
     const aside = join(this.#path, ASIDE);
     const names = (await readdir(aside)).filter((name) => new RegExp(`^${place}-\\d+$`).test(name));

@@ -133,7 +133,7 @@ class Opening {
 
   /** Renames before closing. Otherwise another server could open the unlocked store under its old name. */
   async #setAside(store: "journal" | "state", reason: string): Promise<void> {
-    // Beside a damaged store, the marker's "has never voted" may be wrong.
+    // If a store is damaged, the marker no longer proves that the replica has never voted.
     if (this.#marked) await this.#directory.removeMarker();
     this.#marked = false;
     const setAside = await this.#directory.setAside(store);
@@ -163,7 +163,7 @@ class Opening {
     return StoredState.open(this.#state, { crypto, genesis: founding.genesis });
   }
 
-  /** Empties a journal that ends before an installed state, and lets it begin there. */
+  /** Empties a journal that ends before an installed state, and restarts it there. */
   async #rebased(scan: Scan, state: StoredState): Promise<Scan> {
     const note = state.installNote;
     if (!note || !(await this.#endsBefore(scan, note.applied))) return scan;

@@ -93,7 +93,7 @@ export class OpenedStorage implements Storage {
       // The journal goes first, so that after a crash the replica knows that it has forgotten its votes.
       for (const store of ["journal", "state"] as const) stores.push((await directory.setAside(store)) ?? "");
       const kept = { detail, sinceMs, stores: stores.filter((store) => store !== "") };
-      // The note keeps the names of the earliest stores, which show best how the fault began.
+      // The note keeps the names of the earliest stores, which best show how the fault began.
       if (!earlier || earlier.stores.length === 0) await directory.keepHistory(kept);
       return kept;
     } finally {
@@ -132,7 +132,7 @@ export class OpenedStorage implements Storage {
     await this.journal.close();
   }
 
-  /** Null if it is damaged or was completed, and so can take no chunks. */
+  /** Null if the staged state is damaged or complete, and so cannot accept chunks. */
   async #openStaging(): Promise<StoredStaging | null> {
     let store: ByteStore | null = null;
     let staging: StoredStaging | null = null;

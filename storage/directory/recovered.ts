@@ -1,14 +1,14 @@
 /**
- * Finds the stores that `kv recover` has set aside since the last start, by an empty file beside them in
+ * Finds the stores that `kv recover` has set aside since the last start, by an empty file next to them in
  * `aside/recover-N` (docs/internals/formats.md). The next open deletes that file, so a store that is lost later is not
- * put down to `kv recover`.
+ * attributed to `kv recover`.
  */
 import { readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
 
 export const NOT_REPORTED = "not-reported";
 
-/** The folder of each such store, relative to the data directory. */
+/** The directory of each such store, relative to the data directory. */
 export type Recovered = Readonly<Partial<Record<"journal" | "state", string>>>;
 
 /**
@@ -34,7 +34,7 @@ export async function recoveredIn(directory: string): Promise<{ stores: Recovere
   };
 }
 
-/** The folders of `kv recover`, oldest first. */
+/** The directories created by `kv recover`, oldest first. */
 async function recoveriesIn(directory: string): Promise<string[]> {
   const names = await readdir(join(directory, "aside")).catch(() => []);
   const numbers = names

@@ -1,5 +1,5 @@
 /**
- * An index in memory of the journal's instance records, 13 bytes each: size, whether it has a certificate, and the
+ * An in-memory index of the journal's instance records, 13 bytes each: size, whether it has a certificate, and the
  * number of its write. So records can be deleted without being read. The instances have no gaps.
  */
 import { assert } from "../../protocol/base/errors.ts";
@@ -30,7 +30,7 @@ export class HeldRecords {
     return this.#bytes;
   }
 
-  /** For the next instance, or to replace the record of an earlier one. */
+  /** Adds the next instance's record, or replaces an earlier one. */
   set(instance: number, record: { write: number; bytes: number; accepted: boolean }): void {
     const at = instance - this.#base - 1;
     assert(at >= 0 && at <= this.#count, "records held are contiguous");
@@ -77,7 +77,7 @@ export class HeldRecords {
   }
 
   /**
-   * Accounts for the writes before `next`, which will delete the records below `instance`. `writesFrom` is the lowest
+   * Summarizes the writes before `next`, the write that will delete the records below `instance`. `writesFrom` is the lowest
    * write that keeps a record, and `superseded` lists, ascending, the later ones that keep none.
    */
   accountFrom(instance: number, next: number): { writesFrom: number; superseded: number[] } {

@@ -45,7 +45,7 @@ import {
 } from "./records.ts";
 import { orDamaged, readRecord, type Scan } from "./scan.ts";
 
-/** The most that one write takes of the waiting appends. */
+/** The maximum size of one group commit. */
 const GROUP_BYTES_MAX = 8 * 1024 * 1024;
 /** From this size on, a record is encoded in a reused buffer, because large allocations are slow. */
 const LARGE_BYTES = 64 * 1024;
@@ -54,7 +54,7 @@ export const FILED_BATCH_BYTES_MIN = 256 * 1024;
 /** The approximate size of a record without its batch. */
 const RECORD_BYTES = 1024;
 
-/** An append, or a truncation, which has a write of its own. */
+/** An append, or a truncation, which is written separately. */
 type Waiting = readonly JournalRecord[] | { readonly below: number };
 
 function isAppend(waiting: Waiting): waiting is readonly JournalRecord[] {
@@ -82,8 +82,7 @@ export interface Beginning {
  */
 export async function foundJournal(store: ByteStore, crypto: Crypto, beginning: Beginning): Promise<Scan> {
   const { founding, base, keptCertificate, forgotten, format } = beginning;
-  // A new replica has not voted, so an empty clean-stop record spares it from abstaining. One that has lost its journal
-  // may have.
+  // A new replica has not voted, so an empty clean-stop record lets it vote at once. A replica that lost its journal may have voted.
   const cleanStop = forgotten ? null : [];
   const writes = { writesFrom: 0, controlsFrom: 0, superseded: [], bared: [] };
   const control: ControlRecord = {
@@ -192,12 +191,12 @@ export class StoredJournal implements Journal {
   #queuedLast: number;
   #write: number;
   #format: number;
-  /** Includes changes that are not on disk yet. */
+  /** The control record, including changes that are not on disk yet. */
   #control: ControlRecord;
-  /** Those on disk, by the number of their write. */
+  /** The control records on disk, by write number. */
   #controls: Map<number, ControlRecord>;
   #stop: number | null;
-  /** For the first large record of each write. The store has copied it when the write ends. */
+  /** A reusable buffer for the first large record of each write. The store has copied it when the write ends. */
   #spare: Buffer = Buffer.alloc(0);
 
   constructor(store: ByteStore, crypto: Crypto, scan: Scan) {
@@ -417,7 +416,7 @@ export class StoredJournal implements Journal {
     }
   }
 
-  /** Within a view, `regency` and `wanted` never fall. A new view begins anew. */
+  /** Within a view, `regency` and `wanted` never fall. A new view resets them. */
   #raise({ view, regency, wanted }: JournaledRegency): void {
     const before = this.#control;
     if (view > before.view) this.#control = { ...before, view, regency, wanted };
@@ -442,7 +441,7 @@ class Group {
   readonly instances: (readonly [key: Uint8Array, record: InstanceRecord])[] = [];
   /** The earlier writes that lose a record, and those that a deleted control record had listed. */
   readonly touched: number[] = [];
-  /** Those of them whose control record was deleted. */
+  /** The `touched` writes whose control record was deleted. */
   readonly bared: number[] = [];
   cleanStop: readonly Uint8Array[] | null = null;
   needsControl = false;

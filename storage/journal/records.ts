@@ -18,11 +18,11 @@ import type { Founding, InstanceRecord, JournalBase, JournalSummary } from "../b
 /** A new format takes the next free number, `JOURNAL_FORMAT_FILES` + 1. */
 export const JOURNAL_FORMAT = 2;
 /**
- * Since the first UPGRADE. The layout is the same; the number keeps out releases without levels, which would report
+ * The format after the first UPGRADE. The layout is the same; the number keeps out releases without levels, which would report
  * that batch as damage.
  */
 const JOURNAL_FORMAT_LEVELS = 3;
-/** Since the UPGRADE to level 5, or a batch or state of that level: large records may lie in value files. */
+/** The format after the UPGRADE to level 5, or a batch or state of that level: large records may be in value files. */
 export const JOURNAL_FORMAT_FILES = 4;
 
 const CHECKSUM_BYTES = 16;
@@ -33,7 +33,7 @@ const STOP_MESSAGES_MAX = 1_000_000;
 export const KIND = { founding: 0, control: 1, instance: 2 } as const;
 
 /**
- * All data of the journal but the instances and the founding record. The newest one is valid; of older ones only
+ * All journal data except the instances and the founding record. The newest one is valid; of older ones only
  * `superseded` and `bared` count. One is written at creation, when a field changes, at a normal stop and the start
  * after it, and when an instance record is replaced or deleted.
  */
@@ -43,11 +43,11 @@ export interface ControlRecord {
   /** The highest regency that was asked for in this view. */
   readonly wanted: number;
   readonly base: JournalBase;
-  /** Lower writes have no records any more, and that is no damage. */
+  /** Lower writes no longer have records, which is not damage. */
   readonly writesFrom: number;
-  /** Lower writes have no control records any more. */
+  /** Lower writes no longer have control records. */
   readonly controlsFrom: number;
-  /** Earlier writes of which this one leaves no record. */
+  /** Earlier writes whose last records this write removes. */
   readonly superseded: readonly number[];
   /** Earlier writes that keep instance records, but lose their control record. */
   readonly bared: readonly number[];
@@ -56,10 +56,10 @@ export interface ControlRecord {
   readonly cleanStop: readonly Uint8Array[] | null;
 }
 
-/** With the number of its write, and the certificate not yet decoded. */
+/** An instance record with its write number, and with the certificate still encoded. */
 export interface RawInstance extends Omit<InstanceRecord, "certificate"> {
   readonly write: number;
-  /** The same write had a control record. */
+  /** Whether the same write had a control record. */
   readonly withControl: boolean;
   readonly certificateBytes: Uint8Array;
 }
@@ -201,7 +201,7 @@ function decodeForgotten(reader: Reader): { until: number | null; regency: numbe
   return { until: known ? until : null, regency: reader.u32() };
 }
 
-/** Empty bytes stand for null. @throws Malformed */
+/** Empty bytes decode to null. @throws Malformed */
 export function decodeCertificate(bytes: Uint8Array): Certificate | null {
   return bytes.length > 0 ? decode(certificateSchema, bytes) : null;
 }
@@ -210,7 +210,7 @@ export function encodeCertificate(certificate: Certificate | null): Uint8Array {
   return certificate ? encode(certificateSchema, certificate) : NO_CERTIFICATE;
 }
 
-/** By instance, then by regency. A tie gives `one`. */
+/** Compares by instance, then by regency. Returns `one` on a tie. */
 export function newerCertificate(one: Certificate | null, other: Certificate | null): Certificate | null {
   if (!one || !other) return one ?? other;
   const newer = other.instance - one.instance || other.regency - one.regency;
@@ -236,7 +236,7 @@ export function encodeInstance(
   return seal(crypto, key, instanceContent(record, by), record.batch, allocate);
 }
 
-/** For a value file: without a copy of the batch. */
+/** Encodes a record for a value file, without copying the batch. */
 export function encodeLargeInstance(
   crypto: Crypto,
   key: Uint8Array,

@@ -1,5 +1,5 @@
 /**
- * Checks the whole journal at its open (docs/internals/formats.md, "At open"): checksums, the chain of history digests,
+ * Checks the whole journal when it is opened (docs/internals/formats.md, "At open"): checksums, the chain of history digests,
  * and that no instance and no write is missing. LevelDB would skip damaged records without an error.
  */
 
@@ -26,7 +26,7 @@ import {
 /** The capacity of a `WriteSet`, which no journal reaches. */
 const WRITES_MAX = 2 ** 33;
 
-/** What a `StoredJournal` is made from. */
+/** The result of a scan, from which a `StoredJournal` is built. */
 export interface Scan {
   readonly summary: JournalSummary;
   readonly format: number;
@@ -41,10 +41,7 @@ export interface Scan {
   readonly held: HeldRecords;
 }
 
-/**
- * The numbers of the writes that were found, from the lowest that must exist. It is complete without a gap up to the
- * newest.
- */
+/** The numbers of the writes that were found, from the lowest that must exist. The set is complete if it has no gaps. */
 class WriteSet {
   readonly #from: number;
   #bits = new Uint8Array(1024);
@@ -121,7 +118,7 @@ export async function scanJournal(store: ByteStore, crypto: Crypto, founding: Fo
 class Pass {
   readonly #crypto: Crypto;
   readonly #founding: Founding;
-  /** Their keys sort first, so all are known before the first instance record. */
+  /** Control records sort first, so all are known before the first instance record. */
   readonly #controls = new Map<number, ControlRecord>();
   #control: ControlRecord | null = null;
   #stop: number | null = null;
@@ -140,7 +137,7 @@ class Pass {
       throw damaged("journal", "it contains a record of unknown kind");
   }
 
-  /** They come in the order of their writes, so the last is the valid one. */
+  /** Control records arrive in write order, so the last is the valid one. */
   #takeControl(key: Uint8Array, value: Uint8Array): void {
     const control = decodeControl(this.#crypto, key, value);
     const write = numberOf(key);

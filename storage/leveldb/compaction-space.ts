@@ -17,7 +17,7 @@ export interface ListedTable {
 
 export type Levels = readonly (readonly ListedTable[])[];
 
-/** Parses the property `leveldb.sstables`. A key with a quote or a backslash may come out wrong, which skews a plan. */
+/** Parses the property `leveldb.sstables`. A key with a quote or a backslash may be parsed incorrectly, which skews a plan. */
 export function levelsIn(listing: string): Levels {
   const byteOf = (_: string, digits: string): string => String.fromCharCode(Number.parseInt(digits, 16));
   const keyOf = (text: string): Buffer => Buffer.from(text.replace(/\\x([0-9a-f]{2})/g, byteOf), "latin1");
@@ -42,10 +42,10 @@ export function sliceEnd(levels: Levels, { from, to }: KeyRange, bytes: number):
   return to;
 }
 
-/** An estimate of the most that one step of compacting the range writes. */
+/** Estimates the most that a single step of compacting the range writes. */
 export function spaceNeeded(levels: Levels, range: KeyRange, tableBytes: number): number {
   let most = 0;
-  /** What the steps so far have moved into this level. */
+  /** The bytes that earlier steps have moved into this level. */
   let carried = 0;
   const deepest = levels.findLastIndex((tables) => overlapping(tables, range).length > 0);
   for (const [level, tables] of levels.slice(0, Math.max(1, deepest)).entries()) {

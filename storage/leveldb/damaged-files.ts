@@ -1,7 +1,7 @@
 /**
  * Looks for damage in a closed LevelDB directory. It must be found before LevelDB opens it:
  * - A compaction can begin at once, and copies unchecked blocks into new ones with correct checksums.
- * - Tables are mapped into memory, so an unreadable part ends the process (SIGBUS).
+ * - Tables are mapped into memory, so an unreadable part crashes the process (SIGBUS).
  * - LevelDB silently skips unreadable writes in its log files.
  */
 import { closeSync, fstatSync, openSync, read as readWithCallback } from "node:fs";
@@ -14,7 +14,7 @@ import { fileListIn } from "./file-list.ts";
 import { tableIntact, tableName } from "./tables.ts";
 
 const HOLDS_DATA = /\.(ldb|log|values)$/;
-/** Most tables have almost the same size. */
+/** Headroom for the buffer, because most tables have almost the same size. */
 const SPARE = 9 / 8;
 
 const readAt = promisify(readWithCallback);
@@ -24,7 +24,7 @@ class Damage extends Error {}
 class FileBuffer {
   #bytes = Buffer.alloc(0);
 
-  /** The whole file, valid until the next call. It is opened at once, so that the read runs beside the caller's work. */
+  /** The whole file, valid until the next call. It is opened at once, so that the read overlaps the caller's work. */
   async read(path: string): Promise<Buffer> {
     const file = openSync(path, "r");
     try {
@@ -72,7 +72,7 @@ async function namesIn(directory: string): Promise<string[]> {
 
 async function checkTables(directory: string): Promise<void> {
   const tables = [...(await tablesOf(directory))];
-  // The next table is read while one is checked. New memory for each would cost as much as the check.
+  // The next table is read while one is checked. Allocating a buffer for each would cost as much as the check.
   const [even, odd] = [new FileBuffer(), new FileBuffer()];
   const begin = (at: number): Promise<Buffer | null> | null => {
     const table = tables[at];

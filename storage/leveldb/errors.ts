@@ -1,6 +1,6 @@
 /**
  * Classifies LevelDB's errors (docs/internals/formats.md, "Damage, a full disk, or the system"). Damage has a code, but
- * errors of the system come only as text, which differs between C libraries. So the disk is probed here, to get error
+ * system errors come only as text, which differs between C libraries. So the disk is probed here, to get error
  * numbers.
  */
 import { closeSync, existsSync, fsyncSync, openSync, rmSync, statfsSync, writeSync } from "node:fs";
@@ -55,14 +55,13 @@ function isFull(directory: string): boolean {
     if (bavail * bsize < SPACE_BYTES) return true;
     return ["ENOSPC", "EDQUOT"].includes(tryWriting(directory, TRIED_MIB));
   } catch {
-    // Without an answer, the disk is not known to be full.
+    // If the probe fails, the disk is not known to be full.
     return false;
   }
 }
 
 /**
- * A bad part of the disk: reading fails (EIO), but other files can be written. A failed disk or a silent file server is
- * no damage.
+ * Detects a bad sector: reading fails (EIO), but other files can be written. A failed disk or an unresponsive file server does not count as damage.
  */
 export function isUnreadable(cause: unknown, directory: string): boolean {
   return errnoOf(cause) === "EIO" && tryWriting(directory, 1) === "";
@@ -77,7 +76,7 @@ export function lockedError(store: StoreName, path: string, cause?: unknown): Qu
   );
 }
 
-/** For a store that LevelDB could not open, although all its files can be read. */
+/** The error for a store that LevelDB could not open, although all its files can be read. */
 export function openError(store: StoreName, path: string, cause: unknown): QuorateError {
   const { code, text } = levelCause(cause);
   if (code === "LEVEL_LOCKED") return lockedError(store, path, cause);
@@ -85,23 +84,23 @@ export function openError(store: StoreName, path: string, cause: unknown): Quora
   return systemError({ store, path, what: "could not be opened" }, cause);
 }
 
-/** For an open store that could not be read or written. */
+/** The error for an open store that could not be read or written. */
 export function accessError(at: { store: StoreName; path: string; what: string }, cause: unknown): QuorateError {
   const { store, path, what } = at;
   const { code, text } = levelCause(cause);
   if (code === "LEVEL_CORRUPTION") {
     return damaged(store, `LevelDB ${what.replace("could", "reports that it could")}`, {}, cause);
   }
-  // The own reader of tables throws a RangeError for damage.
+  // Our table reader throws a RangeError for damage.
   if (cause instanceof RangeError || isUnreadable(cause, path)) {
     return damaged(store, `a table cannot be read (${text})`, {}, cause);
   }
-  // It existed at the open, so somebody has deleted it.
+  // The file existed when the store was opened, so it has been deleted.
   if (!existsSync(join(path, "CURRENT"))) return damaged(store, `its files are gone (${text})`, {}, cause);
   return systemError(at, cause);
 }
 
-/** For a failure of the system, without a sign of damage. */
+/** The error for a system failure with no sign of damage. */
 export function systemError(
   { store, path, what }: { store: StoreName; path: string; what: string },
   cause: unknown,

@@ -10,7 +10,7 @@ import { latin1 } from "../../protocol/base/bytes.ts";
 import { Cursor, checksumHolds } from "./tables.ts";
 
 const BLOCK_BYTES = 32 * 1024;
-/** A record is cut into *fragments* at the ends of blocks. Each has this header: u32 checksum, u16 length, u8 type. */
+/** A record is cut into *fragments* at block boundaries. Each has this header: u32 checksum, u16 length, u8 type. */
 const HEADER_BYTES = 7;
 /** A record is one whole fragment, or a first, any number of middle ones and a last. */
 const WHOLE = 1;
@@ -34,9 +34,9 @@ const TAG = {
 } as const;
 
 export interface FileList {
-  /** By number. */
+  /** The tables, by file number. */
   readonly tables: Map<number, { readonly level: number; readonly smallest: Buffer }>;
-  /** The log files from this number on have the writes that are in no table yet. */
+  /** The log files from this number on have the writes that are not in a table yet. */
   logFrom: number;
 }
 

@@ -1,4 +1,4 @@
-/** Finds out whether a server has a store open, without opening or changing the store. */
+/** Checks whether a server has a store open, without opening or changing the store. */
 import { existsSync, linkSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { Level } from "level";

@@ -46,9 +46,7 @@ async function isNoted(directory: string): Promise<boolean> {
   }
 }
 
-/**
- * In the order of LevelDB's search: each table of its level 0 is a run, the newest first, and then each higher level.
- */
+/** The runs in LevelDB's search order: each table of its level 0 is a run, the newest first, and then each higher level. */
 function runsOf(directory: string, { tables }: FileList): Runs {
   const files = [...tables].map(([number, { level, smallest }]) => {
     const table: Table = { path: join(directory, tableName(number)) };
@@ -63,7 +61,7 @@ function runsOf(directory: string, { tables }: FileList): Runs {
   return runs;
 }
 
-/** By key, and then the newest version first. The last 8 bytes are the mark, which is higher for a newer version. */
+/** Orders by key, then newest version first. The last 8 bytes are the mark, which is higher for a newer version. */
 function compareMarked(a: Buffer, b: Buffer): number {
   const order = Buffer.compare(a.subarray(0, -8), b.subarray(0, -8));
   if (order !== 0) return order;

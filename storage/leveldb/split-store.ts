@@ -9,7 +9,7 @@
  * 2. A key has an empty value in LevelDB exactly if it has a pointer. Both change in the same write.
  * 3. A file is deleted only after the write that removed its last pointer is synced.
  * 4. Bytes in a file never change, so a snapshot needs only hard links.
- * 5. After each write, the files need at most twice the space of the values in use, plus two files. Not so on a nearly
+ * 5. After each write, the files need at most twice the space of the values in use, plus two files. This may not hold on a nearly
  *    full disk: a rewrite needs space first, and a snapshot can keep the old file.
  * 6. Opening changes no value file, so a store that is refused or set aside keeps them all.
  */
@@ -47,10 +47,10 @@ const POINTERS_PER_READ: ReadLimits = { entries: 4_096, bytes: 1024 * 1024 };
 const MOVED_BYTES_PER_READ = 1024 * 1024;
 const IN_A_FILE = Buffer.alloc(0);
 
-/** By key. Null: the key loses its value in a file. */
+/** Changes by key. Null removes the key's value from its file. */
 type FileChanges = Map<string, FileValue | null>;
 
-/** LevelDB, or what the simulator has in its place. */
+/** LevelDB, or the simulator's replacement for it. */
 export type Tables = Pick<LevelStore, Exclude<keyof BareStore, "rewriteSparse">>;
 
 export class SplitStore implements BareStore {
@@ -60,20 +60,19 @@ export class SplitStore implements BareStore {
   readonly #files: ValueFiles;
   readonly #reader: ValueReader;
   readonly #fileBytes: number;
-  /** After the last completed write, by the key of their value. */
+  /** The pointers as of the last completed write, by key. */
   readonly #pointers = new Map<string, Pointer>();
-  /** Those of the running write, which LevelDB shows a moment before it reports the write's end. */
+  /** The pointers of the write in progress, which LevelDB exposes just before it reports completion. */
   #coming = new Map<string, Pointer | null>();
-  /** By file: the keys and the size of its values in use. */
+  /** The keys and total size of the live values in each file. */
   readonly #used = new Map<number, { readonly names: Set<string>; bytes: number }>();
-  /** Since the last snapshot. */
+  /** Whether a file was rewritten since the last snapshot. */
   #rewritten = false;
   #written = false;
   #closed = false;
   #copies = 0;
   /**
-   * The most entries that the next `read` takes from LevelDB. It sees values in files as empty, and would return
-   * thousands of which few fit.
+   * The maximum number of entries that the next `read` takes from LevelDB, which sees values in files as empty and would return far too many.
    */
   #reach = Number.POSITIVE_INFINITY;
 
@@ -170,7 +169,7 @@ export class SplitStore implements BareStore {
     }
   }
 
-  /** The file with the least in use comes first: it needs the least space. */
+  /** The file with the least live data comes first, because it needs the least space. */
   async rewriteSparse(thorough: boolean): Promise<"rewritten" | "none" | "noSpace"> {
     const share = thorough ? SPARSE_SHARE_THOROUGH : SPARSE_SHARE;
     const sparse = [...this.#used].filter(
@@ -189,7 +188,7 @@ export class SplitStore implements BareStore {
     return this.#level.compact(range, liveBytes);
   }
 
-  /** The value files lie in LevelDB's directory, so they count. */
+  /** The value files are in LevelDB's directory, so they are included. */
   sizeBytes(): Promise<number> {
     return this.#level.sizeBytes();
   }
@@ -303,7 +302,7 @@ export class SplitStore implements BareStore {
     await this.#commit([], moved);
   }
 
-  /** Pointers sort like their keys, so they are read beside the entries. */
+  /** Pointers sort like their keys, so they are read alongside the entries. */
   async *#chunksOf(tables: ByteSnapshot, reader: ValueReader, range: KeyRange): AsyncIterable<readonly Entry[]> {
     const pointers = eachOf(tables, { from: pointerKey(latin1(range.from)), to: pointerKey(latin1(range.to)) });
     const pointerOf = async (key: Uint8Array): Promise<Pointer> => {

@@ -58,8 +58,8 @@ const SLICE_TABLES_MAX = 32;
 const SPARE_MEMTABLES = 2;
 
 /**
- * LevelDB's own compactions write up to 25 tables before they free any. The sizes above fit the default reserve, and are
- * multiplied by this for a smaller one.
+ * LevelDB's own compactions write up to 25 tables before they free any. The sizes above fit the default reserve, and are scaled by this
+ * factor for a smaller one.
  */
 export function scaleFor(reserveBytes: number): number {
   if (reserveBytes === 0) return 1;
@@ -72,7 +72,7 @@ const SYNCED = { sync: true, keyEncoding: "buffer", valueEncoding: "buffer" } as
 /** The subdirectory for copies of the store's files. LevelDB ignores it. */
 export const COPIES = "copies";
 
-/** Those that a crash or an unclosed reader has left. */
+/** Removes copies left by a crash or an unclosed reader. */
 async function removeCopies(path: string): Promise<void> {
   await rm(join(path, COPIES), { recursive: true, force: true });
 }
@@ -91,7 +91,7 @@ interface WriteBatch {
 }
 
 function add(batch: WriteBatch, key: Uint8Array, value: Uint8Array | null): void {
-  // Only `put` and `del` count changes, and `level` does not write a batch that it takes for empty.
+  // Only `put` and `del` count changes, and `level` does not write a batch that it considers empty.
   if (batch.length === 0) {
     if (value === null) batch.del(key);
     else batch.put(key, value);
@@ -217,7 +217,7 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
     }
   }
 
-  /** In slices, because LevelDB cannot be closed during a compaction, and needs free space for each. */
+  /** Compacts in slices, because LevelDB cannot be closed during a compaction, and needs free space for each. */
   async compact(range: KeyRange, liveBytes = Number.POSITIVE_INFINITY): Promise<boolean> {
     try {
       await this.#level.compactRange(NO_KEYS.from as Buffer, NO_KEYS.to as Buffer);
@@ -252,7 +252,7 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
     try {
       return (await inodeOf(this.#path)) === this.#inode && (await exists(join(this.#path, "CURRENT")));
     } catch {
-      // Without an answer from the disk, the files may still exist. The next write will show.
+      // If the disk does not respond, the files may still exist. The next write will detect any loss.
       return true;
     }
   }

@@ -16,7 +16,7 @@ import { tableName } from "./tables.ts";
 const ATTEMPTS_MAX = 100;
 
 export interface CopiedStore {
-  /** Must not exist yet. */
+  /** The destination, which must not exist yet. */
   readonly to: string;
   readonly from: string;
   /** LevelDB's current listing of its tables. The store must not be written until the copy is complete. */

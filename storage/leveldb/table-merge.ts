@@ -9,13 +9,10 @@ import { type Table, TableRun } from "./table-run.ts";
 export type Runs = readonly (readonly Table[])[];
 
 const NO_KEY: Buffer = Buffer.alloc(0);
-/** The replica can serve requests between two chunks. */
+/** The chunk size. The replica can serve requests between chunks. */
 export const CHUNK = { entries: 512, bytes: 256 * 1024 } as const;
 
-/**
- * The entries with from <= key < to, each with its newest value. @throws RangeError for an invalid table; errors of the
- * file system
- */
+/** The entries with from <= key < to, each with its newest value. @throws RangeError for an invalid table; file system errors */
 export async function* merged(tables: Runs, { from, to }: KeyRange): AsyncIterable<readonly Entry[]> {
   const versions = new Versions(tables, { from, to });
   try {
@@ -48,7 +45,7 @@ export async function* merged(tables: Runs, { from, to }: KeyRange): AsyncIterab
 export class Versions {
   readonly #all: readonly TableRun[];
   readonly #from: Uint8Array;
-  /** Those not at their end. The first has the next entry. */
+  /** The runs that are not exhausted. The first has the next entry. */
   readonly #runs: TableRun[] = [];
 
   constructor(tables: Runs, { from, to }: { readonly from: Uint8Array; readonly to: Uint8Array | null }) {

@@ -17,7 +17,7 @@ interface TableIndex {
   readonly highest: readonly Buffer[];
 }
 
-/** With what earlier reads have found. */
+/** A table file, with metadata cached by earlier reads. */
 export interface Table {
   readonly path: string;
   /** An upper bound for its keys. */
@@ -27,7 +27,7 @@ export interface Table {
 }
 
 export class TableRun {
-  /** In the order of LevelDB's search, lowest first. */
+  /** The run's position in LevelDB's search order. */
   readonly place: number;
   readonly #tables: readonly Table[];
   readonly #from: Uint8Array;
@@ -57,7 +57,7 @@ export class TableRun {
   deleted = false;
   value: Buffer = Buffer.alloc(0);
 
-  /** For the entries with from <= key < to. `to` null: no end. */
+  /** Reads the entries with from <= key < to. A null `to` means no upper bound. */
   constructor(tables: readonly Table[], range: { from: Uint8Array; to: Uint8Array | null; place: number }) {
     this.#tables = tables;
     this.#from = range.from;
@@ -120,7 +120,7 @@ export class TableRun {
     this.#block = firstAtOrAbove(highest, this.#from);
     const lastBlock = this.#to ? firstAtOrAbove(highest, this.#to) : blocks.length;
     // The bound of the last block may exceed the first keys of the next table. So a range that ends in this block may
-    // go on there.
+    // continue there.
     this.#last = lastBlock < blocks.length - 1;
     this.#blocksEnd = Math.max(this.#block, Math.min(blocks.length, lastBlock + 1));
   }

@@ -1,7 +1,7 @@
 /**
  * Checks the block checksums of LevelDB's tables (`*.ldb`), because classic-level does not offer `verify_checksums`.
  * One wrong bit in a key or a Bloom filter can hide an entry or bring an old version back, which the digests in the
- * values cannot show. It can also fail an assertion in LevelDB, which ends the process.
+ * values cannot show. It can also fail an assertion in LevelDB, which aborts the process.
  *
  * @see https://github.com/google/leveldb/blob/main/doc/table_format.md
  */
@@ -17,7 +17,7 @@ export function tableName(number: number): string {
   return `${String(number).padStart(6, "0")}.ldb`;
 }
 
-/** Sixteen tables of 256 numbers. Table n has the CRC of a byte that n zeros follow. */
+/** Sixteen tables of 256 numbers. Table n has the CRC of a byte followed by n zero bytes. */
 const CRC_TABLES = crcTables();
 
 function crcTables(): Int32Array {
@@ -34,7 +34,7 @@ function crcTables(): Int32Array {
   return tables;
 }
 
-/** Of four bytes, the first in the lowest bits, that `zeros` follow. */
+/** The CRC of a little-endian word followed by `zeros` zero bytes. */
 function crcOfWord(word: number, zeros: number): number {
   const table = 256 * zeros;
   return (
@@ -45,7 +45,7 @@ function crcOfWord(word: number, zeros: number): number {
   );
 }
 
-/** CRC-32C (Castagnoli), by slicing-by-16. A start passes all tables through it. */
+/** CRC-32C (Castagnoli), by slicing-by-16. Startup runs it over all tables. */
 export function crc32c(bytes: Uint8Array): number {
   const { length } = bytes;
   const view = new DataView(bytes.buffer, bytes.byteOffset, length);
@@ -87,7 +87,7 @@ export class Cursor {
     throw new RangeError("varint too long");
   }
 
-  /** With a length before them. */
+  /** Reads a length-prefixed byte string. */
   bytes(): Buffer {
     const length = this.varint();
     this.at += length;

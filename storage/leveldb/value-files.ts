@@ -9,7 +9,7 @@ import { isMissing, textOf } from "../base/files.ts";
 import type { ReadableFile, ValueSystem, WritableFile } from "./value-system.ts";
 
 const NAME = /^(\d{6,15})\.values$/;
-/** A rewrite that can wait needs this much free space: a checkpoint may keep the old file. */
+/** A non-urgent rewrite needs this much free space: a checkpoint may keep the old file. */
 const REWRITE_SPACE_BYTES = 128 * 1024 * 1024;
 
 export interface ValueDirectory {
@@ -113,7 +113,7 @@ export class ValueFiles {
   readonly #fileBytes: number;
   readonly #sizes: Map<number, number>;
   #newest = 0;
-  /** The file that is appended to. Files of an earlier open are never continued. */
+  /** The file that is appended to. Files from an earlier open are never appended to. */
   #handle: WritableFile | null = null;
   /** Resolves when all files that were given to `remove` are deleted. */
   #removed: Promise<void> = Promise.resolve();
@@ -183,13 +183,13 @@ export class ValueFiles {
     }
   }
 
-  /** For a rewrite; with `movedBytes`, for one that frees its file at once. True if the free space is unknown. */
+  /** Whether there is space for a rewrite; pass `movedBytes` if it frees its file at once. True if the free space is unknown. */
   async hasSpace(movedBytes?: number): Promise<boolean> {
     const free = await this.#system.freeBytes(this.#path).catch(() => null);
     return free === null || free >= (movedBytes === undefined ? REWRITE_SPACE_BYTES : movedBytes + this.#fileBytes);
   }
 
-  /** In the background, because it can take long. After a failure, the next open finds the file again. */
+  /** Deletes in the background, because it can be slow. After a failure, the next open finds the file again. */
   remove(file: number): void {
     const ended = file === this.growing ? this.end().catch(() => undefined) : null;
     this.#sizes.delete(file);
@@ -202,7 +202,7 @@ export class ValueFiles {
     return this.#removed;
   }
 
-  /** Hard links in a new directory. @throws QuorateError */
+  /** Hard-links the files into a new directory. @throws QuorateError */
   async link(files: Iterable<number>, to: string): Promise<void> {
     let name = "";
     try {
@@ -240,7 +240,7 @@ export class ValueFiles {
     return handle;
   }
 
-  /** Later values go into a new file. */
+  /** Closes the current file. Later values go into a new one. */
   async end(): Promise<void> {
     const handle = this.#handle;
     this.#handle = null;
@@ -254,7 +254,7 @@ export class ValueFiles {
   }
 }
 
-/** As the disk gets full, the system first writes only some bytes, and then reports the error. */
+/** When the disk fills up, the system first writes only some bytes, and then reports the error. */
 async function writeAll(
   handle: WritableFile,
   parts: Uint8Array[],

@@ -1,4 +1,4 @@
-/** What value files need from the operating system. The simulator has a file system of its own, which loses what was not synced. */
+/** What value files need from the operating system. The simulator has its own file system, which loses unsynced data. */
 import { closeSync, existsSync, openSync, read, readSync } from "node:fs";
 import { mkdir, open, readdir, rm, stat, statfs } from "node:fs/promises";
 import { promisify } from "node:util";
@@ -35,7 +35,7 @@ export interface ValueSystem {
   /** Removes a file or a whole directory, if it exists. */
   remove(path: string): Promise<void>;
   freeBytes(directory: string): Promise<number>;
-  /** These two write to the disk, to find out what an error means. */
+  /** These two functions write to the disk to diagnose an error. */
   readonly isUnreadable: typeof isUnreadable;
   readonly systemError: typeof systemError;
 }

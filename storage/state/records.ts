@@ -24,11 +24,11 @@ import { CERTIFICATE_BYTES_MAX, decodeCertificate, encodeCertificate } from "../
 /** A new format takes the next free number, `STATE_FORMAT_FILES` + 1. */
 const STATE_FORMAT = 1;
 /**
- * From level 1 on. The layout is the same; the number keeps out releases without levels, which would execute by the
+ * The format from level 1 on. The layout is the same; the number keeps out releases without levels, which would execute by the
  * rules of level 0.
  */
 const STATE_FORMAT_LEVELS = 2;
-/** From level 5 on: entries may have a CRC-32, and lie in value files. */
+/** The format from level 5 on: entries may have a CRC-32, and may be in value files. */
 export const STATE_FORMAT_FILES = 3;
 
 /** From this size on, an entry goes into a value file (decision 073). */
@@ -123,7 +123,7 @@ function scratchFor(key: Uint8Array, value: Uint8Array): Buffer {
 }
 
 /**
- * The first 8 bytes of SHA-256(u32 key length, key, value). It leaves this input in `bytes`, behind the place for the
+ * The first 8 bytes of SHA-256(u32 key length, key, value). It leaves this input in `bytes`, after the space for the
  * digest.
  */
 function digestIn(bytes: Buffer, crypto: Crypto, key: Uint8Array, value: Uint8Array): string {
@@ -192,7 +192,7 @@ export function orDamagedState<T>(store: StoreName, what: string, decode: () => 
   }
 }
 
-/** All records of a range by name; only for kinds with few. @throws QuorateError STORAGE_DAMAGED */
+/** All records of a range by name; only for kinds with few records. @throws QuorateError STORAGE_DAMAGED */
 export async function readNamed(
   options: { store: ByteStore; name: StoreName; crypto: Crypto },
   range: KeyRange,

@@ -76,7 +76,7 @@ export class StoredStaging implements StagedState {
     return this.#held;
   }
 
-  /** What `complete` has made, or null. */
+  /** The state that `complete` created, or null. */
   get completed(): StoredState | null {
     return this.#state;
   }
@@ -117,7 +117,7 @@ export class StoredStaging implements StagedState {
     return this.#state as unknown as StoredState;
   }
 
-  /** Then another staged state may be opened. */
+  /** Once this is true, another staged state may be opened. */
   get closed(): boolean {
     return this.#closed;
   }

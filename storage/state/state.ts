@@ -10,7 +10,7 @@
  * 4. The write with the first level above 0 raises the format number. So releases without levels, which would execute
  *    by the rules of level 0, refuse the store.
  * 5. The write with level 5 raises it again. From then on entries have a CRC-32 instead of the digest, and large ones
- *    lie in value files. The group record always has a digest, so that every release can read the format number.
+ *    are in value files. The group record always has a digest, so that every release can read the format number.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert, decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -71,7 +71,7 @@ interface Write {
 interface Parts {
   readonly store: ByteStore;
   readonly crypto: Crypto;
-  /** For error messages. */
+  /** The store's name in error messages. */
   readonly name: StoreName;
   readonly group: number;
   readonly applied: Position;
