@@ -59,13 +59,13 @@ const host = z
   .max(255)
   .refine((text) => typingFault(text) === null, { error: ({ input }) => typingFault(String(input)) ?? "" });
 
-/** The fields of `node.yaml`. Paths are relative to its folder. */
+/** The fields of `node.yaml`. Paths are relative to its directory. */
 export const nodeFileSchema = z.strictObject({
   format: z.literal(1),
   /** The id of this replica among the members of the cluster file. */
   replica: z.int().min(0).max(65_535),
   cluster: path,
-  /** The join.json of a replica that is not in the cluster file: the member that it is to become. */
+  /** The path of join.json, for a replica that is not in the cluster file. It describes the future member. */
   join: path.optional(),
   keyFile: path,
   dataDir: path,
@@ -74,24 +74,22 @@ export const nodeFileSchema = z.strictObject({
    */
   listen: z
     .strictObject({
-      /** For the ports of clients and replicas. */
+      /** The listen address for the client and peer ports. */
       host: host.optional(),
-      /** For the admin port. Without the setting `admin` it answers everybody, so keep it on a private interface. */
+      /** The listen address for the admin port. Without the `admin` setting it is open to anyone, so use a private interface. */
       adminHost: host.optional(),
     })
     .default({}),
-  /** Who may read the admin port. Without this setting, everybody. */
+  /** Who may read the admin port. Without this setting, anyone. */
   admin: z
     .strictObject({
-      /**
-       * Who may read /status and /metrics without a key: programs on this machine, or everybody who reaches the port.
-       */
+      /** Who may read /status and /metrics without a key: programs on this machine, or anyone who reaches the port. */
       access: z.enum(["local", "all"]).default("local"),
       /** A token with which programs on other machines may read /status and /metrics. */
       tokenFile: path.optional(),
     })
     .optional(),
-  /** For clients that connect with `wss:`, such as pages loaded over https. Both files are PEM. */
+  /** The certificate and key for clients that connect with `wss:`, such as pages loaded over https. Both files are PEM. */
   tls: z
     .strictObject({
       /** The replica's certificate, followed by any intermediate ones. */
@@ -101,23 +99,23 @@ export const nodeFileSchema = z.strictObject({
     .optional(),
   logLevel: z.enum(LOG_LEVELS).default("info"),
   /**
-   * Threads that check signed and large requests; with 0, Node.js's thread pool does. Above 0, one more thread serves
+   * The number of threads that check signed and large requests; with 0, Node.js's thread pool does. Above 0, one more thread serves
    * the sockets of clients.
    */
   workers: z.int().min(0).max(WORKERS_MAX).default(0),
-  /** T. A request that has waited for T is forwarded to all replicas. After 2 T the replica asks for another leader. */
+  /** The request timeout T. A request that has waited for T is forwarded to all replicas. After 2 T the replica asks for another leader. */
   requestTimeoutMs: z.int().min(50).max(600_000).default(1_000),
-  /** The lowest bandwidth of a site for which timeouts allow. A faulty leader can slow the cluster down to this. */
+  /** The minimum site bandwidth that timeouts assume. A faulty leader can slow the cluster down to this. */
   bandwidthMbitMin: z.number().min(0.1).max(100_000).default(BANDWIDTH_MBIT_MIN),
   /** With less free disk, commands that add to the state are refused with STORAGE_FULL. 0 disables the check. */
   diskReserveBytes: z.int().min(0).max(Number.MAX_SAFE_INTEGER).default(DISK_RESERVE_BYTES),
-  /** P, the instances between two checkpoints. All replicas must have the same value. */
+  /** P, the number of instances between two checkpoints. All replicas must have the same value. */
   checkpointPeriod: z.int().min(128).max(100_000_000).default(CHECKPOINT_PERIOD),
   batch: z
     .strictObject({
-      /** In a batch that this replica proposes. */
+      /** The maximum number of requests in a batch that this replica proposes. */
       requestsMax: z.int().min(1).max(BATCH_REQUESTS_MAX).default(BATCH_REQUESTS_MAX),
-      /** Likewise. A single larger request gets a batch of its own. */
+      /** The maximum size of such a batch. A larger request gets a batch of its own. */
       bytesMax: z.int().min(1_024).max(BATCH_BYTES_MAX).default(BATCH_BYTES_MAX),
     })
     .prefault({}),
@@ -147,16 +145,14 @@ export interface ListenAddresses {
 
 /** The configuration of a replica, checked, with all defaults and absolute paths (docs/reference/configuration.md). */
 export interface ServerConfig {
-  /** Of node.yaml; empty if all settings come from environment variables. */
+  /** The path of node.yaml; empty if all settings come from environment variables. */
   readonly file: string;
   readonly replica: ReplicaId;
   readonly member: Member;
   readonly clusterPath: string;
   readonly clusterFile: ClusterFile;
   readonly cluster: Cluster;
-  /**
-   * The address file beside the cluster file, with the list of addresses and the chain of views; null if there is none.
-   */
+  /** The address file next to the cluster file, with the list of addresses and the chain of views; null if there is none. */
   readonly addresses: KnownAddresses | null;
   readonly keyPath: string;
   readonly identity: Identity;
@@ -166,7 +162,7 @@ export interface ServerConfig {
   readonly listenHost: string | null;
   /** `listen.adminHost` of node.yaml, which overrides the host for the admin port. */
   readonly listenAdminHost: string | null;
-  /** Who may read the admin port; null means everybody. */
+  /** Who may read the admin port; null means anyone. */
   readonly admin: { readonly access: "local" | "all"; readonly token: string | null } | null;
   /** The certificate for clients; null without TLS. */
   readonly tls: { readonly certFile: string; readonly keyFile: string } | null;
@@ -179,9 +175,9 @@ export interface ServerConfig {
   readonly batch: { readonly requestsMax: number; readonly bytesMax: number };
   /** The prefixes for which the replica keeps trees; none by default. */
   readonly mirrored?: readonly string[];
-  /** About settings and environment variables that have no effect. */
+  /** Warnings about settings and environment variables that have no effect. */
   readonly warnings?: readonly string[];
-  /** By setting: the variable or flag that gave its value. */
+  /** For each overridden setting, the variable or flag that set it. */
   readonly overrides?: Readonly<Record<string, string>>;
 }
 
@@ -194,10 +190,10 @@ export interface ConfigOverrides {
 
 /** The settings from all sources, checked; the files that they name are not read yet. */
 export interface NodeSettings {
-  /** Of node.yaml, or empty. */
+  /** The path of node.yaml, or empty. */
   readonly file: string;
   readonly node: z.output<typeof nodeFileSchema>;
-  /** The flag or variable of each setting that one of them gave. */
+  /** For each overridden setting, the flag or variable that set it. */
   readonly sources: ReadonlyMap<string, string>;
   readonly warnings: readonly string[];
   /** Makes the path in a setting absolute. */
@@ -223,7 +219,7 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
   const keyPath = beside(node.keyFile);
   const identity = naming(sources.get("keyFile"), () => replicaIdentity(keyPath, member, clusterPath));
   const token = naming(sources.get("admin.tokenFile"), () => tokenOf(node.admin?.tokenFile, beside));
-  // Their content is checked later, where the variables are not known.
+  // Read the files now, because their content is checked later, where errors cannot name the variable.
   for (const [field, named] of Object.entries(node.tls ?? {})) {
     const source = sources.get(`tls.${field}`);
     if (source !== undefined) naming(source, () => readConfigBytes(named, "a PEM file"));
@@ -323,7 +319,7 @@ function refusal(error: z.ZodError, { file, sources, warnings }: Omit<NodeSettin
   return new QuorateError("CONFIG_MISSING", why, { name: variableOf(setting) });
 }
 
-/** Puts the variable that named a file before an error about this file. */
+/** Prefixes an error about a file with the variable that named the file. */
 function naming<T>(source: string | undefined, read: () => T): T {
   try {
     return read();
@@ -358,8 +354,7 @@ export function listenOf(
 }
 
 /**
- * A list that the administrators did not sign fails the start: without it the replica might listen at an old address,
- * where nobody looks for it.
+ * A list that the administrators did not sign fails startup: ignoring it could leave the replica listening on an old address.
  * @throws QuorateError CONFIG_INVALID
  */
 function readAddresses(file: string, genesis: View): KnownAddresses | null {
@@ -373,7 +368,7 @@ function readAddresses(file: string, genesis: View): KnownAddresses | null {
   throw invalid(file, "not an address list signed by this cluster's administrators; copy it again, or remove it");
 }
 
-/** The newest view that the files beside the cluster file prove. A running replica learns of views from the others instead. */
+/** The newest view that the files next to the cluster file prove. A running replica learns of views from the others instead. */
 export function newestViewBeside({ cluster, clusterPath, addresses }: ServerConfig): View {
   const file = `${clusterPath}${VIEWS_SUFFIX}`;
   const listed = addresses?.chain.newest ?? cluster.view;
@@ -382,7 +377,7 @@ export function newestViewBeside({ cluster, clusterPath, addresses }: ServerConf
   return isRejection(chain) || chain.newest.id < listed.id ? listed : chain.newest;
 }
 
-/** The member that a replica outside the cluster file is to become, from its join.json. */
+/** The member that a joining replica will become, from its join.json. */
 function joining({ node, beside, sources, file: nodeFile }: NodeSettings, cluster: Cluster): Member {
   const clusterPath = beside(node.cluster);
   const name = sources.get("replica") ?? nodeFile;
@@ -412,7 +407,7 @@ export function parseNodeFile(text: string, name: string): z.output<typeof nodeF
 
 /** @throws QuorateError CONFIG_INVALID, naming the line */
 function fieldsIn(text: string, name: string): object {
-  // YAML takes a non-breaking space as part of the name or value beside it, where nobody would notice it.
+  // YAML treats a non-breaking space as part of the adjacent name or value, where it is invisible.
   const space = text.split("\n").findIndex((line) => /^[^#]*\u00a0/.test(line));
   if (space >= 0) throw invalid(name, `line ${space + 1} has a non-breaking space; replace it with a plain space`);
   let value: unknown;
@@ -463,7 +458,7 @@ export function readKeyFile(file: string, role: Role): Identity {
 }
 
 /**
- * Of a marker beside a key file: the keys belong to a later view than the cluster file's, and are compared with that
+ * The suffix of a marker next to a key file: the keys belong to a later view than the cluster file's, and are compared with that
  * view once it is known.
  */
 export const ROTATED_SUFFIX = ".rotated";

@@ -1,6 +1,6 @@
 /**
  * The public interface of the server (docs/guides/own-service.md). `Replica` runs one replica in this process. `serve`
- * does so in a process without another task, with signals, logs and an exit code. `kv-server` is `serve` with the
+ * does so as the process's main task, with signals, logs and an exit code. `kv-server` is `serve` with the
  * key-value service.
  */
 import { QuorateError } from "../protocol/base/errors.ts";
@@ -19,15 +19,15 @@ import { type Replier, RequestHooks, type RequestVerifier } from "./requests/req
 import type { ServiceFactory } from "./service/contract.ts";
 
 const READY_POLL_MS = 50;
-/** How long the end of the process waits for its last log lines. */
+/** How long the process waits at exit for its last log lines to be written. */
 const LAST_LINES_MS = 1_000;
 const EXIT_FAILED = 1;
-/** Another start would fail in the same way. */
+/** A restart would fail in the same way. */
 const EXIT_NEEDS_OPERATOR = 2;
 
 /** Options of `Replica.start` and `serve`. */
 export interface ReplicaOptions {
-  /** The path of the replica's node.yaml, or what `loadServerConfig` has made of it. */
+  /** The path of the replica's node.yaml, or the result of `loadServerConfig`. */
   readonly config: string | ServerConfig;
   /** The service that is replicated. It must be the same on every replica, and so must everything else that influences a result. */
   readonly service: ServiceFactory;
@@ -35,7 +35,7 @@ export interface ReplicaOptions {
   readonly verifier?: RequestVerifier | undefined;
   /** Decides for each reply whether this replica sends it. By default every reply is sent. */
   readonly replier?: Replier | undefined;
-  /** By default JSON lines on stderr, with the `logLevel` of node.yaml. */
+  /** The logger. Defaults to JSON lines on stderr, with the `logLevel` of node.yaml. */
   readonly logger?: DriverLogger | undefined;
   /** Aborts a start that waits for an address or a name that this machine does not have yet. */
   readonly signal?: AbortSignal | undefined;
@@ -68,7 +68,7 @@ export class Replica implements AsyncDisposable {
 
   /**
    * Opens the data directory and listens. `ready` and `status` tell whether the replica votes yet. If this machine does
-   * not have the address yet, the start waits for it without a time limit.
+   * not have the address yet, it waits for the address without a timeout.
    * @throws QuorateError CONFIG_*, KEY_FILE_*, REPLICA_RETIRED, STORAGE_*, CLUSTER_MISMATCH, PORT_IN_USE,
    * SNAPSHOT_INVALID, ABORTED
    */
@@ -91,7 +91,7 @@ export class Replica implements AsyncDisposable {
     return this.#server.addresses;
   }
 
-  /** Resolves with the reason when this replica can no longer keep its guarantees. The caller should then end the process. */
+  /** Resolves with the reason when this replica can no longer keep its guarantees. The caller should then exit the process. */
   get failed(): Promise<unknown> {
     return this.#server.failed;
   }
@@ -111,7 +111,7 @@ export class Replica implements AsyncDisposable {
   }
 
   /**
-   * Resolves with the number of a view that lacks this replica, once it is removed and nobody needs its data. The
+   * Resolves with the number of a view that lacks this replica, once it is removed and its data is no longer needed. The
    * caller should then stop it and call `eraseKeys`.
    */
   get retired(): Promise<number> {
@@ -126,7 +126,7 @@ export class Replica implements AsyncDisposable {
     eraseKeys(this.#config.keyPath);
   }
 
-  /** What this replica reports about itself. */
+  /** Returns this replica's status. */
   status(): Promise<ReplicaStatus> {
     return this.#server.health.status();
   }
@@ -146,13 +146,13 @@ export class Replica implements AsyncDisposable {
 }
 
 /**
- * Runs a replica until SIGTERM or SIGINT. A second signal ends the process immediately. Writes JSON logs to stderr (readable lines on a
+ * Runs a replica until SIGTERM or SIGINT. A second signal exits the process immediately. Writes JSON logs to stderr (readable lines on a
  * terminal), and one ready line to stdout.
  *
  * Resolves with the exit code:
  * - 0 after a clean stop. This includes a replica that was removed from the cluster; its secret keys are erased then.
  * - 1 when the replica could no longer keep its guarantees.
- * - 2 when the cluster is at a level that this release does not know, or began with another version of the cluster file.
+ * - 2 when the cluster is at a level that this release does not support, or started with a different version of the cluster file.
  * @throws QuorateError as `Replica.start`
  * @example
  * ```ts
@@ -160,7 +160,7 @@ export class Replica implements AsyncDisposable {
  * ```
  */
 export async function serve(options: ReplicaOptions): Promise<number> {
-  // The reader of stdout may end after the ready line. A later write must not end this process.
+  // The reader of stdout may exit after the ready line. A later write must not crash this process.
   process.stdout.on("error", () => undefined);
   const code = await run(options);
   await standardError().drained(LAST_LINES_MS);

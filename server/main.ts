@@ -36,7 +36,7 @@ function complain(error: unknown): number {
 
 async function run(options: { config?: string; logLevel?: string }): Promise<number> {
   collectLessOften();
-  // Without launch.sh, a heap option stands for the memory for which launch.sh would choose that heap.
+  // Without launch.sh, derive the memory size from the heap option, by inverting launch.sh's rule.
   const heapBytes = heapOptionBytes();
   if (heapBytes !== null) process.env.QUORATE_MEMORY_MIB ??= String(Math.ceil(memoryFor(heapBytes) / 2 ** 20));
   const flags = options.logLevel === undefined ? {} : { logLevel: options.logLevel };
@@ -105,7 +105,7 @@ function configProgram(): Command {
   return new Command("kv-server config").description("Inspects a configuration.").exitOverride().addCommand(validate);
 }
 
-/** Container engines take exit code 1 for "unhealthy", and reserve 2. */
+/** Container engines treat exit code 1 as "unhealthy", and reserve 2. */
 async function health(argv: readonly string[]): Promise<number> {
   const { config, ready } = new Command("kv-server health")
     .description("Checks whether the replica on this machine is running. Exits with 0 if it is, and with 1 otherwise.")

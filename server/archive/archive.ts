@@ -1,5 +1,5 @@
 /**
- * What a replica keeps for the others, and its checks (protocol section 6): serves the log and checkpoints, compares
+ * The data that a replica keeps for the others, and its integrity checks (protocol section 6): serves the log and checkpoints, compares
  * roots with the other members, and scrubs the disk.
  */
 
@@ -24,7 +24,7 @@ import { Reclaim } from "./reclaim.ts";
 import { Roots } from "./roots.ts";
 import { Scrub, type ScrubProgress } from "./scrub.ts";
 
-/** Roots that are sent again when a link opens: the peer missed those announced while it was down. */
+/** The number of roots resent when a peer connects, because the peer missed those announced while it was down. */
 const ROOTS_REPEATED = 4;
 /** The replica counts as busy with clients for this long after it executed a request. */
 const BUSY_US = 1_000_000;
@@ -49,14 +49,14 @@ export interface ArchiveParts {
 export interface ArchivingReplica {
   readonly audience: Pick<LogServerPort, "lastFor">;
   place(): { readonly view: number; readonly regency: number };
-  /** See `WriteBehind.cut`. After false, `then` is never called. */
+  /** See `WriteBehind.cut`. If this returns false, `then` is never called. */
   cut(then: (snapshot: StateSnapshot) => void): boolean;
   send(to: ReplicaId, message: Message): void;
   broadcast(message: Message): void;
   queuedBytes(to: ReplicaId): number;
-  /** A quorum of other replicas agrees on a state that differs from ours. */
+  /** Called when a quorum of other replicas agrees on a state that differs from ours. */
   leave(ending: { readonly type: "repair"; readonly store: "state"; readonly reason: string }): void;
-  /** The storage has failed or is damaged. */
+  /** Called when the storage has failed or is damaged. */
   failed(error: unknown): void;
 }
 
@@ -148,7 +148,7 @@ export class Archive {
     this.#scrub.start();
   }
 
-  /** Gives disk space back if that is due. Expected once a second. */
+  /** Reclaims disk space if that is due. Call once a second. */
   lookAtSpace(diskLow: boolean): void {
     if (this.#closed) return;
     this.reclaim.look(diskLow).catch((error: unknown) => {
@@ -156,7 +156,7 @@ export class Archive {
     });
   }
 
-  /** Must precede the closing of the storage. */
+  /** Must be called before the storage is closed. */
   close(): void {
     this.#closed = true;
     this.#scrub.stop();
@@ -207,7 +207,7 @@ export class Archive {
     this.#images.request(to, request);
   }
 
-  /** Checkpoints and log from which clients save a snapshot. */
+  /** The checkpoints and log from which clients save a snapshot. */
   source(facts: () => OfferFacts): SnapshotSource {
     const { journal } = this.#parts.storage;
     const image = (request: ImageRequest) => this.#images.read(request);
@@ -229,7 +229,7 @@ export class Archive {
     };
   }
 
-  /** The newest own root. Begins a checkpoint if there is no root at the instance `from` or later. */
+  /** Returns this replica's newest root. Begins a checkpoint if there is no root at the instance `from` or later. */
   requestRoot(from: number): SignedRoot | null {
     this.#checkpoints.requested(from);
     return this.#checkpoints.roots()[0] ?? null;

@@ -2,7 +2,7 @@
  * The completed checkpoints that other replicas can fetch, with their open snapshots (protocol section 6): the newest,
  * and older ones that are *pinned* because a receiver still fetches them. A pin ends after a minute without a request
  * for a new chunk, or when the transfer is too slow ever to catch up. It also ends when two newer checkpoints are pinned,
- * unless it is the last that some receiver has used: otherwise a faulty member could end the transfers of all others.
+ * unless it is the last one that some receiver has used: otherwise a faulty member could end the transfers of all others.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
@@ -26,7 +26,7 @@ export class HeldImage {
   /** When a replica last requested the manifest or a new chunk. */
   lastUsedUs = Number.NEGATIVE_INFINITY;
   supersededUs = Number.POSITIVE_INFINITY;
-  /** For each receiver one byte per chunk: 1 if it has requested that chunk. */
+  /** One byte per chunk for each receiver: 1 if it has requested that chunk. */
   readonly #asked = new Map<ReplicaId, Uint8Array>();
   readonly #failed: (error: unknown) => void;
   #readers = 0;
@@ -74,7 +74,7 @@ export class HeldImage {
 
 export class HeldImages {
   readonly #clock: PaceClock;
-  /** A pin has ended, so more of the log may be removed. */
+  /** Called when a pin ends, so that more of the log can be removed. */
   readonly #unpinned: () => void;
   /** Newest first. */
   #held: HeldImage[] = [];
@@ -104,7 +104,7 @@ export class HeldImages {
     return this.#held.find((held) => held.instance === instance && held.image.root === root) ?? null;
   }
 
-  /** `index` null stands for the manifest. A repeated request for a chunk does not extend the pin. */
+  /** A null `index` means the manifest. A repeated request for a chunk does not extend the pin. */
   used(held: HeldImage, receiver: ReplicaId, index: number | null): void {
     if (index !== null && !held.asks(receiver, index)) return;
     this.#lastUsed.set(receiver, held.instance);
@@ -130,7 +130,7 @@ export class HeldImages {
     for (const held of this.#held.splice(0)) held.drop();
   }
 
-  /** When a superseded checkpoint is dropped, unless a new chunk is requested before. */
+  /** When a superseded checkpoint is dropped, unless a new chunk is requested first. */
   #pinnedUntilUs({ lastUsedUs, supersededUs, image }: HeldImage): number {
     return Math.min(
       lastUsedUs + PIN_IDLE_US_MAX,

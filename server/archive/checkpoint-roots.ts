@@ -1,6 +1,6 @@
 /**
  * The newest signed roots of the replica's own states, newest first. They are stored as the note "roots" (a small
- * record beside the state), so that they can be offered after a restart (protocol section 6).
+ * record stored with the state), so that they can be offered after a restart (protocol section 6).
  *
  * Layout: u32 count, then for each root u8 kind, u53 instance, root (32), signature (64).
  */

@@ -6,7 +6,7 @@
  *
  * A checkpoint begins with a snapshot of the state after exactly one instance. Its image is computed in the background,
  * one at a time. The log always has all instances after the second-newest completed checkpoint, unless `renew` has
- * shortened it, and after every checkpoint on offer.
+ * shortened it, and after every checkpoint that is offered.
  */
 import { type Digest, hex } from "../../protocol/base/bytes.ts";
 import { assert, decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -34,9 +34,9 @@ const REQUEST_SPACING_US = 5_000_000;
 const REQUEST_SPACING_FACTOR = 4;
 /** The shortest time between two checkpoints that are taken because the log is large. */
 const LOG_SPACING_US = 30_000_000;
-/** Snapshots without a complete image. Two suffice for a checkpoint and a common root right after it. */
+/** The maximum number of snapshots without a complete image. Two suffice for a checkpoint and a common root right after it. */
 const UNDER_WAY_MAX = 2;
-/** Records removed from the log in one write; new records must wait for that write. */
+/** The maximum number of records removed from the log in one write; new records must wait for that write. */
 const TRUNCATED_AT_ONCE_MAX = 4_096;
 /** A larger log is truncated even if a replica still fetches an older checkpoint. */
 const PINNED_LOG_BYTES_MAX = 2 * LOG_BYTES_MAX;
@@ -49,7 +49,7 @@ export interface CheckpointsPort {
   /** Broadcasts a root that is signed and stored, and compares it with those of the others. */
   announce(root: SignedRoot): void;
   completed?(checkpoint: { instance: number; root: Digest; bytes: number; chunks: number; seconds: number }): void;
-  /** The storage has failed or is damaged. */
+  /** Called when the storage has failed or is damaged. */
   failed(error: unknown): void;
 }
 
@@ -85,7 +85,7 @@ export class Checkpoints {
   #forLogUs = Number.NEGATIVE_INFINITY;
   #lastTookUs = 0;
   #truncating: Promise<void> | null = null;
-  /** `renew` has given up the log below this instance. */
+  /** `renew` has released the log below this instance. */
   #unneededBelow = 0;
   /** A snapshot during a compaction would double the space of the state, so none can be requested then. */
   #renewing = false;
@@ -112,8 +112,8 @@ export class Checkpoints {
   }
 
   /**
-   * Must run before the next instance executes. After a raise of the level all replicas compare roots, because a fault
-   * of an earlier release may have left a deleted key in a state (decision 050).
+   * Must run before the next instance executes. After a level upgrade all replicas compare roots, because a bug in an earlier release may
+   * have left a deleted key in a state (decision 050).
    */
   executed(instance: number, raisedLevel = false): void {
     const { view, period } = this.#parts;
@@ -124,7 +124,7 @@ export class Checkpoints {
     else this.#takeForLog();
   }
 
-  /** A FETCH_OFFER wants a root at `rootsFrom` or later. Takes a checkpoint if there is none, within the spacing. */
+  /** Handles a FETCH_OFFER's request for a root at `rootsFrom` or later. Takes a checkpoint if there is none, subject to the rate limit. */
   requested(rootsFrom: number): void {
     const { clock, port } = this.#parts;
     if (rootsFrom === 0 || rootsFrom > port.executed()) return;
@@ -152,7 +152,7 @@ export class Checkpoints {
     return !this.#startDue;
   }
 
-  /** Drops all checkpoints, also those being computed, to free the replaced files that they hold on to. */
+  /** Drops all checkpoints, including those being computed, to free the replaced files that they hold on to. */
   release(): void {
     this.#builder.cancel();
     this.images.close();
@@ -177,7 +177,7 @@ export class Checkpoints {
     return { newest: { instance, root: hex(held.image.root), bytes, chunks }, computing, period };
   }
 
-  /** Must precede the closing of the storage. Each snapshot is closed as soon as nothing reads from it. */
+  /** Must be called before the storage is closed. Each snapshot is closed as soon as nothing reads from it. */
   close(): void {
     this.#closed = true;
     this.#cancelStart?.();
@@ -256,7 +256,7 @@ export class Checkpoints {
     this.#truncate();
   }
 
-  /** Always for the current view and key, also for a root stored under earlier ones. */
+  /** Always signs with the current view and key, even for a root stored under earlier ones. */
   #signatureOf({ instance, root }: { readonly instance: number; readonly root: Digest }): Uint8Array {
     const { view, signer } = this.#parts;
     return signer(rootStatement(view.cluster, { view: view.id, instance, root }));

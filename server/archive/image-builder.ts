@@ -20,7 +20,7 @@ import { type PaceClock, pause } from "./pause.ts";
 /** A slice ends after this time or this many bytes. */
 const SLICE_US = 4_000;
 const SLICE_BYTES = 256 * 1024;
-/** Entries between two readings of the clock. */
+/** The number of entries between two clock readings. */
 const ENTRIES_PER_LOOK = 16;
 /** A slice may be long only because it waited for the disk or for other work; that needs no long pause. */
 const PAUSE_US_MAX = 2 * SLICE_US;

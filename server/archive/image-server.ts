@@ -1,6 +1,6 @@
 /**
  * Serves the manifest and chunks of checkpoints from their open snapshots (protocol section 6). Receivers take turns.
- * Requests beyond a few per receiver are dropped, and it repeats them. While clients are being served, all receivers
+ * Requests beyond a few per receiver are dropped, and the receiver retries them. While clients are being served, all receivers
  * share one rate limit.
  */
 import { EMPTY } from "../../protocol/base/bytes.ts";
@@ -15,9 +15,9 @@ import { KEYS_END } from "./image-builder.ts";
 import type { PaceClock } from "./pause.ts";
 
 const RATE_BYTES_PER_SECOND = 24 * 1024 * 1024;
-/** Per receiver. */
+/** The maximum number of queued requests per receiver. */
 const WAITING_MAX = 8;
-/** Chunks read at once. One would be slow, because under load each step of a read waits for the event loop. */
+/** The number of concurrent chunk reads. One would be slow, because under load each step of a read waits for the event loop. */
 const SERVING_MAX = 2;
 /** Backpressure: a receiver gets no answer while its link has more bytes queued. */
 const LINK_BYTES_MAX = CHUNK_BYTES_MAX;
@@ -33,7 +33,7 @@ export interface ImageServerPort {
   queuedBytes(to: ReplicaId): number;
   /** Whether clients are being served. */
   busy(): boolean;
-  /** The state cannot be read. */
+  /** Called when the state cannot be read. */
   failed(error: unknown): void;
 }
 
@@ -47,7 +47,7 @@ export class ImageServer {
   readonly #clock: PaceClock;
   readonly #port: ImageServerPort;
   readonly #rateBytesPerSecond: number;
-  /** In the order of their next turns. */
+  /** The receivers, in round-robin order. */
   readonly #receivers: Receiver[] = [];
   #serving = 0;
   /** When the rate limit allows the next chunk. */
@@ -81,7 +81,7 @@ export class ImageServer {
     this.#pump();
   }
 
-  /** For a client: answered at once and without a rate limit, because the client sets the pace. */
+  /** Answers a client at once and without a rate limit, because the client sets the pace. */
   read(request: ImageRequest): Promise<MessageOf<"MANIFEST"> | MessageOf<"CHUNK">> {
     return this.#answer(NO_REPLICA, request);
   }
@@ -162,7 +162,7 @@ function same(a: ImageRequest, b: ImageRequest): boolean {
   return (a.type === "FETCH_CHUNK" ? a.index : null) === (b.type === "FETCH_CHUNK" ? b.index : null);
 }
 
-/** The same bytes as when the image was computed. */
+/** Returns the same bytes as when the image was computed. */
 async function readChunk({ image, snapshot }: HeldImage, index: number): Promise<Uint8Array> {
   const from = image.firstKeys[index] as string;
   const to = image.firstKeys[index + 1] ?? KEYS_END;

@@ -1,7 +1,6 @@
 /**
  * Serves the log to replicas that are behind (protocol sections 4.7 and 6): a range of batches with a proof, or one
- * batch by its digest. While an answer for a replica is being prepared, its further requests are dropped, and it
- * repeats them.
+ * batch by its digest. While an answer for a replica is being prepared, its further requests are dropped, and it retries them.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -11,7 +10,7 @@ import type { Certificate, HistoryProof, Message, MessageOf } from "../../protoc
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { InstanceRecord, Journal } from "../../storage/base/contract.ts";
 
-/** Records read beyond a range in search of a certificate. A batch that was fetched already decided may have none. */
+/** How many records are read beyond a range in search of a certificate. A batch that was fetched already decided may have none. */
 const LOOK_AHEAD = 64;
 /** `previous` in an answer without batches. */
 const NO_DIGEST = "\0".repeat(32) as Digest;
@@ -32,7 +31,7 @@ export interface LogServerPort {
 
 /**
  * An answer with an UPGRADE ends before the first "QBT3" batch after it. A release without level 5 cannot compute the
- * digest of such a batch, would take the whole answer for a lie, and never learn of the UPGRADE (protocol section 9,
+ * digest of such a batch, would reject the whole answer as forged, and never learn of the UPGRADE (protocol section 9,
  * rule 5).
  */
 function sendableCount(batches: readonly Uint8Array[]): number {
@@ -48,7 +47,7 @@ export interface LogSource extends Pick<LogServerPort, "place" | "holds"> {
 
 /**
  * As many batches from `from` on as fit, with a proof that names no instance after `proofUpTo`. No batches if the log
- * does not have `from` any more.
+ * no longer has `from`.
  */
 export async function historySegment(
   source: LogSource,
@@ -104,7 +103,7 @@ export class LogServer {
     };
   }
 
-  /** `then` is not called if the log does not have the instance any more. */
+  /** `then` is not called if the log no longer has the instance. */
   digestAt(instance: number, then: (digest: Digest) => void): void {
     this.#journal.digestAt(instance).then(
       (digest) => {

@@ -5,7 +5,7 @@ const SLICE_US = 5_000;
 
 export type PaceClock = Pick<Clock, "nowUs" | "defer" | "at">;
 
-/** With `us` 0, resolves after the waiting inputs were handled. */
+/** If `us` is 0, resolves after pending inputs are handled. */
 export function pause(clock: PaceClock, us: number): Promise<void> {
   return new Promise((resolve) => {
     if (us > 0) clock.at(clock.nowUs() + us, resolve);

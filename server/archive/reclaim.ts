@@ -1,7 +1,7 @@
 /**
- * Decides when disk space is given back (protocol section 6, "Reclaiming space"). Deleted data stays in the log, in the
+ * Decides when disk space is reclaimed (protocol section 6, "Reclaiming space"). Deleted data stays in the log, in the
  * files that the newest checkpoint holds on to, and in LevelDB's tables. A *pass* frees all three. It rewrites the
- * whole state, so it runs only for a reason, and only if it frees enough.
+ * whole state, so it runs only when triggered, and only if it frees enough.
  */
 import { DISK_RESERVE_BYTES } from "../../protocol/base/limits.ts";
 import type { Storage } from "../../storage/base/contract.ts";
@@ -14,16 +14,14 @@ const MIB = 1024 * 1024;
 /** The state must have shrunk by this share, and a pass must free as much. That bounds the cost per freed byte. */
 const SHARE = 1 / 8;
 const FREED_BYTES_MIN = 4 * MIB;
-/**
- * For lagging replicas a pass keeps this much log, plus `SHARE` of the state, and all of the last `LOOKS_KEPT` looks.
- */
+/** For lagging replicas a pass keeps this much log, plus `SHARE` of the state, and everything from the last `LOOKS_KEPT` checks. */
 const LOG_BYTES_KEPT = 2 * MIB;
 const LOOKS_KEPT = 10;
-/** At a start the state is assumed to have shrunk if the waste exceeds this plus four times the state. */
+/** At startup the state is assumed to have shrunk if the waste exceeds this plus four times the state. */
 const START_WASTE_BYTES = 64 * MIB;
 const PAUSE_US_MIN = 5_000_000;
 const PAUSE_TIMES = 4;
-/** On a low disk, checkpoints are dropped when the free space has fallen by this share, and below the default reserve. */
+/** When disk space is low, checkpoints are dropped when the free space has fallen by this share, and below the default reserve. */
 const RELEASE_SHARE = 1 / 8;
 
 export interface ReclaimParts {
@@ -38,7 +36,7 @@ export interface ReclaimParts {
 
 export class Reclaim {
   readonly #parts: ReclaimParts;
-  /** The last executed instance at each recent look, oldest first. */
+  /** The last executed instance at each recent check, oldest first. */
   readonly #executed: number[] = [];
   #space: ServiceSpaceUse | null = null;
   #peakBytes = 0;
@@ -48,21 +46,21 @@ export class Reclaim {
   #leftOf = 0;
   #judgedStart = false;
   #waitsSinceUs: number | null = null;
-  /** The last pass could not replace the checkpoint, or lacked the space to compact everything. */
+  /** True if the last pass could not replace the checkpoint, or lacked the space to compact everything. */
   #unfinished = false;
   /** The first instance of `#executed` at the last pass. */
   #passedAt = -1;
-  /** Stays true after a failure. */
+  /** True while a pass is evaluated or runs. Stays true after a failure. */
   #active = false;
   #notBeforeUs = 0;
-  /** Since the disk became low, or checkpoints were last dropped. */
+  /** The peak free space since the disk became low or checkpoints were last dropped. */
   #mostFreeBytes = 0;
 
   constructor(parts: ReclaimParts) {
     this.#parts = parts;
   }
 
-  /** About how many of these bytes of the journal and the state are free after the history is deleted. */
+  /** Estimates how many of these journal and state bytes deleting the history would free. */
   freeable(diskBytes: number): number {
     const space = this.#measured();
     const waste = space ? this.#waste(diskBytes, space.currentBytes) : 0;
@@ -71,7 +69,7 @@ export class Reclaim {
 
   /**
    * A checkpoint keeps every table that LevelDB replaces, so compactions could fill a low disk even without writes.
-   * Expected after each measurement of the free space.
+   * Call after each measurement of the free space.
    */
   guard(low: boolean, freeBytes: number): void {
     this.#mostFreeBytes = low ? Math.max(this.#mostFreeBytes, freeBytes) : 0;
@@ -81,8 +79,8 @@ export class Reclaim {
   }
 
   /**
-   * Runs a pass if one is due. Expected once a second. `low`: the disk is nearly full.
-   * @throws QuorateError of the storage
+   * Runs a pass if one is due. Call once a second. `low`: the disk is nearly full.
+   * @throws QuorateError for storage errors
    */
   async look(low: boolean): Promise<void> {
     const { executor, clock } = this.#parts;
@@ -104,7 +102,7 @@ export class Reclaim {
     const isPressed = low && this.#executed[0] !== this.#passedAt;
     const isWanted = this.#unfinished || compactions > this.#compactions;
     const hasReason = isPressed || isWanted || storedBytes < this.#peakBytes * (1 - SHARE);
-    // The share of the log is given up last, so that deleting keys frees more than the writes in flight took.
+    // The log's share is released last, so that deleting keys frees more than the writes in flight took.
     const logBytes = low && (isWanted || storedBytes < this.#peakBytes) ? LOG_BYTES_KEPT : logKept(storedBytes);
     if (!hasReason && this.#judgedStart) return;
     // A wrong figure from an earlier pass must not keep a low disk from shrinking.
@@ -139,7 +137,7 @@ export class Reclaim {
     let leftBytes = 0;
     const renewed = await checkpoints.renew(keptFrom, async () => {
       shrunk = await storage.shrink(low);
-      // Before the new checkpoint: files would count more than once while it links them.
+      // Measure before the new checkpoint, whose hard links would distort the file sizes.
       const diskBytes = await this.#diskBytes();
       leftBytes = diskBytes - storage.journal.logBytes - Math.max(storedBytes, this.#measured()?.storedBytes ?? 0);
     });
@@ -149,7 +147,7 @@ export class Reclaim {
     this.#notBeforeUs = clock.nowUs() + Math.max(PAUSE_US_MIN, PAUSE_TIMES * (clock.nowUs() - sinceUs));
   }
 
-  /** For a service that does not report its size, the newest checkpoint tells it. */
+  /** For a service that does not report its size, uses the size of the newest checkpoint. */
   #measured(): ServiceSpaceUse | null {
     const { executor, checkpoints } = this.#parts;
     const bytes = checkpoints.status.newest?.bytes;

@@ -11,15 +11,15 @@ import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/vie
 import type { Alarm } from "../../protocol/status.ts";
 import type { Verifier } from "../ports/verifier.ts";
 
-/** Signatures of one member that may be under verification at once. */
+/** The maximum number of signatures of one member that may be under verification at once. */
 const CHECKING_MAX = 2 * ROOTS_KEPT;
 
 export interface RootsPort {
   wallMs(): number;
   misbehaved(replica: ReplicaId, code: string): void;
-  /** Once for each member and instance. */
+  /** Called once per member and instance. */
   mismatch?(replica: ReplicaId, instance: number): void;
-  /** At most once: a quorum of other members agrees on a root that differs from ours. */
+  /** Called at most once, when a quorum of other members agrees on a root that differs from ours. */
   repair(evidence: { instance: number; replicas: readonly ReplicaId[] }): void;
 }
 
@@ -37,7 +37,7 @@ export class Roots {
   /** By instance: when a difference was noticed, and which members differ. */
   readonly #mismatched = new Map<number, { readonly sinceMs: number; readonly replicas: Set<ReplicaId> }>();
   #repairing = false;
-  /** Since the start; each member counts once per instance. */
+  /** Mismatches since startup; each member counts once per instance. */
   mismatches = 0;
 
   constructor(parts: { view: View; self: ReplicaId; verifier: Verifier; port: RootsPort }) {
@@ -51,7 +51,7 @@ export class Roots {
     if (keep(this.#ours, instance, root)) this.#compare(instance);
   }
 
-  /** Counts only after its signature is verified. `view` is the view in which the member signed. */
+  /** A root counts only after its signature is verified. `view` is the view in which the member signed. */
   received(from: ReplicaId, view: number, { instance, root, signature }: SignedRoot): void {
     const member = memberOf(this.#view, from);
     if (!member || from === this.#self || view !== this.#view.id) return;
@@ -71,7 +71,7 @@ export class Roots {
     });
   }
 
-  /** Only verified roots. */
+  /** Returns only verified roots. */
   rootOf(replica: ReplicaId, instance: number): Digest | null {
     return this.#theirs.get(replica)?.get(instance) ?? null;
   }

@@ -18,11 +18,11 @@ const PAUSE_US_MIN = 10_000;
 
 export interface ScrubPace {
   readonly pieceBytes: number;
-  /** The greatest share of the time that the scrub may work. */
+  /** The maximum fraction of time that the scrub may use. */
   readonly share: number;
-  /** From the start of the replica to the first pass. */
+  /** The delay from startup to the first pass. */
   readonly firstUs: number;
-  /** From the end of one pass to the next. */
+  /** The delay between two passes. */
   readonly intervalUs: number;
 }
 
@@ -36,14 +36,14 @@ export const SCRUB_PACE: ScrubPace = {
 export interface ScrubPort {
   readonly clock: PaceClock;
   wallMs(): number;
-  /** STORAGE_DAMAGED, with the store in `detail.store`. Ends the scrub. */
+  /** Receives STORAGE_DAMAGED, with the store in `detail.store`. Ends the scrub. */
   damaged(error: QuorateError): void;
-  /** Any other error. Ends the scrub. */
+  /** Receives any other error. Ends the scrub. */
   failed(error: unknown): void;
 }
 
 export interface ScrubProgress {
-  /** The present or last pass, counted from 1. */
+  /** The current or last pass, counted from 1. */
   readonly pass: number;
   /** Null between passes. */
   readonly store: "journal" | "state" | null;

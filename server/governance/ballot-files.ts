@@ -8,7 +8,7 @@ const FOLDER = "ballots";
 const STAGED = ".new";
 
 export interface BallotFiles {
-  /** Also deletes what an interrupted write has left, so call it before the first write. */
+  /** Also deletes the leftovers of interrupted writes, so call it before the first write. */
   names(): Promise<string[]>;
   /** Null if the file is gone or larger than any ballot. */
   read(name: string): Promise<Uint8Array | null>;
@@ -17,7 +17,7 @@ export interface BallotFiles {
   remove(name: string): Promise<void>;
 }
 
-/** The folder is made with the first ballot. */
+/** The directory is created with the first ballot. */
 export function ballotFiles(dataDir: string): BallotFiles {
   const folder = join(dataDir, FOLDER);
   const remove = (name: string): Promise<void> => rm(join(folder, name), { force: true });
@@ -42,7 +42,7 @@ export function ballotFiles(dataDir: string): BallotFiles {
         throw error;
       }
       await syncPath(folder);
-      // Another write may have made the folder, and not synced that yet.
+      // Another write may have created the directory without syncing it yet.
       await syncPath(dataDir);
     },
     remove,

@@ -24,13 +24,13 @@ import { FORBIDDEN } from "./reads.ts";
 export interface BallotRoutesOptions {
   readonly crypto: Crypto;
   readonly ballots: BallotStore;
-  /** The keys are those of an administrator, or of a client that may read every key. */
+  /** Whether the keys belong to an administrator, or to a client that may read every key. */
   readonly oversees: (keys: PublicKeys) => boolean;
 }
 
 type Handler = (request: { readonly body: Uint8Array; readonly keys: PublicKeys }) => Promise<SealedAnswer>;
 
-/** By path. Whoever may read ballots may post them, because they carry their own signatures. */
+/** The handlers by path. Anyone who may read ballots may post them, because they carry their own signatures. */
 export function ballotRoutes({ crypto, ballots, oversees }: BallotRoutesOptions): (readonly [string, Handler])[] {
   const row = (path: string, answer: (body: Uint8Array) => Promise<SealedAnswer>): readonly [string, Handler] => [
     path,

@@ -1,11 +1,11 @@
 /**
- * The ballots that one replica keeps (protocol section 11). They are no part of the replicated state, so no failure here
+ * The ballots that one replica keeps (protocol section 11). They are not part of the replicated state, so no failure here
  * stops the replica. Only the heads are in memory, from the first request on.
  *
  * Invariants:
  * 1. A ballot is on disk before it is confirmed, and only genuine, undamaged ballots are served.
  * 2. Nothing replaces an approval.
- * 3. Each administrator has its own quota and its own queue of writes, so it can neither push out nor delay another.
+ * 3. Each administrator has its own quota and its own queue of writes, so it can neither evict nor delay another's ballots.
  */
 import { bytesOf, type Digest, hex, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
@@ -32,7 +32,7 @@ import type { DriverLogger } from "../ports/logger.ts";
 import type { BallotFiles } from "./ballot-files.ts";
 
 const NAME = /^[0-9a-f]{128}$/;
-/** Writes of one administrator that may wait. */
+/** The maximum number of queued writes per administrator. */
 const WAITING_MAX = 32;
 
 export interface BallotStoreOptions {
@@ -44,10 +44,10 @@ export interface BallotStoreOptions {
   readonly logger: DriverLogger;
 }
 
-/** The ballots of one administrator. Every change of them or their files waits for `tail`. */
+/** The ballots of one administrator. Changes to them or their files are serialized by `tail`. */
 interface Shelf {
   readonly key: Uint8Array;
-  /** By slot. */
+  /** The heads, by slot. */
   readonly heads: Map<string, BallotHead>;
   tail: Promise<unknown>;
   waiting: number;
@@ -64,7 +64,7 @@ export class BallotStore {
     this.#options = options;
   }
 
-  /** Those of the newest view's administrators. Deletes the ballots that have ended. @throws if the folder is unreadable */
+  /** The heads of the current administrators' ballots. Deletes expired ballots. @throws if the directory is unreadable */
   async heads(): Promise<BallotHead[]> {
     await this.#load();
     const { chain, nowMs } = this.#options;
@@ -77,13 +77,13 @@ export class BallotStore {
     return heads;
   }
 
-  /** Without reading the file. */
+  /** Does not read the file. */
   async head(slot: string): Promise<BallotHead | undefined> {
     await this.#load();
     return this.#shelves.get(slot.slice(0, 32))?.heads.get(slot);
   }
 
-  /** Null if the file is gone or damaged. Then it is not listed any more, so that a reader posts the ballot again. */
+  /** Null if the file is gone or damaged. It is then no longer listed, so that a reader posts the ballot again. */
   async read(head: BallotHead): Promise<Ballot | null> {
     const slot = slotOf(head);
     const ballot = await this.#file(nameOf(slot));
@@ -106,10 +106,10 @@ export class BallotStore {
     if (ballot.notAfterMs > nowMs() + PROPOSAL_VALID_MS_MAX + PROPOSAL_AHEAD_MS_MAX) return "ahead";
     if (!isGenuine(crypto, cluster, ballot)) return "forged";
     const held = await this.head(slotOf(ballot));
-    // A damaged file must not be confirmed. A smaller ballot is another one, and has not paid for reading this.
+    // A damaged file must not be confirmed. A smaller ballot is a different one, and must not trigger this read.
     if (held && held.sizeBytes <= ballot.sizeBytes) await this.read(held);
     const shelf = this.#shelfOf(ballot.administrator);
-    // Judged twice, so that old ballots, which anybody can post again, take no place in the queue.
+    // Checked twice, so that old ballots, which anyone can post again, do not occupy the queue.
     const early = this.#withoutWrite(shelf, ballot);
     if (early) return early;
     if (shelf.waiting >= WAITING_MAX) return "busy";
@@ -164,7 +164,7 @@ export class BallotStore {
     return this.#loaded;
   }
 
-  /** One file after the other, so that the event loop serves others in between. */
+  /** Loads one file at a time, so that the event loop can do other work in between. */
   async #loadFiles(): Promise<void> {
     const { crypto, cluster, files } = this.#options;
     for (const name of await files.names()) {
@@ -195,7 +195,7 @@ export class BallotStore {
     await this.#remove(name);
   }
 
-  /** A file that stays is judged again after the next start. */
+  /** If deletion fails, the file is checked again at the next startup. */
   #remove(name: string): Promise<void> {
     return this.#options.files.remove(name).catch(() => undefined);
   }
@@ -224,7 +224,7 @@ function nameOf(slot: string): string {
   return hex(slot);
 }
 
-/** In memory of its own, so that it does not keep the content alive. */
+/** Copies the head, so that it does not keep the ballot's content alive. */
 function headOf(ballot: Ballot): BallotHead {
   return readHead(new Reader(Uint8Array.from(encodeHead(ballot))));
 }

@@ -1,4 +1,4 @@
-/** Answers `PRESENT_READ`: what the store holds where a proposal would change it. */
+/** Answers `PRESENT_READ`: the current contents of the keys that a proposal would change. */
 import { bytesOf, EMPTY, latin1 } from "../../protocol/base/bytes.ts";
 import { PRESENT_KEYS_MAX, type PresentPage, type PresentQuestion } from "../../protocol/governance/reads.ts";
 import { isOneKey } from "../../protocol/store/key-ranges.ts";
@@ -6,7 +6,7 @@ import type { Executor } from "../service/executor.ts";
 
 const VALUES_BYTES_MAX = 256 * 1024;
 
-/** The limits are for all ranges together. Values are given only for single keys. */
+/** The limits are for all ranges together. Values are returned only for single keys. */
 export function presentPage(executor: Executor, question: PresentQuestion, showsValues: boolean): PresentPage {
   const { history } = executor;
   let keysLeft = PRESENT_KEYS_MAX;

@@ -37,7 +37,7 @@ export interface ReadsOptions {
   readonly nowMs: () => number;
 }
 
-/** `keys` are of a client, an administrator or a member, and have signed. */
+/** `keys` belong to the client, administrator or member that signed the request. */
 type Handler = (request: { readonly body: Uint8Array; readonly keys: PublicKeys }) => SealedAnswer;
 
 const NOT_READY: SealedAnswer = { status: 503, body: utf8("this replica is not serving reads at the moment\n") };
@@ -56,7 +56,7 @@ function withoutApply(bytes: Uint8Array): Uint8Array {
     : bytes;
 }
 
-/** By path. */
+/** Returns the handlers by path. */
 export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readonly [string, Handler])[] {
   const overseer = (executor: Executor, keys: PublicKeys): boolean =>
     executor.view.administrators.some((key) => sameBytes(key, keys.signKey)) ||

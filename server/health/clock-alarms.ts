@@ -11,7 +11,7 @@ type Times = Pick<AgreedTime, "aheadMs" | "clockCorrectionMs">;
 
 /** Smaller differences between clocks are normal. */
 const AHEAD_MS_MIN = 5_000;
-/** Consecutive checks before CLOCK_WRONG: after being busy or cut off, the other clocks seem late for a few seconds. */
+/** Consecutive checks before CLOCK_WRONG: after overload or a partition, the other clocks seem behind for a few seconds. */
 const PATIENCE_LOOKS = 10;
 
 export class ClockAlarms {

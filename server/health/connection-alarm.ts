@@ -1,6 +1,4 @@
-/**
- * The alarm CONNECTIONS_FULL, which names the limit: a replica cannot tell the reason to the program that it refuses.
- */
+/** The alarm CONNECTIONS_FULL, which names the limit: a replica cannot tell a refused client the reason. */
 
 import type { Alarm } from "../../protocol/status.ts";
 import type { SocketBudget } from "../network/base/socket-budget.ts";

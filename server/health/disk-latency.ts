@@ -10,7 +10,7 @@ import type { DiskObserver, DiskOperation } from "../../storage/base/watched-sto
 import type { DriverLogger } from "../ports/logger.ts";
 
 const TICK_MS = 1_000;
-/** For a journal write or a sync, which are small. Other operations may have to wait for a compaction. */
+/** The stall threshold for a journal write or a sync, which are small. Other operations may have to wait for a compaction. */
 const STALLED_TICKS = 10;
 const STALLED_TICKS_OTHER = 30;
 /** The disk is slow after `SLOW_TIMES` consecutive journal writes or syncs of this length. */
@@ -59,7 +59,7 @@ export class DiskLatency implements DiskObserver {
     return this.#alarm?.code === "DISK_STALLED";
   }
 
-  /** A timeout may then be this replica's own fault. */
+  /** Whether a journal sync is overdue. A timeout may then be this replica's own fault. */
   get journalIsLate(): boolean {
     const lateMs = performance.now() - JOURNAL_LATE_MS;
     return this.stalled || [...this.#running].some((running) => isSync(running) && running.sinceMs < lateMs);
@@ -124,7 +124,7 @@ export class DiskLatency implements DiskObserver {
   async #probe(): Promise<void> {
     const { dataDir, probe = touchAndSync } = this.#parts;
     this.#probing = true;
-    // An error is a response, too. The stores report those that matter.
+    // Even an error shows that the disk responds. The stores report the errors that matter.
     await this.during("sync", null, probe(dataDir)).catch(() => undefined);
     this.#probing = false;
   }

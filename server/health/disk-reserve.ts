@@ -15,7 +15,7 @@ export class DiskReserve {
   readonly #measure: Measure;
   #touched = false;
   #belowMs = 0;
-  /** Of the file system, as of the last check; infinite if unknown. */
+  /** The file system's size and free space at the last check; infinite if unknown. */
   sizeBytes = Number.POSITIVE_INFINITY;
   freeBytes = Number.POSITIVE_INFINITY;
 
@@ -25,7 +25,7 @@ export class DiskReserve {
     this.#bytes = bytes;
   }
 
-  /** The free space is close to the reserve or to zero, and should be checked more often. */
+  /** Whether the free space is close to the reserve or to zero, and so should be checked more often. */
   get isNear(): boolean {
     return Math.min(this.freeBytes, Math.abs(this.freeBytes - this.#bytes)) < NEAR_BYTES;
   }

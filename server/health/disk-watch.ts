@@ -1,4 +1,4 @@
-/** Remembers since when the disk is low or full, and notices when a full disk has space again. */
+/** Tracks how long the disk has been low or full, and notices when a full disk has space again. */
 import type { Alarm } from "../../protocol/status.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -22,7 +22,7 @@ export class DiskWatch {
     this.#hasSpace = parts.hasSpace;
   }
 
-  /** Less than `diskReserveBytes` is free. */
+  /** Whether less than `diskReserveBytes` is free. */
   get low(): boolean {
     return this.#lowSinceMs !== null;
   }
@@ -41,7 +41,7 @@ export class DiskWatch {
     return this.#lowSinceMs === null ? null : { code: "DISK_LOW", detail: LOW, sinceMs: this.#lowSinceMs };
   }
 
-  /** A write found the disk full. `still` says, for the log, what the replica does until there is space. */
+  /** Called when a write finds the disk full. `still` says, for the log, what the replica does until there is space. */
   filled(error: unknown, still: string): void {
     this.#fullSinceMs = this.#clock.wallMs();
     this.#logger.error({ error: String(error) }, `the disk is full: this replica ${still} until space is freed`);

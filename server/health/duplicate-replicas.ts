@@ -1,6 +1,6 @@
 /**
  * The alarm DUPLICATE_REPLICA. A new connection of a member replaces its open one, so two processes with the same key
- * keep displacing each other. Only the holder of a key can open such a connection, so no member can get another accused.
+ * keep displacing each other. Only the holder of a key can open such a connection, so no member can frame another.
  */
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Alarm } from "../../protocol/status.ts";
@@ -20,7 +20,7 @@ interface Replacement {
 export class DuplicateReplicas {
   readonly #self: ReplicaId;
   readonly #logger: DriverLogger;
-  /** The last `REPLACEMENTS_MIN` of each peer. */
+  /** The last `REPLACEMENTS_MIN` replacements for each peer. */
   readonly #recent = new Map<ReplicaId, readonly Replacement[]>();
   #sinceMs: number | null = null;
 
@@ -39,7 +39,7 @@ export class DuplicateReplicas {
     return { code: "DUPLICATE_REPLICA", detail: this.#text(peers), sinceMs: this.#sinceMs };
   }
 
-  /** A connection from `host` has replaced the peer's open link. */
+  /** Records that a connection from `host` replaced the peer's open link. */
   replaced(peer: ReplicaId, host: string): void {
     const wasKnown = this.#isDuplicate(peer);
     const recent = [...(this.#recent.get(peer) ?? []), { atMs: performance.now(), host }];

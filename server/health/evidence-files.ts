@@ -1,6 +1,6 @@
 /**
  * The files in `data/evidence/`, and the alarm CONTRADICTION that lasts while one is there (protocol section 12,
- * "Evidence from votes"). No failure of the disk leaves this file: evidence that cannot be written waits in memory.
+ * "Evidence from votes"). Disk errors never propagate: evidence that cannot be written is kept in memory.
  */
 import { mkdir, readdir, rename, rm, stat, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -13,7 +13,7 @@ import type { DriverLogger } from "../ports/logger.ts";
 
 const FOLDER = "evidence";
 const NAME = /^\d{1,10}-(\d{1,10})$/;
-/** The detail of an alarm is limited. */
+/** The maximum number of items listed, because an alarm's detail has a length limit. */
 const LISTED_MAX = 4;
 
 interface Held {
@@ -36,7 +36,7 @@ export interface EvidenceParts {
 export class EvidenceFiles {
   readonly #parts: EvidenceParts;
   readonly #folder: string;
-  /** By file name, like `#unwritten`. */
+  /** Keyed by file name, like `#unwritten`. */
   #stored = new Map<string, Held>();
   readonly #unwritten = new Map<string, Unwritten>();
   #looking: Promise<void> | null = null;
@@ -46,7 +46,7 @@ export class EvidenceFiles {
     this.#folder = join(parts.dataDir, FOLDER);
   }
 
-  /** The next `look` writes it. The first evidence against a member in a view stays. */
+  /** Queues evidence for the next periodic check to write. Only the first evidence against a member in a view is kept. */
   add({ view, replica }: { readonly view: number; readonly replica: ReplicaId }, text: string): void {
     const name = `${view}-${replica}`;
     if (this.#stored.has(name) || this.#unwritten.has(name)) return;
@@ -54,7 +54,7 @@ export class EvidenceFiles {
     this.#parts.logger.error({ peer: replica, file: `${FOLDER}/${name}` }, "a replica signed two different votes");
   }
 
-  /** Writes what waits, and notices files that came or went. Never rejects. */
+  /** Writes pending evidence, and detects added or removed files. Never rejects. */
   look(): Promise<void> {
     this.#looking ??= this.#look().finally(() => {
       this.#looking = null;
@@ -62,7 +62,7 @@ export class EvidenceFiles {
     return this.#looking;
   }
 
-  /** Writes what has arrived since the last `look` began. */
+  /** Writes the evidence that arrived since the last check began. */
   async close(): Promise<void> {
     await this.#looking;
     if (this.#unwritten.size > 0) await this.look();
@@ -105,7 +105,7 @@ export class EvidenceFiles {
         unwritten.cause = cause;
       }
     }
-    // If the folder cannot be read, the alarm stays as it is.
+    // If the directory cannot be read, the alarm stays as it is.
     this.#stored = await this.#list().catch((error: unknown) => (isMissing(error) ? new Map() : this.#stored));
   }
 

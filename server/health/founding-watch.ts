@@ -1,7 +1,7 @@
 /**
- * Finds out whether a replica without its journal can ever vote (protocol section 4, "Lost journal"). It needs others
- * to say what they remember of its votes, and those without a journal do not answer. If too few can, the cluster cannot
- * begin: at a first start without the data directories of kv init, or with no disk mounted.
+ * Finds out whether a replica without its journal can ever vote (protocol section 4, "Lost journal"). Its peers must
+ * report its earlier votes, and those without a journal do not answer. If too few can, the cluster cannot start. This happens
+ * at a first start without the data directories of kv init, or with no disk mounted.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
@@ -10,7 +10,7 @@ import type { HostView } from "./host-view.ts";
 
 /** A replica with a journal answers at once. One that is silent for this long counts as having none. */
 const SILENCE_MS = 5_000;
-/** How long the start of a server waits for the verdict if no other replica answers. */
+/** How long server startup waits for the verdict if no other replica answers. */
 const ALONE_MS = 10_000;
 
 export interface Look {
@@ -18,11 +18,11 @@ export interface Look {
   readonly view: Pick<View, "members" | "n" | "rememberers">;
   /** The last instance that a replica claims to have decided; undefined before its first claim. */
   readonly decidedBy: (replica: ReplicaId) => number | undefined;
-  /** Monotonic. */
+  /** Monotonic time. */
   readonly nowMs: number;
 }
 
-/** "unknown": others may still answer. An error says why the cluster cannot begin. */
+/** "unknown": others may still answer. An error says why the cluster cannot start. */
 export type Verdict = "begun" | "unknown" | QuorateError;
 
 export class FoundingWatch {
@@ -31,7 +31,7 @@ export class FoundingWatch {
   readonly #silentSinceMs = new Map<ReplicaId, number>();
   #begun = false;
   readonly #lost: (error: QuorateError) => void;
-  /** Resolves when the cluster has begun, when no replica runs (during a transfer, say), or after `ALONE_MS`. */
+  /** Resolves when the cluster has started, when no replica runs (during a transfer, say), or after `ALONE_MS`. */
   readonly started: Promise<void>;
   #start: () => void = () => undefined;
   #firstCheckMs: number | null = null;
@@ -50,7 +50,7 @@ export class FoundingWatch {
     this.#remembering.add(from);
   }
 
-  /** Expected twice a second. Does nothing once the verdict is known. */
+  /** Call twice a second. Does nothing once the verdict is known. */
   check({ stage }: HostView): void {
     if (this.#over) return;
     const nowMs = performance.now();

@@ -1,4 +1,4 @@
-/** What health checks and reports need of the host (process/host.ts). */
+/** The host's interface for health checks and reports (process/host.ts). */
 
 import type { Alarm, TransferProgress } from "../../protocol/status.ts";
 import type { DiskUse, Storage } from "../../storage/base/contract.ts";
@@ -13,7 +13,7 @@ export interface HostView {
   readonly views: Views;
   readonly recovery: TransferProgress | null;
   readonly alarms: readonly Alarm[];
-  /** The disk is full or below `diskReserveBytes`, so commands that add to the state are refused. */
+  /** True if the disk is full or below `diskReserveBytes`, so commands that add to the state are refused. */
   diskLow: boolean;
   /** See `Heap.guard`. */
   lookAtHeap(): void;
@@ -23,7 +23,7 @@ export interface HostView {
   lookAtStores(): Promise<void>;
   diskUse(): Promise<DiskUse>;
   readonly lastDiskUse: DiskUse;
-  /** Takes the signed invitation of a future member. False if it is not valid. */
+  /** Accepts the signed invitation of a future member. False if it is not valid. */
   invite(bytes: Uint8Array): boolean;
 }
 

@@ -15,9 +15,7 @@ export class LastingAlarms {
   #unfounded: Alarm | null = null;
   /** Comes from a file in `aside/`, so it survives a restart. */
   #otherHistory: Alarm | null = null;
-  /**
-   * Since when W members, and so a correct one, have another history, without being a quorum that could go on alone.
-   */
+  /** When W members, and so a correct one, were first seen with a different history, without forming a quorum of their own. */
   #differingSinceMs: number | null = null;
 
   constructor(wallMs: () => number) {
@@ -29,7 +27,7 @@ export class LastingAlarms {
     return [...this.#repairs.values(), ...others];
   }
 
-  /** Why the snapshot with which the cluster begins is missing; null if it is there or not needed. */
+  /** Why the snapshot that the cluster starts from is missing; null if it is present or not needed. */
   get unfounded(): string | null {
     return this.#unfounded?.detail ?? null;
   }
@@ -43,10 +41,10 @@ export class LastingAlarms {
     this.#repairs.set(store, this.#alarm("REPAIRED", `the ${store} store was reset: ${reason}${where}`));
   }
 
-  /** The alarm of a replica that goes no further, because other members have another history. */
+  /** The alarm for a replica that has stopped because other members have a different history. */
   differing(found: OtherHistory | null): readonly Alarm[] {
     this.#differingSinceMs = found && (this.#differingSinceMs ?? this.#wallMs());
-    // Another h(0) has an alarm of its own (voters.ts).
+    // A different h(0) has its own alarm (voters.ts).
     if (!found || found.instance === 0 || this.#differingSinceMs === null) return [];
     const detail = `${otherHistoryText(found)}. This replica cannot tell which is correct and has stopped executing: stop all replicas and copy their data directories before you do anything else; ${MANUAL}`;
     return [{ code: "OTHER_HISTORY", detail, sinceMs: this.#differingSinceMs }];

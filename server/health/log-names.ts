@@ -14,21 +14,21 @@ import type { Names } from "../service/names.ts";
 const REPLICA_FIELDS = ["peer", "from", "leader", "donor", "sources", "replicas"];
 const TEXT_FIELDS = ["reason", "error"];
 const REPLICAS_IN_TEXT = /(?<!-)\breplicas? (\d+(?:, \d+)*)/g;
-/** `kv` of every release refuses a status with a longer one. */
+/** Every release of `kv` rejects a status with a longer alarm detail. */
 const ALARM_DETAIL_LENGTH_MAX = 1_000;
 
 type Detail = Readonly<Record<string, unknown>>;
 
 export class LogNames {
-  /** `names` is weak, because a state that has ended must not stay in memory beside the next one. */
+  /** `names` is weak, because a discarded state must not stay in memory alongside the next one. */
   #known: { readonly names: WeakRef<Pick<Names, "get">>; readonly views: { readonly chain: ViewChain } } | null = null;
 
-  /** For each state that the replica loads. */
+  /** Call this for each state that the replica loads. */
   use(names: Pick<Names, "get">, views: { readonly chain: ViewChain }): void {
     this.#known = { names: new WeakRef(names), views };
   }
 
-  /** Its lines get the field `names`. */
+  /** Wraps a logger so that its lines get the field `names`. */
   logger(inner: DriverLogger): DriverLogger {
     const at = (level: keyof DriverLogger) => (detail: Detail, message: string) => {
       const names = this.#namesIn(detail, message);

@@ -1,6 +1,6 @@
 /**
  * The periodic checks of a replica's process, on one timer: heap, disk, stores, clocks, votes, and whether a new
- * cluster can begin.
+ * cluster can start.
  */
 
 import type { Alarm } from "../../protocol/status.ts";
@@ -20,7 +20,7 @@ import type { Voters } from "./voters.ts";
 import { VotingWatch } from "./voting-watch.ts";
 
 const LOOK_MS = 500;
-/** For the free space, while it is close to the reserve. */
+/** The interval for checking free space while it is close to the reserve. */
 const NEAR_LOOK_MS = 40;
 
 export interface MonitorParts {

@@ -1,5 +1,5 @@
 /**
- * The clients that connect without encryption, which administrators look at before they forbid that
+ * The clients that connect without encryption, for administrators to review before they require it
  * (docs/operating/upgrading.md). Bounded, and empty after a restart.
  */
 import { bytesOf, type Digest, hex } from "../../protocol/base/bytes.ts";
@@ -7,7 +7,7 @@ import type { PlainClientsStatus } from "../../protocol/status.ts";
 
 const DAY_MS = 86_400_000;
 const REMEMBERED_MS = 7 * DAY_MS;
-/** Of the clients that are not connected; the oldest is evicted. */
+/** The maximum number of disconnected clients remembered; the oldest is evicted. */
 const REMEMBERED_MAX = 1_000;
 const NAMED_MAX = 20;
 
@@ -15,14 +15,14 @@ export class PlainClients {
   readonly #nowMs: () => number;
   /** The number of unencrypted connections of each client. */
   readonly #connected = new Map<Digest, number>();
-  /** When the other clients last had one, oldest first. */
+  /** When each disconnected client last had such a connection, oldest first. */
   readonly #gone = new Map<Digest, number>();
 
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
 
-  /** Also for a connection that is refused. */
+  /** Records a connection attempt, even a refused one. */
   tried(client: Digest): void {
     if (this.#connected.has(client)) return;
     this.#gone.delete(client);

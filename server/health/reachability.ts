@@ -15,14 +15,14 @@ const SETTING = "listen.host (QUORATE_LISTEN_HOST)";
 type Address = Pick<Member, "id" | "host" | "peerPort">;
 
 export interface Listening {
-  /** With the addresses at which they are dialled. */
+  /** This replica and all members, with the addresses that are dialled. */
   readonly self: Address;
   readonly members: readonly Address[];
   /** The address to which the port is bound, or the configured host if it is not open yet. */
   readonly bound: string;
 }
 
-/** What the addresses alone show to be wrong, unless a proxy or a tunnel forwards the connections. */
+/** The misconfiguration that the addresses alone reveal, unless a proxy or tunnel forwards the connections. */
 export function addressFault({ self, members, bound }: Listening): string | null {
   const address = hostPort(self.host, self.peerPort);
   if (isLoopback(self.host)) {
@@ -55,7 +55,7 @@ export class Reachability {
     return this.#alarm;
   }
 
-  /** Whenever the peer port opens. `overridden`: the setting `listen.host` is given. */
+  /** Called whenever the peer port opens. `overridden` means that `listen.host` is set. */
   listening(at: Listening & { readonly f: number; readonly overridden: boolean }): void {
     const before = this.#listening;
     if (before && (before.self.host !== at.self.host || before.self.peerPort !== at.self.peerPort)) {
@@ -69,13 +69,13 @@ export class Reachability {
     this.#warned = fault;
   }
 
-  /** A member with a lower id has connected. */
+  /** Called when a member with a lower id connects. */
   reached(): void {
     this.#reached = true;
     this.#alarm = null;
   }
 
-  /** A member with a lower id has not connected for some time. */
+  /** Called when a member with a lower id has not connected for some time. */
   absent(peer: ReplicaId): void {
     if (!this.#listening) return;
     const { self, members, bound, f, overridden } = this.#listening;

@@ -1,4 +1,4 @@
-/** Reports catching up by the log in the same form as a transfer, for the metrics and the logger. */
+/** Reports catching up from the log in the same form as a transfer, for the metrics and the logger. */
 
 import type { TransferProgress } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
@@ -38,7 +38,7 @@ export class CatchingUpReport {
     this.#logger = logger;
   }
 
-  /** Expected once a second. `now` is null while the replica is not behind. */
+  /** Call once a second. `now` is null while the replica is not behind. */
   look(now: TransferProgress | null): void {
     if (now && this.#looks++ % LOOKS_PER_LINE === 0) {
       this.#logger.info({ ...now }, "catching up from the other replicas' logs");

@@ -1,9 +1,8 @@
 /**
- * The round-trip time of each link, as the replica's process sees it: with the time that a message waits behind others
- * and for the event loop. A *probe* is a random number that leaves with a HEALTH, and that the peer returns at once.
- *
- * Only reports use this. A liar can make its own links look slower. It cannot make them look faster at the other end,
- * because it cannot return a number before it has got it, nor change the time of a link between two others.
+ * The round-trip time of each link, as the replica's process sees it: including queueing and event
+ * loop delays. A *probe* is a nonce that is sent with a HEALTH, and that the peer echoes at once.
+ * Only reports use this. A faulty replica can make its own links look slower. It cannot make them look faster at the other end,
+ * because it cannot return a number before receiving it, nor change the time of a link between two others.
  */
 import { randomInt } from "node:crypto";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
@@ -13,7 +12,7 @@ import { lowerMedian } from "../consensus/state/median.ts";
 const PROBE_MS = 4_000;
 const RECENT_SAMPLES = 5;
 const SAMPLES_MAX = 16;
-/** After this time a probe counts as lost, and a link without an echo has no figure. */
+/** After this time a probe counts as lost, and a link without an echo has no measurement. */
 const LOST_MS = 10_000;
 /** A correct peer sends at most two probes a second. */
 const ECHO_MS_MIN = 100;
@@ -36,7 +35,7 @@ export class RoundTrips {
     this.#nowMs = nowMs;
   }
 
-  /** Forgets all other links. A replica that comes back may stand at another site. */
+  /** Forgets all other links. A replica that reconnects may be at another site. */
   keepOnly(connected: readonly ReplicaId[]): void {
     for (const replica of this.#peers.keys()) if (!connected.includes(replica)) this.#peers.delete(replica);
   }
@@ -78,7 +77,7 @@ export class RoundTrips {
     return lowerMedian(this.#peers.get(replica)?.samplesMs.slice(-RECENT_SAMPLES) ?? []);
   }
 
-  /** The least of about a minute, which shows the distance and hardly the load. */
+  /** The minimum over about a minute, which reflects distance rather than load. */
   leastMs(replica: ReplicaId): number | null {
     const samples = this.#peers.get(replica)?.samplesMs ?? [];
     return samples.length === 0 ? null : Math.min(...samples);

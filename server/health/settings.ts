@@ -1,7 +1,4 @@
-/**
- * The settings as they are in effect, for the log and `/status`, and a warning for each that is overridden, ignored, or
- * does not do here what it says.
- */
+/** The effective settings, for the log and `/status`, and a warning for each setting that is overridden, ignored or ineffective. */
 import { availableParallelism } from "node:os";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { BATCH_BYTES_MAX, DISK_RESERVE_BYTES_MIN } from "../../protocol/base/limits.ts";
@@ -38,7 +35,7 @@ export async function surroundingsOf(
   return { ...sizes, cores: availableParallelism(), env: process.env, noUws };
 }
 
-/** What is known only once the replica runs. `diskBytes` is infinite if the system does not report it. */
+/** Facts that are known only once the replica runs. `diskBytes` is infinite if the system does not report it. */
 export interface Circumstances {
   readonly level: number;
   readonly diskBytes: number;

@@ -60,7 +60,7 @@ export interface HealthParts {
   readonly logNames: LogNames;
 }
 
-/** Kinds of faults listed in /status. */
+/** The maximum number of fault kinds listed in /status. */
 const FAULT_KINDS_MAX = 64;
 const DISK_USE_MS_MAX = 1_000;
 
@@ -80,7 +80,7 @@ export class Health implements AdminRoutes {
     return stage.type === "replica" ? stage : null;
   }
 
-  /** Without a state, the newest known view. */
+  /** The view of the executed state or, without one, the newest known view. */
   get #view(): View {
     return this.#running?.executor.view ?? this.#parts.host.views.chain.newest;
   }
@@ -90,7 +90,7 @@ export class Health implements AdminRoutes {
   }
 
   /**
-   * The signed READY of a replica that is to join or to get other keys; it names a recent state. Null while there is
+   * The signed READY of a replica that is joining or changing its keys; it names a recent state. Null while there is
    * none, or the replica is far behind. If the newest root is old, a checkpoint begins, which a later call finds.
    */
   ready(): string | null {
@@ -107,7 +107,7 @@ export class Health implements AdminRoutes {
     return readyText({ view: newest.digest, replica: config.replica, ready: { ...proven, signature } });
   }
 
-  /** Instances behind the highest that W members claim, so that liars alone cannot make the replica unready. */
+  /** The number of instances behind the highest that W members claim, so that faulty ones alone cannot make the replica unready. */
   get #lag(): number {
     const claims = this.#peers().map((peer) => peer.decided ?? 0);
     const credible = claims.sort((a, b) => b - a)[this.#view.weakQuorum - 1] ?? 0;
@@ -149,7 +149,7 @@ export class Health implements AdminRoutes {
       { name: "accepting", ok: replica !== undefined && !replica.draining && !replica.space.diskFull },
       { name: "disk", ok: !this.#parts.disk.stalled },
       { name: "recovered", ok: replica?.recovered ?? false },
-      // A replica that is not a member yet has no vote to give.
+      // A replica that is not a member yet is not expected to vote.
       self === 0 || hindrance === null
         ? { name: "voting", ok: true }
         : { name: "voting", ok: false, detail: hindrance },
@@ -186,7 +186,7 @@ export class Health implements AdminRoutes {
     return metrics.text();
   }
 
-  /** For the next scrape, so that none waits for the ballots on disk. */
+  /** Updates the count for the next scrape, so that no scrape waits for the disk. */
   async #countProposals(executor: Executor): Promise<void> {
     this.#parts.metrics.pendingProposals = await this.#parts.countProposals(executor).catch(() => 0);
     this.#counting = null;
@@ -242,7 +242,7 @@ export class Health implements AdminRoutes {
     return alarms.map((alarm) => logNames.alarm(alarm));
   }
 
-  /** The last known figures if the disk is slow to respond, so that the alarm about it can still be read. */
+  /** Returns the last known figures if the disk is slow to respond, so that the alarm about it can still be read. */
   #diskUse(): Promise<DiskUse> {
     const { host } = this.#parts;
     this.#measuring ??= new Promise<DiskUse>((resolve, reject) => {
@@ -325,7 +325,7 @@ function historyOf({ history }: Running["executor"]): HistoryStatus | null {
   return history?.kept ? { oldest: String(history.compacted), ...history.kept } : null;
 }
 
-/** Without the rules: their prefixes are parts of keys, and the status needs no right to read. */
+/** Omits the rules, because their prefixes reveal keys and the status needs no read permission. */
 function usageOf({ level, grants, rules }: Executor) {
   return level < SINCE.rules || grants.isOpen ? null : (rules?.usage ?? null);
 }

@@ -1,8 +1,8 @@
 /**
- * Which members take part in ordering (docs/operating/monitoring.md). A link proves too little: a replica without its
- * journal, with a full disk or without a leader stays connected. So each says twice a second whether it votes (HEALTH).
+ * Which members take part in ordering (docs/operating/monitoring.md). A connection is not enough: a replica without its
+ * journal, with a full disk or without a leader stays connected. So each member reports twice a second whether it votes (HEALTH).
  *
- * Only health checks use this. A liar can claim either, but only about itself.
+ * Only health checks use this. A faulty one can claim either, but only about itself.
  */
 
 import { bytesOf } from "../../protocol/base/bytes.ts";
@@ -17,11 +17,9 @@ import type { HostView, Stage } from "./host-view.ts";
 import { stateOf } from "./replica-state.ts";
 import { RoundTrips } from "./round-trips.ts";
 
-/**
- * A member silent for this many looks is frozen or cut off. Looks, unlike a clock, stand still while this process does.
- */
+/** A member silent for this many checks is frozen or partitioned. Unlike a clock, the count stops while this process is suspended. */
 const SILENT_LOOKS = 10;
-/** A leader change is normal. Ordering is stuck if one takes longer than this, and than `STUCK_TIMEOUTS` times T. */
+/** A leader change is normal. Ordering is stuck if one takes longer than both this and `STUCK_TIMEOUTS` times T. */
 const STUCK_MS = 10_000;
 const STUCK_TIMEOUTS = 5;
 const OTHER_FILE =
@@ -34,11 +32,11 @@ export class Voters {
   /** `differs`: the member was started with another cluster file, so its votes are for another history. */
   readonly #said = new Map<ReplicaId, { readonly votes: boolean; readonly differs: boolean; look: number }>();
   #alarm: Alarm | null = null;
-  /** Those of the last look. */
+  /** The links as of the last check. */
   #links: Links | null = null;
   #looks = 0;
   #told = false;
-  /** Since when requests or a new leader are awaited, without a decision. */
+  /** Set while requests or a new leader are awaited and nothing is decided. */
   #waiting: { readonly sinceMs: number; readonly decided: number; readonly regency: number } | null = null;
   #stuck = false;
 
@@ -74,7 +72,7 @@ export class Voters {
     }
   }
 
-  /** A member of an earlier release says nothing, and counts while it is connected. */
+  /** A member of an earlier release sends no HEALTH, and counts as voting while it is connected. */
   votes(peer: ReplicaId, links: Links): boolean {
     if (!links.knows(peer, "HEALTH")) return links.connected().includes(peer);
     const said = this.#said.get(peer);
@@ -104,7 +102,7 @@ export class Voters {
     this.roundTrips.keepOnly(links.connected());
     const place = replica?.place() ?? { view: 0, regency: 0 };
     const payload = encodeMessage({ type: "HEALTH", ...place, votes: this.#told, genesis: this.#genesis });
-    // A HEALTH that only repeats "I vote" leaves with the next STATUS, and so wakes nobody.
+    // A HEALTH that only repeats "I vote" is sent with the next STATUS, to avoid an extra wakeup.
     let isUrgent = !voted || !this.#told;
     for (const peer of links.connected()) {
       if (links.knows(peer, "HEALTH")) links.send(peer, payload);
@@ -130,7 +128,7 @@ export class Voters {
     return `its state is "${stateOf(stage)}"`;
   }
 
-  /** One request that waits proves nothing, because a client may have sent it only to this replica. */
+  /** A single pending request proves nothing, because a client may have sent it only to this replica. */
   #isStuck(state: CoreState | null, nowMs: number): boolean {
     if (!state || (state.synchronized && state.pendingRequests === 0)) {
       this.#waiting = null;

@@ -1,13 +1,13 @@
 /**
- * The alarm NOT_VOTING. While a member does not vote, the cluster tolerates one fault less, and nobody would notice,
- * because reads and writes still work. Checked once a second, so that the alarm can say since when.
+ * The alarm NOT_VOTING. While a member does not vote, the cluster tolerates one fewer fault, which would go unnoticed
+ * because reads and writes still work. Checked once a second, so that the alarm has a start time.
  */
 import type { Alarm } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 /** The longest that recovery normally takes. */
 const PATIENCE_MS = 120_000;
-/** No alarm in these states: the replica votes, nobody waits for its vote, or another alarm gives the reason. */
+/** No alarm in these states: the replica votes, its vote is not expected, or another alarm gives the reason. */
 const EXCUSED: ReadonlySet<string> = new Set([
   "voting",
   "draining",

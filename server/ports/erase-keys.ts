@@ -11,13 +11,13 @@ import {
   writeSync,
 } from "node:fs";
 
-/** Of a text file beside the key file, which says why the keys are gone. */
+/** The suffix of a text file next to the key file, which explains why the keys are gone. */
 export const RETIRED_SUFFIX = ".retired";
 
 /**
  * Writes the `RETIRED_SUFFIX` file first, for later starts. Then overwrites the key file in place, syncs and removes
  * it. Copies in older blocks of the file system or the disk are not erased.
- * @throws Error of the system when the folder or the file cannot be written
+ * @throws a system error if the directory or the file cannot be written
  */
 export function eraseKeys(keyPath: string): void {
   const note =

@@ -2,7 +2,7 @@
  * Writes log lines to stderr. Guarantees:
  * 1. Writing never blocks: otherwise a reader that stops would stop the replica.
  * 2. Unread lines are kept up to a limit. Further lines are dropped and counted.
- * 3. A line that was begun is completed, and no failed write ends the process.
+ * 3. A line that was begun is completed, and no failed write crashes the process.
  */
 import { constants, fstatSync, openSync, writeSync } from "node:fs";
 import { setTimeout as pause } from "node:timers/promises";
@@ -11,13 +11,13 @@ const WAITING_BYTES_MAX = 1024 * 1024;
 const RETRY_MS = 50;
 
 export class LogOutput {
-  /** Since the start. */
+  /** The number of lines dropped since startup. */
   linesLost = 0;
   readonly #file: number;
   readonly #waitingBytesMax: number;
   #waiting: Uint8Array[] = [];
   #waitingBytes = 0;
-  /** A part of the first waiting line is written. */
+  /** True if the first queued line is partly written. */
   #begun = false;
   #reported = 0;
   #retry: NodeJS.Timeout | null = null;
@@ -62,7 +62,7 @@ export class LogOutput {
         this.#retry = setTimeout(() => this.#flush(), RETRY_MS).unref();
         return;
       }
-      // The reader is gone, or stderr is a file on a full disk. The waiting lines are dropped, except a begun one. The
+      // The reader is gone, or stderr is a file on a full disk. The waiting lines are dropped, except a partly written one. The
       // next `write` tries again.
       const begun = this.#waiting.splice(0, this.#begun ? 1 : 0);
       this.linesLost += this.#waiting.length;
@@ -84,7 +84,7 @@ function nonBlocking(): number {
   const stderr = 2;
   if (fstatSync(stderr).isFile()) return stderr;
   try {
-    // Opened anew, or O_NONBLOCK would also apply to other programs that write to the same pipe or terminal.
+    // Reopen it, or O_NONBLOCK would also apply to other programs that write to the same pipe or terminal.
     return openSync(`/dev/fd/${stderr}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
     // A socket, as under systemd, or another user's pipe. Node.js makes it non-blocking at the first use of
@@ -96,7 +96,7 @@ function nonBlocking(): number {
 
 let shared: LogOutput | null = null;
 
-/** One for the whole process. */
+/** Returns the process-wide instance. */
 export function standardError(): LogOutput {
   shared ??= new LogOutput(nonBlocking());
   return shared;

@@ -7,9 +7,9 @@ export interface DriverObserver {
   decided(batch: { instance: number; requests: number; bytes: number; digest: Digest }): void;
   phase(name: "journal" | "verify" | "execute" | "state_write", seconds: number): void;
   fault(source: "message", from: ReplicaId, code: string): void;
-  /** A client sent something that no correct client sends. */
+  /** Reports that a client sent something that no correct client sends. */
   clientFault(client: Digest, code: string): void;
-  /** Both signatures are verified. */
+  /** Reports an equivocation, after both signatures were verified. */
   equivocated(equivocation: Equivocation): void;
   suspected(leader: ReplicaId, reason: string): void;
   regencyInstalled(regency: number, leader: ReplicaId): void;

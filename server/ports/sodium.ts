@@ -13,7 +13,7 @@ import { isAcceptable } from "../../protocol/crypto/ed25519.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 
 const SIGNATURE_BYTES = 64;
-/** Of public keys, seeds and secret X25519 keys. */
+/** The size of public keys, seeds and secret X25519 keys. */
 const KEY_BYTES = 32;
 const SIGN_SECRET_BYTES = 64;
 
@@ -29,7 +29,7 @@ interface Sodium {
 type BufferSlice = readonly [buffer: ArrayBufferLike, offset: number, length: number];
 
 /**
- * The bare binary of sodium-native. It checks no lengths, so a wrong one can end the process. Failure is a status other
+ * The bare binary of sodium-native. It checks no lengths, so a wrong one can crash the process. Failure is a status other
  * than 0.
  */
 interface SodiumBinary {
@@ -62,7 +62,7 @@ function sodiumFrom(binary: SodiumBinary): Sodium {
   };
 }
 
-/** From the binary at `packed`, or else from the package sodium-native; null if there is neither. */
+/** Loads the binary at `packed`, or else the sodium-native package; null if neither exists. */
 function loadSodium(packed: string): Sodium | null {
   const load = createRequire(packed);
   try {

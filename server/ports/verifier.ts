@@ -13,7 +13,7 @@ import { serverCrypto } from "./sodium.ts";
  */
 export type Verifier = (checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void) => void;
 
-/** Handing so few checks to a thread would cost more than running them here. */
+/** Up to this many checks run on the event loop, because handing them to a thread would cost more. */
 const HERE_MAX = 4;
 
 export const threadPoolVerifier: Verifier = (checks, then) => {

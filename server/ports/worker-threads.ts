@@ -3,7 +3,7 @@ import type { Worker } from "node:worker_threads";
 import { InvariantViolation } from "../../protocol/base/errors.ts";
 
 /**
- * The program `worker` beside the given module: `worker.js` when compiled. From source, each thread must load tsx
+ * The URL of the `worker` program next to the given module: `worker.js` when compiled. From source, each thread must load tsx
  * itself.
  */
 export function workerProgram(moduleUrl: string): URL {
@@ -15,7 +15,7 @@ export function workerProgram(moduleUrl: string): URL {
   return new URL(`data:text/javascript,${encodeURIComponent(program)}`);
 }
 
-/** Reports any failure or end of the thread, so the caller must ignore an end that it asked for. */
+/** Reports any failure or exit of the thread, so the caller must ignore an exit that it requested. */
 export function watchWorker(worker: Worker, name: string, failed: (error: Error) => void): void {
   const report = (why: string, cause?: unknown): void => failed(new InvariantViolation(`${name} ${why}`, { cause }));
   worker.on("error", (error) => report(`died: ${error.message}`, error));

@@ -60,7 +60,7 @@ export class AdminEndpoint {
     return this.#moving;
   }
 
-  /** To the address that was requested last. */
+  /** Moves to the most recently requested address. */
   async #move(first: boolean): Promise<void> {
     if (this.#retry) clearTimeout(this.#retry);
     const listen = this.#wanted;

@@ -13,7 +13,7 @@ import { serverCrypto } from "../ports/sodium.ts";
 import type { Driver } from "../replica/driver.ts";
 import type { AtView } from "./replica-links.ts";
 
-/** For replies that clients have not read yet. */
+/** The memory limit for replies that clients have not read yet. */
 export function unreadBytesMax(memoryBytes: number): number {
   return Math.min(CONNECTIONS_QUEUE_BYTES_MAX, Math.max(2 * CONNECTION_QUEUE_BYTES_MAX, memoryBytes / 16));
 }

@@ -37,7 +37,7 @@ function refuseLinkToNothing(dataDir: string): void {
   throw new QuorateError("STORAGE_FAILED", why, { dataDir });
 }
 
-/** The typical cause is an earlier start by root. */
+/** The typical cause is an earlier run as root. */
 function refuseClosed(dataDir: string, path: string, access: Access): void {
   try {
     access(path, constants.R_OK | constants.W_OK);
@@ -63,7 +63,7 @@ function ownerOf(path: string): number | null {
   try {
     return statSync(path).uid;
   } catch {
-    // The folder around the file is closed.
+    // The parent directory is not accessible.
     return null;
   }
 }

@@ -24,7 +24,7 @@ import {
 import { decodeRequest, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import type { Executor } from "../service/executor.ts";
 
-/** In the data directory. */
+/** The file's name in the data directory. */
 export const UPGRADES_FILE = "upgrades.json";
 
 const schema = z.strictObject({
@@ -53,7 +53,7 @@ export function foundingUpgradesText(
 }
 
 /**
- * Empty without the file: an earlier release made the cluster, or it is to begin at level 0.
+ * Empty without the file: an earlier release created the cluster, or it starts at level 0.
  * @throws QuorateError CONFIG_INVALID
  */
 export function readFoundingUpgrades(crypto: Crypto, directory: string, cluster: Cluster): readonly Request[] {

@@ -61,7 +61,7 @@ export interface HostParts {
   readonly openLinks: (listener: LinkListener, peers: Peers) => Promise<Links>;
   readonly openGateway: (replica: Driver, view: View) => Promise<Gateway>;
   readonly service: ServiceFactory;
-  /** Default: every authentic request is accepted, and every reply is sent. */
+  /** By default every authentic request is accepted, and every reply is sent. */
   readonly hooks?: RequestHooks;
   readonly options: ConsensusOptions;
   readonly checkpointPeriod: number;
@@ -69,13 +69,13 @@ export interface HostParts {
   readonly mirrored?: readonly string[] | undefined;
   /** The newest level to execute. Default: that of this release; tests may set another. */
   readonly levelNewest?: number;
-  /** Smaller limits of the client table and the record, for the simulator. All replicas must have the same. */
+  /** Smaller limits for the client table and the record, used by the simulator. They must be the same on all replicas. */
   readonly clientLimits?: ExecutorOptions["limits"];
-  /** See founding-upgrades.ts. */
+  /** The UPGRADEs that a new cluster starts with (founding-upgrades.ts). */
   readonly foundingUpgrades?: readonly Request[];
   readonly clock: Clock;
   readonly verifier: Verifier;
-  /** Default: on the event loop. */
+  /** By default the intake stage runs on the event loop. */
   readonly openIntakeStage?: OpenIntakeStage;
   readonly logger: DriverLogger;
   readonly observer: DriverObserver;
@@ -83,13 +83,13 @@ export interface HostParts {
   readonly hasSpace: () => Promise<boolean>;
   /** Installs the state with which the cluster begins, if necessary. See `foundOrigin` for the results. */
   readonly found?: (storage: Storage) => Promise<"ready" | "installed" | "gone">;
-  /** The cluster has removed this replica, and nobody needs its data any more. The caller erases the keys and exits. */
+  /** Called when this replica was removed and its data is no longer needed. The caller erases the keys and exits. */
   readonly retired: () => void;
-  /** The process must end, because the replica cannot keep its guarantees. */
+  /** Called when the process must exit, because the replica cannot keep its guarantees. */
   readonly fatal: (error: unknown) => void;
-  /** Default: the heap counts as large enough. */
+  /** Without it, the heap is assumed to be large enough. */
   readonly heap?: Omit<Heap, "bytesMax" | "look" | "close">;
-  /** Default: V8 alone decides when to collect garbage. */
+  /** Without it, V8 alone decides when to collect garbage. */
   readonly garbage?: Pick<GcTrigger, "passed" | "read" | "collect">;
   /** Lets the caller observe each replica before it runs. */
   readonly incarnated?: (replica: Driver, executor: Executor) => void;

@@ -1,7 +1,7 @@
 /**
- * Runs one replica until its process ends, even if its disk is lost or damaged (protocol section 6). The host opens the
- * directory and runs *stages* on it: a replica, or a transfer if the log cannot complete the state. After an ending
- * that it can repair it begins again, as after a crash. Only a new view continues with the state in memory.
+ * Runs one replica until its process exits, even if its disk is lost or damaged (protocol section 6). The host opens the
+ * directory and runs *stages* on it: a replica, or a transfer if the log cannot complete the state. After a failure
+ * that it can repair, it restarts as it would after a crash. Only a new view continues with the state in memory.
  *
  * With an empty directory (a lost disk, or a new replica) these stages follow each other:
  * 1. A replica (`#firstStage`), because the log of the others may be enough.
@@ -11,8 +11,8 @@
  *
  * Invariants:
  * 1. At most one stage runs, and only it uses the open directory.
- * 2. A damaged store is set aside before a new one is begun.
- * 3. A problem that the host cannot repair ends the process: a failed sync, a broken invariant, repeated damage.
+ * 2. A damaged store is set aside before a new one is created.
+ * 3. A problem that the host cannot repair is fatal: a failed sync, a broken invariant, repeated damage.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -40,7 +40,7 @@ import { transferStage } from "./transfer-stage.ts";
 
 const UNFOUNDED =
   "the charter.json or data/snapshot that this cluster was created from is missing or damaged here; wait until the other members have executed something and can send the state, or copy the file from one of them and restart";
-/** Between two attempts to fetch a checkpoint that perhaps nobody has yet. */
+/** The pause between attempts to fetch a checkpoint that may not exist yet. */
 const UNFOUNDED_PAUSE_US = 5_000_000;
 
 /** What the host does next with an open directory. */
@@ -59,11 +59,9 @@ export class Host implements HostView {
   readonly #lasting: LastingAlarms;
   readonly #repairs: Repairs;
   readonly #rollback: Rollback;
-  /**
-   * Transfers that ended without a checkpoint. Above 0, even an empty replica fetches the log (`withoutCheckpoint`).
-   */
+  /** The number of transfers that ended without a checkpoint. Above 0, even an empty replica fetches the log (`withoutCheckpoint`). */
   #needless = 0;
-  /** The first state can come only from the others. */
+  /** True if the initial state can come only from the other replicas. */
   #unfounded = false;
   readonly #disk: DiskWatch;
   #diskUse: DiskUse = { journalBytes: 0, stateBytes: 0, asideBytes: 0, stagingBytes: 0 };
@@ -71,7 +69,7 @@ export class Host implements HostView {
   readonly #invitations: Invitations;
   /** Invited replicas to which links may be open. */
   readonly #guests = new Set<ReplicaId>();
-  /** Ends the present transfer, or the wait for free space. */
+  /** Interrupts the current transfer, or the wait for free space. */
   readonly #interruption: Interruption;
   #loop: Promise<void> | null = null;
   /** Resolves `start`: a stage runs, or the disk is too full for one. */
@@ -111,7 +109,7 @@ export class Host implements HostView {
     return this.#stage.type === "replica" && this.#stage.replica.answersReads ? this.#stage.executor : null;
   }
 
-  /** Of fetching a checkpoint or the missing log. */
+  /** The progress of fetching a checkpoint or the missing log. */
   get recovery(): TransferProgress | null {
     if (this.#stage.type === "transfer") return this.#stage.transfer.progress;
     const { clock } = this.#parts;
@@ -134,7 +132,7 @@ export class Host implements HostView {
     if (stage.type === "replica") this.#parts.heap?.guard(stage.replica, stage.replica.heldBytes);
   }
 
-  /** A running replica still answers reads then. One that was started on a full disk waits. */
+  /** On a full disk, a running replica still answers reads, but one that is starting waits. */
   get #diskFull(): boolean {
     return this.#stage.type === "full" || this.replica?.space.diskFull === true;
   }
@@ -173,7 +171,7 @@ export class Host implements HostView {
     return this.#diskUse;
   }
 
-  /** While no store is open, the last known values. */
+  /** Returns the last known values while no store is open. */
   async diskUse(): Promise<DiskUse> {
     const stage = this.#stage;
     if (stage.type === "replica" || stage.type === "transfer") this.#diskUse = await stage.storage.diskUse();
@@ -240,7 +238,7 @@ export class Host implements HostView {
       } catch (error) {
         why = { type: "failed", error };
       }
-      // Drops the reference to the ended stage, or its state would stay in memory beside the next one.
+      // Drops the reference to the ended stage, or its state would stay in memory alongside the next one.
       this.#stage = { type: "opening" };
       await this.#close(storage, why);
     }
@@ -269,8 +267,7 @@ export class Host implements HostView {
   }
 
   /**
-   * A transfer only if the log certainly cannot complete the state: batches between the two are missing, or the
-   * charter or snapshot with which the cluster begins.
+   * Chooses a transfer only if the log cannot complete the state: batches between the two are missing, or the cluster's initial charter or snapshot is.
    */
   async #firstStage(storage: Storage): Promise<Next> {
     const { found, cluster, self } = this.#parts;
@@ -310,7 +307,7 @@ export class Host implements HostView {
     }
   }
 
-  /** Also repairs what ended the stage. @throws the error that cannot be repaired here */
+  /** Closes the directory, and repairs what ended the stage. @throws any error that cannot be repaired here */
   async #close(storage: Storage | null, why: Closing): Promise<void> {
     switch (why.type) {
       case "retired":
@@ -438,7 +435,7 @@ export class Host implements HostView {
     for (const guest of this.#guests) {
       if (invited.some(({ id }) => id === guest)) continue;
       this.#guests.delete(guest);
-      // A lower id may be that of a member by now. If it is not, the next view has no link to it.
+      // A lower id may belong to a member by now. If it is not, the next view has no link to it.
       if (guest >= newest.idsBelow) stage.links.dismiss?.(guest);
     }
   }

@@ -1,10 +1,10 @@
-/** The waits of the host, which `now` and `stop` end early. */
+/** The host's interruptible waits, which `now` and `stop` end early. */
 import type { Clock } from "../ports/clock.ts";
 
 export class Interruption {
   readonly #clock: Clock;
   #stopped = false;
-  /** Ends the present wait. */
+  /** Ends the current wait. */
   #end: (() => void) | null = null;
 
   constructor(clock: Clock) {
@@ -19,7 +19,7 @@ export class Interruption {
     this.#end?.();
   }
 
-  /** Ends the present wait, and every later one at once. */
+  /** Ends the current wait, and every later one at once. */
   stop(): void {
     this.#stopped = true;
     this.now();

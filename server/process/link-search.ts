@@ -11,12 +11,12 @@ import type { HostParts } from "./host-contract.ts";
 
 const INTERVAL_US = 300_000;
 
-/** True when the chain reaches the view `upTo`, false if interrupted before. */
+/** True when the chain reaches the view `upTo`, false if interrupted first. */
 export async function fetchLinks(options: {
   openLinks: HostParts["openLinks"];
   clock: HostParts["clock"];
   views: Views;
-  /** Its members are asked. */
+  /** The view whose members are asked. */
   view: View;
   upTo: number;
   interrupted: Promise<null>;

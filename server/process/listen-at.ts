@@ -16,7 +16,7 @@ export function ownHost(listenHost: string): string {
   return ANY_HOST[bindableHost(listenHost)] ?? listenHost;
 }
 
-/** A replica that is no member of the view listens at the last address that a view gave it. */
+/** A replica that is not a member of the view listens at the last address that a view gave it. */
 export function listenAt(config: ServerConfig, chain: ViewChain, view: View): ListenAddresses {
   const { replica, member } = config;
   let at = memberOf(view, replica);

@@ -1,6 +1,6 @@
 /**
  * The only member of a view cannot replace a lost journal, because nobody else remembers its votes (protocol section 4,
- * "Lost journal"). But the view links may be lost too, and the cluster may have grown: its members then bring them.
+ * "Lost journal"). But the view links may be lost too, and the cluster may have grown: its members then supply them.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { memberOf } from "../../protocol/ordering/view.ts";

@@ -1,17 +1,17 @@
 /**
  * Repairs the data directory (protocol section 6). A damaged store is *set aside*: moved to `aside/`, so that the next
- * opening begins a new one.
+ * opening creates a new one.
  *
  * Invariants:
  * 1. Every repair is reported once, with its cause: as an alarm, a log line and in the metrics.
- * 2. After `REPAIRS_MAX` repairs the disk counts as unusable. The next closes the directory and throws its cause.
+ * 2. After `REPAIRS_MAX` repairs the disk counts as unusable. The next repair closes the directory and throws its cause.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Repair, Storage } from "../../storage/base/contract.ts";
 import type { LastingAlarms } from "../health/lasting-alarms.ts";
 import type { HostParts } from "./host-contract.ts";
 
-/** In one process. */
+/** The maximum number of repairs per process. */
 const REPAIRS_MAX = 4;
 
 type Store = "journal" | "state";
@@ -22,7 +22,7 @@ export class Repairs {
   #count = 0;
   /** Stores reported since the last opening. The next opening finds them missing, which must not be reported again. */
   readonly #reported = new Set<Repair["store"]>();
-  /** The state differed from that of the others, and was rebuilt from the own log. */
+  /** True if the state differed from the other replicas' and was rebuilt from the local log. */
   #rebuilt = false;
 
   constructor(parts: Pick<HostParts, "clock" | "logger" | "observer">, alarms: LastingAlarms) {
@@ -59,10 +59,7 @@ export class Repairs {
     this.#reported.add(store);
   }
 
-  /**
-   * Begins again with the history of the others. The own one is kept as evidence that they lied, or that their disks
-   * went back.
-   */
+  /** Restarts from the other replicas' history. The local one is kept as evidence that they lied, or that their disks were rolled back. */
   async setHistoryAside(storage: Storage | null, detail: string): Promise<void> {
     await this.#allow(new QuorateError("STORAGE_DAMAGED", detail, { store: "journal" }), storage);
     const { clock, logger, observer } = this.#parts;
@@ -77,7 +74,7 @@ export class Repairs {
     storage: Storage | null,
     { store, reason }: { readonly store: Store; readonly reason: string },
   ): Promise<void> {
-    // A rebuilt state that still differs shows that the others executed another log.
+    // A rebuilt state that still differs shows that the others executed a different log.
     if (this.#rebuilt) await this.setHistoryAside(storage, reason);
     else await this.setAside(storage, store, reason);
     this.#rebuilt = !this.#rebuilt;

@@ -1,6 +1,6 @@
 /**
- * The replica's keys in each view (protocol section 7). `kv init --rotate-key` writes new keys to a `.next` file beside
- * the key file. When a view names them, the replica uses them, and that file replaces the key file.
+ * The replica's keys in each view (protocol section 7). `kv init --rotate-key` writes new keys to a `.next` file next to the key file. When
+ * a view names them, the replica uses them, and that file replaces the key file.
  */
 import { existsSync, renameSync, writeFileSync } from "node:fs";
 import { sameBytes } from "../../protocol/base/bytes.ts";
@@ -54,12 +54,12 @@ export class ReplicaKeys {
   }
 
   /**
-   * In a folder that cannot be written, such as a read-only volume, both files stay, and every start reads the next
+   * In a directory that cannot be written, such as a read-only volume, both files stay, and every start reads the next
    * keys.
    */
   #replaceFile(): void {
     try {
-      // The marker first: a start between the two steps must not find other keys than the cluster file's without it.
+      // Write the marker first: without it, a restart between the two steps would reject keys that differ from the cluster file's.
       writeFileSync(this.#rotatedPath, "");
       renameSync(this.#nextPath, this.#keyPath);
     } catch (error) {

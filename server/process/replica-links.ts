@@ -1,4 +1,4 @@
-/** The links of a replica in one view: whom it dials, and where messages, faults and lost links go. */
+/** The links of a replica in one view: which peers it dials, and where messages, faults and lost links go. */
 
 import { keepable } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
@@ -38,7 +38,7 @@ interface LinkWatchers {
   readonly reachability: Reachability;
 }
 
-/** Accepts proven view links from every sender, even one that is no member. */
+/** Accepts proven view links from every sender, even one that is not a member. */
 function chainFor(views: Views, heard: (message: Message) => void): ChainPort {
   return {
     newest: () => views.chain.newest.id,

@@ -31,7 +31,7 @@ import type { Interruption } from "./interruption.ts";
 import { fetchLinks } from "./link-search.ts";
 import type { Rollback } from "./rollback.ts";
 
-/** How long nobody may have the missing log before a checkpoint is sought again. Doubles with every attempt. */
+/** How long the missing log may be unavailable before a checkpoint is requested again. Doubles with every attempt. */
 const OUT_OF_REACH_MS = 5_000;
 const OUT_OF_REACH_MS_MAX = 60_000;
 
@@ -39,16 +39,16 @@ export interface ReplicaStageOptions {
   readonly parts: HostParts;
   readonly views: Views;
   readonly storage: Storage;
-  /** From the view that just ended; null if the state must be loaded from the directory. */
+  /** The state kept from the view that just ended; null if the state must be loaded from the directory. */
   readonly kept: Kept | null;
   readonly rollback: Rollback;
   readonly disk: DiskWatch;
   readonly keepsOtherHistory: () => boolean;
-  /** Transfers of this process that ended without a checkpoint. */
+  /** The number of transfers in this process that ended without a checkpoint. */
   readonly needless: number;
   readonly peersOf: (view: View) => Peers;
   readonly interruption: Interruption;
-  /** The replica cannot run yet, and asks the members for view links. */
+  /** Called when the replica cannot run yet, and asks the members for view links. */
   readonly asking: () => void;
   readonly running: (stage: Extract<Stage, { type: "replica" }>) => void;
 }

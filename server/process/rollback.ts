@@ -1,5 +1,5 @@
 /**
- * Remembers that the disk went back: another replica has shown a vote of this one that the journal lacks (protocol
+ * Remembers that the disk was rolled back: another replica has shown a vote of this one that the journal lacks (protocol
  * section 4). The journal gets a record of that, but the write may fail, and the witness may be gone by the next
  * opening. So the next stage of this process writes the record before anything else.
  */
@@ -26,13 +26,13 @@ export class Rollback {
     this.#logger.warn({}, `${detail}; not voting until the other replicas confirm how far this one may have voted`);
   }
 
-  /** The forgotten votes do not matter any more, and the journal on disk says so. */
+  /** Called when the forgotten votes no longer matter, and the journal on disk records this. */
   over(): void {
     this.#unwritten = false;
     this.#logger.info({}, "recovery complete; voting again");
   }
 
-  /** A stage has ended with all its writes on disk, including the record. */
+  /** Called when a stage has ended with all its writes on disk, including the record. */
   written(): void {
     this.#unwritten = false;
   }

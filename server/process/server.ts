@@ -76,11 +76,9 @@ export interface RunningServer {
   readonly host: Host;
   readonly health: Health;
   readonly addresses: { readonly clients: string; readonly peers: string; readonly http: string };
-  /** Resolves when the replica cannot keep its guarantees any more. */
+  /** Resolves when the replica can no longer keep its guarantees. */
   readonly failed: Promise<unknown>;
-  /**
-   * Resolves with a view that lacks this replica, once nobody needs its data. The caller should then erase its keys.
-   */
+  /** Resolves with a view that lacks this replica, once its data is no longer needed. The caller should then erase its keys. */
   readonly retired: Promise<number>;
   /**
    * Waits a moment for pending requests, journals the messages that the next start must send again, and closes
@@ -91,7 +89,7 @@ export interface RunningServer {
 
 export interface Application {
   readonly service: ServiceFactory;
-  /** Default: every authentic request is accepted, and every reply is sent. */
+  /** By default every authentic request is accepted, and every reply is sent. */
   readonly hooks?: RequestHooks;
 }
 
@@ -104,9 +102,9 @@ export interface ServerParts {
 const REAL_PARTS: ServerParts = { openLinks: openTcpLinks, openGateway };
 
 /**
- * Only code can pass `parts`: no setting or environment variable leads to them. `waiting` waits for addresses that this
+ * Only code can pass `parts`: no setting or environment variable can replace them. `waiting` waits for addresses that this
  * machine does not have yet; ending it aborts the start.
- * @throws QuorateError of storage and ports (STORAGE_*, CLUSTER_MISMATCH, PORT_IN_USE, CONFIG_INVALID)
+ * @throws QuorateError for storage and ports (STORAGE_*, CLUSTER_MISMATCH, PORT_IN_USE, CONFIG_INVALID)
  */
 export async function startServer(
   config: ServerConfig,
@@ -332,7 +330,7 @@ export async function startServer(
   }
 }
 
-/** True if the free space cannot be read: the next attempt will show. */
+/** Returns true if the free space cannot be read, so that the next write attempt decides. */
 async function hasSpace(directory: string): Promise<boolean> {
   try {
     const { bavail, bsize } = await statfs(directory);

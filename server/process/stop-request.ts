@@ -1,5 +1,5 @@
 /**
- * SIGTERM and SIGINT stop a server. SIGHUP, SIGUSR1 and SIGUSR2 change nothing, because log rotation sends them to
+ * SIGTERM and SIGINT stop a server. SIGHUP, SIGUSR1 and SIGUSR2 are ignored, because log rotation sends them to
  * every service; without a handler Node.js would exit or open a debugger. SIGHUP stops it only if its terminal was
  * closed.
  */
@@ -31,7 +31,7 @@ export function stopRequest(logger: DriverLogger): Promise<string> {
   });
 }
 
-/** The returned function says whether a standard stream that is a terminal now has been closed since. */
+/** Returns a function that reports whether a terminal on a standard stream has been closed since this call. */
 export function terminalWatch(): () => boolean {
   const terminals = STREAMS.filter(isatty);
   return () => {

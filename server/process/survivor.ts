@@ -1,5 +1,5 @@
 /**
- * Reads what one stopped replica has, from a copy of its stores (docs/internals/snapshot-format.md, "Salvage"): its
+ * Reads a stopped replica's data from a copy of its stores (docs/internals/snapshot-format.md, "Salvage"): its
  * certified log, which others can check, and its newest state, which they cannot.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -28,13 +28,13 @@ import { provenBatches, provenPrefix } from "../snapshot/history-proof.ts";
 
 export interface NewestState {
   readonly position: Position;
-  /** The id of the view in force after it. */
+  /** The id of the view in force after `position`. */
   readonly view: number;
-  /** The replica had accepted the last batch, but had not learned that it was decided. */
+  /** True if the replica had accepted the last batch, but had not learned that it was decided. */
   readonly undecided: boolean;
-  /** The state was fetched from another replica, and others have not confirmed it yet. */
+  /** True if the state was fetched from another replica, and others have not confirmed it yet. */
   readonly unsettled: boolean;
-  /** In key order. */
+  /** The entries, in key order. */
   entries(): AsyncGenerator<readonly [key: string, value: Uint8Array]>;
 }
 
@@ -53,7 +53,7 @@ export class Survivor {
   }
 
   /**
-   * `folder` is empty, and gets the copy. The caller deletes it after `close`.
+   * `folder` must be empty, and receives the copy. The caller deletes it after `close`.
    * @throws QuorateError STORAGE_UNFOUNDED; like `copyStores` and `OpenStorage`
    */
   static async open(config: ServerConfig, { folder, known }: { folder: string; known: ViewChain }): Promise<Survivor> {
@@ -124,8 +124,8 @@ export class Survivor {
   }
 
   /**
-   * A write may have been acknowledged although this replica has only accepted its batch, so that batch counts too. A
-   * change of the view does not, because it has no view link.
+   * A write may have been acknowledged although this replica has only accepted its batch, so that batch counts too. A membership change
+   * does not, because it has no view link.
    */
   async #executable(): Promise<{ decided: number; last: number }> {
     const { journal, state } = this.#storage;

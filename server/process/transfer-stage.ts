@@ -25,7 +25,7 @@ export interface TransferStageOptions {
   /** Resolves when the stage has to end. */
   readonly interrupted: Promise<null>;
   readonly running: (transfer: Transfer, links: Links) => void;
-  /** The state must now be fetched from the members of a newer view. */
+  /** Called when the state must now be fetched from the members of a newer view. */
   readonly viewsGrew: () => void;
 }
 

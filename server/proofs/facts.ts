@@ -1,5 +1,5 @@
 /**
- * Reads what a note says from the store (protocol section 12, "Signing notes"). The result depends only on the history, as long as
+ * Reads a note's content from the store (protocol section 12, "Signing notes"). The result depends only on the history, as long as
  * that is kept, and the work is bounded.
  */
 import { ENTRY_COST, KEY_COST, READ_BYTES_PER_COST } from "../../protocol/base/limits.ts";
@@ -21,7 +21,7 @@ export interface Listed<E extends NoteEntry> {
   readonly values: Uint8Array[];
 }
 
-/** For one note. All revisions must be from `history.compacted` to `history.revision`. */
+/** Collects the content of one note. All revisions must be from `history.compacted` to `history.revision`. */
 export class Facts {
   readonly #history: StoreHistory;
   readonly #crypto: Pick<Crypto, "sha256">;
@@ -29,7 +29,7 @@ export class Facts {
   #entries = 0;
   #keyBytes = 0;
   #valueBytes = 0;
-  /** Of entries that were read for their time alone. */
+  /** The size of the entries that were read only for their time. */
   #openedBytes = 0;
 
   constructor(history: StoreHistory, crypto: Pick<Crypto, "sha256">) {
@@ -37,7 +37,7 @@ export class Facts {
     this.#crypto = crypto;
   }
 
-  /** Of the work so far, in the unit of `REQUEST_COST`. A value is read, and then hashed. */
+  /** The cost of the work so far, in `REQUEST_COST` units. A value is read, and then hashed. */
   get cost(): number {
     const bytes = 2 * this.#valueBytes + this.#openedBytes;
     return this.#looks * KEY_COST + this.#entries * ENTRY_COST + bytes / READ_BYTES_PER_COST;
@@ -62,7 +62,9 @@ export class Facts {
     return this.#history.timeOf?.(revision) ?? null;
   }
 
-  /** Only the stamp of the next change is exact: the time that level 6 gives to the newest revision before it is later than the truth. */
+  /**
+   * Only the stamp of the next change is exact: the time that level 6 gives to the newest revision before it is later than its real time.
+   */
   #replacedMs(revision: number): number | null {
     if (revision === this.#history.revision) return Number.POSITIVE_INFINITY;
     const [next] = this.#history.changes(revision);
@@ -83,7 +85,7 @@ export class Facts {
     return listed;
   }
 
-  /** Of a key that one transaction has put and then deleted, only the deletion is listed. */
+  /** If one transaction puts and then deletes a key, only the deletion is listed. */
   changes(
     ranges: readonly KeyRange[],
     { after, revision }: { readonly after: number; readonly revision: number },

@@ -1,6 +1,5 @@
 /**
- * The changes that a start has loaded for one tree, in their order. Putting them into the tree at once would make the
- * start half as long again, and a Map would fill the heap.
+ * The changes loaded at startup for one tree, in order. Inserting them into the tree at once would lengthen startup by 50%, and a Map would fill the heap.
  */
 import { type Digest, latin1Slice } from "../../protocol/base/bytes.ts";
 import { release } from "../../protocol/proofs/tree.ts";
@@ -10,9 +9,9 @@ import { HASH_BYTES, writeText } from "../../protocol/proofs/tree-hashes.ts";
 export type LeafChange = [key: string, hash: Digest | null];
 
 const PAGE_CHANGES = 1_024;
-/** The hash, and a byte that is 1 if there is one. */
+/** The size of a change: the hash, and a byte that is 1 if there is a hash. */
 const CHANGE_BYTES = HASH_BYTES + 1;
-/** A key's place in an array, with the spare room of a growing one. */
+/** The size of a key's array slot, including a growing array's spare capacity. */
 const POINTER_BYTES = 12;
 
 export class LoadedChanges {
@@ -33,7 +32,7 @@ export class LoadedChanges {
     page.keys.push(key);
   }
 
-  /** Frees each page when it has given its changes, so that the tree can use the memory. */
+  /** Frees each page after yielding its changes, so that the tree can use the memory. */
   *take(): Generator<LeafChange> {
     for (let page = this.#pages.shift(); page !== undefined; page = this.#pages.shift()) {
       for (const [index, key] of page.keys.entries()) {

@@ -48,7 +48,7 @@ export interface NotaryParts {
   readonly crypto: Pick<Crypto, "sha256">;
   readonly cluster: Pick<Cluster, "genesis" | "view">;
   readonly self: ReplicaId;
-  /** With the key of the replica's votes. */
+  /** Signs with the same key as the replica's votes. */
   readonly signer: Signer;
   readonly executor: Pick<Executor, "applied" | "history" | "level" | "rightsOf" | "view">;
   readonly clock: Pick<Clock, "wallMs">;
@@ -132,7 +132,7 @@ export class Notary {
     return { note: { kind: "changes", after: question.after, revision, timeMs, entries, ...header }, values };
   }
 
-  /** After agreed time, further changes may still be made before `timeMs`. */
+  /** If `timeMs` is after agreed time, further changes may still be made before it. */
   #unreached(timeMs: number): "TIME_AHEAD" | "NOT_READY" | null {
     const { clock, executor } = this.#parts;
     if (timeMs > clock.wallMs() + this.#replica.core.time.clockCorrectionMs + NOTE_AHEAD_MS_MAX) return "TIME_AHEAD";

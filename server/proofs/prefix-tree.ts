@@ -1,5 +1,5 @@
 /**
- * The tree of one mirrored prefix, which follows the store at a distance (protocol section 12, "Trees and heads").
+ * The tree of one mirrored prefix, which follows the store asynchronously (protocol section 12, "Trees and heads").
  *
  * 1. The tree, then the changes of the waiting cuts in order, then the open changes give the state of the prefix.
  * 2. A root is taken only when the tree has all changes up to its cut, and no later one.
@@ -16,16 +16,16 @@ import type { Scan } from "../service/store/contract.ts";
 import { type LeafChange, LoadedChanges } from "./loaded-changes.ts";
 
 export const HEADS_KEPT = 64;
-/** If more cuts wait, only those with a multiple of `MERGED_MS` get a head. Late replicas still have these in common. */
+/** If more cuts wait, only those with a multiple of `MERGED_MS` get a head. Lagging replicas still have these in common. */
 const CUTS_BEFORE_MERGING = 8;
 const MERGED_MS = 8_000;
 const CUTS_MAX = 16;
 /** While cuts are merged, an older one gets no head: readers would refuse it anyway. */
 const MERGED_AGE_MS_MAX = 64_000;
-/** One call of `work` passes about this many nodes, or hashes that many. Either takes well under a millisecond. */
+/** One call of `work` visits about this many nodes, or hashes that many. Either takes well under a millisecond. */
 const UNIT_STEPS = 4_096;
 const UNIT_HASHES = 256;
-/** An entry of a Map, and its hash. */
+/** The approximate size of a Map entry and its hash. */
 const CHANGE_BYTES = 100;
 
 /** `revision` was the newest one at each whole second from `fromMs` to `toMs`. */
@@ -42,7 +42,7 @@ export interface Head extends Span {
 interface Cut {
   /** Null if the cut gets no head. */
   span: Span | null;
-  /** Of its Map. */
+  /** The size of the cut's Map. */
   readonly size: number;
   readonly changes: Iterator<LeafChange>;
 }
@@ -86,13 +86,13 @@ export class PrefixTree {
     else this.#open.set(key, hash);
   }
 
-  /** The stored changes were not told. */
+  /** Called when startup skipped the stored changes, so the keys must be read from the store. */
   missed(): void {
     this.#unread = { ...this.range, reverse: true };
   }
 
   /**
-   * Comes before `work`, and takes one key. False if none is left. The highest key is read first and ends the range, or
+   * Reads one key; call it before `work`. False if none is left. The highest key is read first and ends the range, or
    * a writer that appends keys could keep the reading from ending.
    */
   read(first: (scan: Scan) => readonly [key: string, hash: Digest] | null): boolean {
@@ -106,7 +106,7 @@ export class PrefixTree {
     return true;
   }
 
-  /** Must come before `cut` and `work`. */
+  /** Must be called before `cut` and `work`. */
   loaded(): void {
     this.#open ??= new Map();
   }
@@ -145,7 +145,7 @@ export class PrefixTree {
     return true;
   }
 
-  /** "waiting" if `work` has yet to make it; null if there will be none. */
+  /** "waiting" if `work` has yet to compute the head; null if there will be none. */
   headAt(timeMs: number): Head | "waiting" | null {
     const holds = (span: Span | null): boolean => span !== null && span.fromMs <= timeMs && timeMs <= span.toMs;
     return this.#heads.find(holds) ?? (this.#waiting.some(({ span }) => holds(span)) ? "waiting" : null);

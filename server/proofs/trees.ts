@@ -1,6 +1,6 @@
 /**
  * The trees of a replica, one for each mirrored prefix (protocol section 12, "Trees and heads"). They are a cache: they
- * are built anew with each executor, and nothing in execution depends on them.
+ * are rebuilt with each executor, and nothing in execution depends on them.
  *
  * 1. The head of a whole second T shows the state after all batches with an agreed time below T. So it depends only on
  *    the decided history, and all correct replicas that have it agree.
@@ -22,7 +22,7 @@ const PAUSE_US = 4_000;
 
 export interface TreesReplica {
   readonly executor: Pick<Executor, "applied" | "revision" | "history">;
-  /** See replica/settled.ts. */
+  /** The first instance at which the state is settled (replica/settled.ts). */
   readonly settledFrom: number;
   readonly clock: Pick<Clock, "nowUs" | "at">;
   guard(work: () => void): void;
@@ -32,12 +32,12 @@ export class Trees implements ChangeListener {
   readonly #hasher: Hasher;
   readonly #trees: readonly PrefixTree[];
   #replica: TreesReplica | null = null;
-  /** The trees that may have work, in the order of their turns. */
+  /** The trees that may have work, in round-robin order. */
   readonly #busy = new Set<PrefixTree>();
   /** Null while no slice is planned. */
   #cancel: (() => void) | null = null;
   #pauseEndUs = Number.NEGATIVE_INFINITY;
-  /** A batch was executed at level 6. */
+  /** True once a batch was executed at level 6. */
   #dated = false;
 
   /** @param prefixes latin1; none begins with another */
@@ -62,7 +62,7 @@ export class Trees implements ChangeListener {
     for (const tree of this.#trees) tree.missed();
   }
 
-  /** After the state is loaded, and again in each later view. */
+  /** Call this after the state is loaded, and again in each later view. */
   start(replica: TreesReplica): void {
     this.stop();
     this.#replica = replica;
@@ -76,7 +76,7 @@ export class Trees implements ChangeListener {
     this.#replica = null;
   }
 
-  /** Must come before the batch is executed. */
+  /** Must be called before the batch is executed. */
   beforeBatch(timeMs: number): void {
     const replica = this.#replica;
     if (replica === null || this.isEmpty) return;
@@ -100,7 +100,7 @@ export class Trees implements ChangeListener {
     return head === null ? "HEAD_GONE" : { revision: head.revision, root: head.root };
   }
 
-  /** In the JavaScript heap, roughly. */
+  /** Approximate JavaScript heap usage. */
   get heldBytes(): number {
     return this.#trees.reduce((sum, tree) => sum + tree.memoryBytes.heap, 0);
   }

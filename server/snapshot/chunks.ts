@@ -2,7 +2,7 @@
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { ChunkBuilder, type ChunkSummary } from "../../protocol/ordering/image.ts";
 
-/** In key order. */
+/** Entries in key order. */
 export type Entries = AsyncIterable<readonly [key: string, value: Uint8Array]>;
 
 /** A chunk is valid until the next one is taken. */

@@ -24,7 +24,7 @@ import { digest } from "../../protocol/ordering/messages.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 import { type View, writeTag } from "../../protocol/ordering/view.ts";
 
-/** In the data directory of a replica whose first state comes from a snapshot. */
+/** The file's name in the data directory of a replica whose initial state comes from a snapshot. */
 export const SNAPSHOT_FILE = "snapshot";
 
 const MAGIC = utf8("QSNAP1");
@@ -33,7 +33,7 @@ const SHA_BYTES = 32;
 const MIB = 1024 * 1024;
 const ROOTS_MAX = REPLICAS_MAX * 2 * ROOTS_KEPT;
 
-/** In their order in a file. */
+/** The record kinds, in file order. */
 const RECORDS = [
   { kind: "cluster", code: 1, count: "one", bytesMax: 4 * MIB },
   { kind: "salvage", code: 9, count: "optional", bytesMax: 1024 },
@@ -173,7 +173,7 @@ export class SnapshotReader {
     throw unreadable("is a directory");
   }
 
-  /** Always from the start. Returns the SHA-256 of the whole file. @throws QuorateError SNAPSHOT_INVALID */
+  /** Always reads from the start. Returns the SHA-256 of the whole file. @throws QuorateError SNAPSHOT_INVALID */
   async *records(): AsyncGenerator<SnapshotRecord, Uint8Array> {
     this.#position = 0;
     this.#hash = createHash("sha256");

@@ -1,12 +1,12 @@
 /**
- * *Founds* a replica: makes its first state from the snapshot of another cluster (docs/internals/snapshot-format.md,
+ * *Founds* a replica: builds its initial state from the snapshot of another cluster (docs/internals/snapshot-format.md,
  * "Founding"), from a charter (protocol section 11), or from a charter and the snapshot that it names.
  *
  * Guarantees:
  * 1. Every such *founder* verifies the whole file, and that it is the snapshot that cluster.json or the charter names.
  * 2. The new state has the newest version of each key without a lease, with its revisions. The store's revision rises
  *    by the `revisionOffset` in cluster.json. The level stays, unless a charter raises it.
- * 3. Sessions are not taken over. Grants, names and settings come only from a charter.
+ * 3. Sessions are not carried over. Grants, names and settings come only from a charter.
  * 4. After a crash, the founding starts from the beginning.
  */
 import { existsSync } from "node:fs";
@@ -180,7 +180,7 @@ export async function* originEntries(
   yield* merged(store, hasQuota ? added : [first, ...added].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** Both are in key order. Of two entries with one key, that of `added` counts. */
+/** Merges two sequences in key order. If both have a key, `added` wins. */
 async function* merged(entries: AsyncIterable<Entry>, added: readonly Entry[]): AsyncGenerator<Entry> {
   let at = 0;
   for await (const entry of entries) {

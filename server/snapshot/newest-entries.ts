@@ -61,7 +61,7 @@ export async function* newestEntries(
   if (!ids) return;
   counted.include(ids[0]);
   yield ids;
-  // With an entry of leases, the store needs its summary.
+  // With a lease entry, the store needs its summary.
   const summary = {
     wanted: revision,
     compacted: revision,

@@ -1,5 +1,5 @@
 /**
- * Refuses entries that no replica can have (docs/internals/snapshot-format.md, "Standing"). Whoever invents a state
+ * Refuses entries that no replica can have (docs/internals/snapshot-format.md, "Standing"). A forged state
  * could otherwise show the founders one client and give the rights to another, or plant a counter that overflows at the
  * next write and stops every replica of the new cluster.
  */
@@ -10,7 +10,7 @@ import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import type { SnapshotContents } from "./contents.ts";
 import { snapshotInvalid } from "./file.ts";
 
-/** No cluster counts so far, and it leaves half of all numbers. */
+/** No real cluster reaches this count, and it leaves half of all safe integers as headroom. */
 const COUNTER_MAX = 2 ** 52;
 const SHOWN_KEY_BYTES = 32;
 

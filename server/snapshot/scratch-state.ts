@@ -57,7 +57,7 @@ export class ScratchState implements StoredState {
     await written(dirname(this.#directory), batch.write());
   }
 
-  /** In key order. */
+  /** Yields the entries in key order. */
   async *entries(): AsyncGenerator<readonly [key: string, value: Uint8Array]> {
     const iterator = this.#level.iterator({ fillCache: false });
     try {

@@ -1,6 +1,6 @@
 /**
  * Judges a snapshot by the views that the verifier knows (docs/internals/snapshot-format.md, "Standing"). Keys that a
- * view has replaced may be in anybody's hands, so they prove nothing that is dated after their view, and they never make
+ * view has replaced may be in anyone's hands, so they prove nothing that is dated after their view, and they never make
  * a snapshot current.
  */
 import { sameBytes } from "../../protocol/base/bytes.ts";
@@ -14,7 +14,7 @@ import { snapshotInvalid } from "./file.ts";
 /**
  * - "current": keys of the newest known view prove the state. It may still be old.
  * - "former": the proof needs keys that a later view has replaced.
- * - "unproven": it is the word of one replica, which may have invented everything.
+ * - "unproven": only one replica vouches for it, and may have forged everything.
  */
 export type Standing = "current" | "former" | "unproven";
 
@@ -66,12 +66,12 @@ export interface Proof {
   readonly signedBy: readonly RootHolder[];
   /** The last instance of the snapshot. */
   readonly instance: number;
-  /** That of the end of the log, which covers the whole log; null without a log. */
+  /** The certificate at the end of the log, which covers the whole log; null without a log. */
   readonly certificate: Certificate | null;
 }
 
 /**
- * W present keys must have signed a root. Unless they signed the last state, W must also have certified the log:
+ * W current keys must have signed a root. Unless they signed the last state, W must also have certified the log:
  * otherwise former keys could append a false log to a true root.
  */
 export function isCurrent(chain: ViewChain, { view, signedBy, instance, certificate }: Proof): boolean {

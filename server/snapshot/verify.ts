@@ -73,9 +73,9 @@ export interface SnapshotOptions {
 
 export interface SnapshotSigner extends RootHolder {
   readonly signKey: Uint8Array;
-  /** The member has this key in the newest known view. */
+  /** Whether the member still has this key in the newest known view. */
   readonly present: boolean;
-  /** From the snapshot itself, unless that is unproven. */
+  /** The member's name in the snapshot; null if the snapshot is unproven. */
   readonly name: string | null;
 }
 
@@ -84,7 +84,7 @@ export interface SnapshotSummary {
   readonly standing: Standing;
   /** The view in which the snapshot was signed. */
   readonly view: View;
-  /** The known views, and those that the snapshot's links add. Links prove them, also in an unproven file. */
+  /** The known views, and those that the snapshot's links add. Links prove them, even in an unproven file. */
   readonly chain: ViewChain;
   /** The last instance, after the whole log was executed. */
   readonly instance: number;
@@ -93,13 +93,13 @@ export interface SnapshotSummary {
   readonly root: Digest;
   readonly timestampMs: number;
   readonly revision: number;
-  /** The level in force there, at which a cluster founded from the snapshot begins. */
+  /** The snapshot's level, at which a cluster founded from it starts. */
   readonly level: number;
-  /** Keys in the store. */
+  /** The number of keys in the store. */
   readonly entries: number;
-  /** Keys with a lease, which a cluster founded from the snapshot does not get. */
+  /** The number of keys with a lease, which a cluster founded from the snapshot does not inherit. */
   readonly leased: number;
-  /** Of the state, including its client table. */
+  /** The size of the state, including its client table. */
   readonly bytes: number;
   /** The instance of the checkpoint with which the snapshot begins. */
   readonly checkpoint: number;
@@ -107,7 +107,7 @@ export interface SnapshotSummary {
   readonly signedBy: readonly SnapshotSigner[];
   /** The members whose signed roots differ. */
   readonly contradictedBy: readonly RootHolder[];
-  /** Of the file. */
+  /** The file's SHA-256. */
   readonly sha256: Uint8Array;
 }
 
@@ -147,7 +147,7 @@ export async function verifySnapshot(options: SnapshotOptions): Promise<Verified
 interface Frame {
   readonly clusterFile: ClusterFile;
   readonly cluster: Cluster;
-  /** From the first view to the one whose members signed the roots. */
+  /** The chain from the first view to the one whose members signed the roots. */
   readonly chain: ViewChain;
   /** `chain`, or the known one if that is longer. */
   readonly united: ViewChain;
@@ -258,7 +258,7 @@ class Replay {
   readonly #signedBy = new Map<number, number>();
   readonly #contradictedBy = new Map<number, number>();
   #header: ImageHeader;
-  /** Of the last part of the log. */
+  /** The certificate of the log's last segment. */
   #certificate: Certificate | null = null;
   #chunks = 0;
   #lastKey = "";
