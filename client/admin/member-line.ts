@@ -68,7 +68,7 @@ interface Call {
   readonly request: MemberRequest;
   readonly resolve: (answer: MemberAnswer) => void;
   readonly timer: Scheduled;
-  /** Null unless the request waits for its answer on the present channel. */
+  /** Null unless the request waits for its answer on the current channel. */
   sent: { readonly id: number; open(answer: Uint8Array): SealedAnswer | null } | null;
   /** The retry delay after a "busy" response. */
   pause: Scheduled | null;

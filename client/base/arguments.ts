@@ -119,7 +119,7 @@ export const AT = "=";
 
 const display = new TextDecoder("utf-8", { ignoreBOM: true });
 
-/** For display: bytes that are not UTF-8 become U+FFFD. */
+/** Decodes a key for display: bytes that are not UTF-8 become U+FFFD. */
 export function textOfKey(bytes: Uint8Array): string {
   return display.decode(bytes);
 }

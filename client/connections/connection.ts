@@ -102,7 +102,7 @@ export interface ConnectionOptions {
   readonly crypto: Crypto;
   readonly transport: Transport;
   readonly clock: Clock;
-  /** The member with the address to dial; by default that of the view. */
+  /** The member with the address to dial; by default the view's. */
   readonly reachedAt?: (member: Member) => Member;
   readonly events: ConnectionEvents;
 }

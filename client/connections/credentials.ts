@@ -38,7 +38,7 @@ export class Credentials {
 
   /**
    * `administers`: the identity may be an administrator of a later view.
-   * @throws QuorateError KEY_FILE_INVALID for a member's key of small order, whose shared secret anybody can compute
+   * @throws QuorateError KEY_FILE_INVALID for a member's key of small order, whose shared secret anyone can compute
    */
   constructor(crypto: Crypto, cluster: Cluster, identity: Identity, options: { administers?: boolean } = {}) {
     const own = latin1(identity.signKey);

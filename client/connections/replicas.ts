@@ -82,7 +82,7 @@ export class Replicas {
     credentials: Credentials;
     transport: Transport;
     clock: Clock;
-    /** The member with the address to dial; by default that of the view. */
+    /** The member with the address to dial; by default the view's. */
     reachedAt?(member: Member): Member;
     crypto: Crypto;
     events: ReplicasEvents;
@@ -402,7 +402,6 @@ function refuses({ fault }: Connection): boolean {
   return fault?.definite === true && fault.code === "REFUSED";
 }
 
-/** Also compares keys and address. */
 function sameMember(a: Member, b: Member): boolean {
   const same = a.id === b.id && a.host === b.host && a.clientPort === b.clientPort;
   return same && sameBytes(a.signKey, b.signKey) && sameBytes(a.boxKey, b.boxKey);

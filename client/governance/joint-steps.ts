@@ -20,7 +20,7 @@ type Value = string | Uint8Array;
 
 /**
  * A change of keys that the administrators make together; it needs level 7. Unless `compare` is false, the proposal is void if one
- * of its keys changes first. A `kind` or `bytes` of null deletes the rule or quota, and the party `*` stands for the default quota.
+ * of its keys changes first. A `kind` or `bytes` of null deletes the rule or quota, and the party `*` means the default quota.
  */
 export type JointChange =
   | { readonly type: "compact"; readonly revision: bigint }
@@ -87,7 +87,7 @@ function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointO
   });
 }
 
-/** For a range, this misses deletions. */
+/** A comparison that the keys are unchanged. For a range, it misses deletions. */
 function unchanged({ from, to }: KeyRange, modRevision: number): Comparison {
   const isKey = isOneKey({ from, to });
   const relation = RELATIONS.indexOf(isKey ? "=" : "<");

@@ -34,7 +34,7 @@ export interface PartyUsage {
 export interface RuleList {
   /** The rules, sorted by prefix. */
   readonly rules: readonly Rule[];
-  /** The party `*` stands for the default quota. */
+  /** The party `*` means the default quota. */
   readonly quotas: readonly { readonly party: string; readonly bytes: number }[];
   /** The usage of each party, followed by that of the clients without a party. */
   readonly usage: readonly PartyUsage[];

@@ -45,7 +45,7 @@ export interface MemberSignature {
 export interface Collected {
   readonly note: Note;
   readonly text: string;
-  /** At least Q, in the order of the members. */
+  /** At least Q signatures, in member order. */
   readonly signatures: readonly MemberSignature[];
   /** The value of each put of the note. */
   readonly values: readonly Uint8Array[];

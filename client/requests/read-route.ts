@@ -10,7 +10,7 @@ import type { Replicas } from "../connections/replicas.ts";
 import { type Call, type InFlight, type Route, SAMPLE } from "./call.ts";
 import { Latency } from "./latency.ts";
 
-/** This many reads are samples when a session begins, and after a time-out. */
+/** This many reads are samples when a session begins, and after a timeout. */
 const FIRST_READS = 16;
 /** The maximum number of reads, and the maximum time, between two samples. */
 const SAMPLED = 31;

@@ -1,6 +1,6 @@
 /**
  * The life cycle of a session's requests (protocol section 3): bundles the commands of one turn of the event loop, sends them
- * within the windows (congestion.ts) along their routes (router.ts), and handles resends, time-outs and unknown
+ * within the windows (congestion.ts) along their routes (router.ts), and handles resends, timeouts and unknown
  * outcomes. replies.ts ends them.
  *
  * Invariants:
@@ -198,7 +198,7 @@ export class Requests {
 
   /**
    * Rejects the unsent commands if the replicas that accept this client cannot form a quorum. Sent commands,
-   * and calls without a time-out such as those of locks, end only if no answer can ever come.
+   * and calls without a timeout such as those of locks, end only if no answer can ever come.
    */
   #turnedAway(): void {
     const { ending } = this.#replicas;
@@ -461,7 +461,7 @@ export class Requests {
 
   /**
    * Sets the timer; needed whenever a resend moves earlier. Ticks come every `TICK_MS`, but if all callers wait for one
-   * request, only at its resend or time-out. So a process with many sessions does not spend its time on timers.
+   * request, only at its resend or timeout. So a process with many sessions does not spend its time on timers.
    */
   arm(now: number): void {
     const { pending } = this.#calls;

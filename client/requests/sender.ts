@@ -83,7 +83,7 @@ export class Sender {
     const { id: cluster, view } = this.#cluster;
     const { client } = this.#credentials;
     const givenMs = calls[0]?.deadlineMs ?? 0;
-    // In the cluster's time, and at least 1, because 0 means no deadline.
+    // The deadline in cluster time. At least 1, because 0 means none.
     const deadlineMs = givenMs === 0 ? 0 : Math.max(1, givenMs + this.#replicas.clockCorrectionMs);
     const fields = { cluster, client, session, sequence, ackedBelow, kind: LANE_KINDS[lane], deadlineMs, commands };
     const bytes = encodeRequest(fields);

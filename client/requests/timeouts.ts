@@ -9,7 +9,7 @@ import { type Call, type InFlight, isUnordered } from "./call.ts";
 const RECENT_MS = 200;
 
 export class Timeouts {
-  /** Time-outs count from the last answer of the same kind, or from `begin`. */
+  /** Timeouts count from the last answer of the same kind, or from `begin`. */
   #ordered = Number.NEGATIVE_INFINITY;
   #unordered = Number.NEGATIVE_INFINITY;
   /** The oldest unfinished ordered request. */
@@ -28,7 +28,7 @@ export class Timeouts {
     if (moreMs > 0) this.#blocked = { from: plannedAt, graceUntil: now + moreMs, lateMs };
   }
 
-  /** For how long this program was blocked just before a call timed out, or 0. */
+  /** How long this program was blocked just before a call timed out, or 0. */
   blockedMs(now: number): number {
     return now < this.#blocked.graceUntil + RECENT_MS ? this.#blocked.lateMs : 0;
   }

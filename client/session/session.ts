@@ -1,6 +1,6 @@
 /**
  * One client session (protocol section 3). It wires up the synchronous parts of the client, and returns a promise for each
- * command. Each is settled exactly once: by a quorum, the time-out, the caller's signal or `close()`.
+ * command. Each is settled exactly once: by a quorum, the timeout, the caller's signal or `close()`.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";

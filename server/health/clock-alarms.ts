@@ -57,7 +57,7 @@ function wrongText(correctionMs: number): string {
   return `this machine's clock is ${durationText(Math.abs(correctionMs))} ${way} those of the other replicas; correct it`;
 }
 
-/** In the largest unit that gives at least 2: "90 s", "45 min", "30 h", "12 days". */
+/** Uses the largest unit that gives at least 2: "90 s", "45 min", "30 h", "12 days". */
 function durationText(ms: number): string {
   const units = [
     ["days", 86_400_000],

@@ -80,7 +80,7 @@ export class Voters {
   }
 
   /**
-   * Why this replica does not vote, or null. It counts as voting only once the others were told, so that the next
+   * Why this replica does not vote, or null. It counts as voting only once the others know it, so that the next
    * replica may be stopped then.
    */
   hindrance(stage: Stage): string | null {

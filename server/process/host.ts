@@ -360,7 +360,7 @@ export class Host implements HostView {
     }
   }
 
-  /** No store is open meanwhile. */
+  /** No store is open during the wait. */
   async #waitForSpace(error: unknown): Promise<void> {
     const { logger, hasSpace } = this.#parts;
     this.#stage = { type: "full" };

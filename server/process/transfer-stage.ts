@@ -30,7 +30,7 @@ export interface TransferStageOptions {
 }
 
 /**
- * Ends with "installed"; "needless" if the log is to be fetched instead; "retired" if the replica was removed; or else
+ * Ends with "installed"; "needless" if the log should be fetched instead; "retired" if the replica was removed; or else
  * "stopped".
  */
 export async function transferStage(options: TransferStageOptions): Promise<StageEnding> {

@@ -53,7 +53,7 @@ export interface SharedStore {
   report(): RulesReport;
 }
 
-/** For a service that does not run directly in a replica. */
+/** The directory of a service that does not run directly in a replica. */
 export const NO_PARTIES: PartyDirectory = {
   isOpen: true,
   parties: [],

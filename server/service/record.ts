@@ -139,7 +139,7 @@ export class StatementRecord {
     return cut;
   }
 
-  /** @throws Malformed, also if an entry is missing before this one */
+  /** @throws Malformed, including for a gap before this entry */
   load(key: string, value: Uint8Array): void {
     const reader = new Reader(bytesOf(key.slice(RECORD_SPACE.length)));
     const position = reader.u53();

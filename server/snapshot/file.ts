@@ -69,7 +69,7 @@ export const salvageSchema = record({ replica: u32, signature });
 
 /**
  * Differs from `rootStatement`, because a salvaged state may include an undecided batch. As a signed root, it would let
- * f liars prove a state that the cluster never had.
+ * f faulty replicas prove a state that the cluster never had.
  */
 export function salvageStatement(view: View, root: Digest): Uint8Array {
   return writeTag(new Writer(128), "quorate/salvage/1", view.cluster).u32(view.id).rawLatin1(root).finish();

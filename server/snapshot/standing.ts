@@ -80,7 +80,7 @@ export function isCurrent(chain: ViewChain, { view, signedBy, instance, certific
   if (present.length < newest.weakQuorum) return false;
   if (certificate === null) return true;
   if (present.filter((holder) => holder.instance === instance).length >= newest.weakQuorum) return true;
-  // Not the view of its instance: a forged certificate may claim an instance after the end of its own view.
+  // Use the certificate's own view: a forged certificate may claim an instance after the end of its own view.
   const voters = { view: chain.of(certificate.view) as View, newest };
   return certificate.votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= newest.weakQuorum;
 }

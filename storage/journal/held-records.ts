@@ -21,7 +21,7 @@ export class HeldRecords {
     return this.#base + 1;
   }
 
-  /** Without records, the instance before the first. */
+  /** The last instance with a record, or the base if there is none. */
   get last(): number {
     return this.#base + this.#count;
   }

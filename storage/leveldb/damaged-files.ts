@@ -77,7 +77,7 @@ async function checkTables(directory: string): Promise<void> {
   const begin = (at: number): Promise<Buffer | null> | null => {
     const table = tables[at];
     const reading = table === undefined ? null : read(directory, tableName(table), at % 2 === 0 ? even : odd);
-    // It may fail before it is awaited.
+    // The read may fail before it is awaited.
     reading?.catch(() => undefined);
     return reading;
   };

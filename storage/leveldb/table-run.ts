@@ -38,7 +38,7 @@ export class TableRun {
   /** The open table's blocks from `#block` to before `#blocksEnd` are not read yet. */
   #block = 0;
   #blocksEnd = 0;
-  /** No later block of the run can have an entry of the range. */
+  /** True if no later block of the run can have an entry of the range. */
   #last = false;
   /** The open table, once its last block was read. */
   #readToEnd: Table | undefined;

@@ -9,7 +9,7 @@
 export const TABLE_FOOTER_BYTES = 48;
 const HANDLES_BYTES = 40;
 const MAGIC = Buffer.from("57fb808b247547db", "hex");
-/** After every block: the compression type, and a masked CRC-32C of content and type. */
+/** Each block's trailer holds the compression type, and a masked CRC-32C of content and type. */
 export const TRAILER_BYTES = 5;
 const MASK_DELTA = 0xa282_ead8;
 

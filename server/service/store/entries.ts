@@ -241,7 +241,7 @@ function writeNumber(writer: Writer, value: number): Writer {
   return writer.u8(left);
 }
 
-/** @throws Malformed, also for an overlong encoding */
+/** @throws Malformed, even for an overlong encoding */
 function readNumber(reader: Reader): number {
   let value = 0;
   for (let scale = 1; ; scale *= 0x80) {

@@ -4,7 +4,7 @@
  * Invariants
  * 1. The sums follow from the entries and the names, so they are the same after a restart or a state transfer. The
  *    numbers of writers are local, and no result depends on them.
- * 2. A writer has a number exactly while one of its sums is not 0. Number 0 stands for no writer: a version without a
+ * 2. A writer has a number exactly while one of its sums is not 0. Number 0 means no writer: a version without a
  *    stamp, or the end of a lease.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -42,7 +42,7 @@ export class Usage {
   readonly #numbers = new Map<Digest, number>();
   readonly #writers: (Writer | undefined)[] = [undefined];
   readonly #free: number[] = [];
-  /** Null stands for the clients without a party. */
+  /** Null means the clients without a party. */
   readonly #parties = new Map<string | null, Sums>();
   /** The parties by which the writers are grouped. */
   #grouped: readonly string[] | null = null;
