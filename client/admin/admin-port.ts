@@ -56,7 +56,7 @@ export type HttpBytes =
 export const DENIED = 401;
 export const FORBIDDEN = 403;
 export const NOT_FOUND = 404;
-export const NEEDS_KEY = "answers only with a key (--identity)";
+export const NEEDS_KEY = "requires a client key (--identity)";
 export const NOT_RUNNING = "not running";
 
 export function adminUrl({ host, adminPort, direct }: Omit<AdminAddress, "id">, path: string): string {
@@ -105,7 +105,7 @@ async function sealedGet(
   const answer = await httpBytes(url, { ...options, bytesMax: bytesMax + SEAL_BYTES_MAX, body: sealed.message });
   if (answer.problem !== null) return answer.status === NOT_FOUND ? null : answer;
   const opened = sealed.open(answer.bytes);
-  return opened ? sealedBytes(opened) : { problem: "answers something else" };
+  return opened ? sealedBytes(opened) : { problem: "sent an unexpected response" };
 }
 
 export function sealedBytes({ status, body: bytes }: SealedAnswer): HttpBytes {
@@ -140,7 +140,7 @@ export async function httpBytes(
       return { problem: status === FORBIDDEN ? NEEDS_KEY : `HTTP ${status}`, status };
     }
     const bytes = await bodyOf(response, bytesMax);
-    return bytes ? { bytes, problem: null } : { problem: "answers too much" };
+    return bytes ? { bytes, problem: null } : { problem: "sent an oversized response" };
   } catch (error) {
     return { problem: problemOf(error) };
   }

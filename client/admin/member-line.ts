@@ -76,8 +76,8 @@ interface Call {
 }
 
 export const TOO_OLD: MemberProblem = { problem: "runs a release that is too old for this", cause: "unsupported" };
-const SOMETHING_ELSE: MemberProblem = { problem: "answers something else", cause: "invalid" };
-const OTHER_KEY: MemberProblem = { problem: "has another key, or does not accept this one's proof", cause: "invalid" };
+const UNEXPECTED: MemberProblem = { problem: "sent an unexpected response", cause: "invalid" };
+const OTHER_KEY: MemberProblem = { problem: "has a different key, or rejected this client's proof", cause: "invalid" };
 
 export class MemberLine {
   readonly #member: Member;
@@ -109,7 +109,7 @@ export class MemberLine {
   }
 
   close(): void {
-    this.#fail({ problem: "was not waited for", cause: "unreachable" });
+    this.#fail({ problem: "request was cancelled", cause: "unreachable" });
   }
 
   #end(call: Call, answer: MemberAnswer): void {
@@ -190,7 +190,7 @@ export class MemberLine {
 
   #onFrame(channel: Channel, bytes: Uint8Array): void {
     const frame = decodeGatewayFrame(bytes);
-    if (isRejection(frame) || frame.type !== (this.#expected ?? "SEALED_ANSWER")) this.#fail(SOMETHING_ELSE);
+    if (isRejection(frame) || frame.type !== (this.#expected ?? "SEALED_ANSWER")) this.#fail(UNEXPECTED);
     else if (frame.type === "HELLO") this.#greet(channel, frame);
     else if (frame.type === "SEALED_ANSWER") this.#onAnswer(frame);
     else if (frame.type !== "CAPABILITIES") this.#expected = null;
@@ -237,9 +237,9 @@ export class MemberLine {
         call.pause = null;
         this.#advance();
       });
-    } else if (!call || !answer) this.#fail(outcome === "unreadable" ? OTHER_KEY : SOMETHING_ELSE);
+    } else if (!call || !answer) this.#fail(outcome === "unreadable" ? OTHER_KEY : UNEXPECTED);
     else if (answer.body.length > call.request.bytesMax)
-      this.#end(call, { problem: "answers too much", cause: "invalid" });
+      this.#end(call, { problem: "sent an oversized response", cause: "invalid" });
     else this.#end(call, { problem: null, ...answer });
   }
 }

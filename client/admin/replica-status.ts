@@ -75,7 +75,7 @@ export async function askReplica(
     return { ...about, status: null, problem, refuses: body.status === FORBIDDEN, tried };
   }
   const status = parseStatus(body.text);
-  if (!status) return { ...about, status: null, problem: "answers something else" };
+  if (!status) return { ...about, status: null, problem: "sent an unexpected response" };
   if (status.cluster !== clusterId) return { ...about, status: null, problem: "belongs to another cluster" };
   if (status.replica !== replica) return { ...about, status: null, problem: `is replica ${status.replica}` };
   return { ...about, status, problem: null };

@@ -456,7 +456,7 @@ export class Connection {
   #greet(channel: Channel, hello: Hello): void {
     const { cluster, member, crypto, clock } = this.#options;
     if (this.#greeted || this.#misplaced) {
-      this.#punish("it greeted twice");
+      this.#punish("it sent HELLO twice");
       return;
     }
     if (hello.cluster !== cluster) {

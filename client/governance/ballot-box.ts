@@ -172,7 +172,7 @@ export class BallotBox {
       }
       for (const ballot of sent) has.set(slotOf(ballot), ballot);
     }
-    return { text: "was not waited for", kind: "passing" };
+    return { text: "request was cancelled", kind: "passing" };
   }
 
   /** Omits keys that are not administrators in this view, because the member may be in another view. */
@@ -253,7 +253,7 @@ export class BallotBox {
     if ("kind" in body) return body;
     const receipts = decodeReceipts(body);
     if (isRejection(receipts) || receipts.length !== page.length)
-      return { text: "answers something else", kind: "lasting" };
+      return { text: "sent an unexpected response", kind: "lasting" };
     const unkept = receipts
       .filter((receipt) => !(carried && (receipt === "quota" || receipt === "busy")))
       .find((receipt) => receipt !== "kept" && receipt !== "approved");
@@ -271,7 +271,7 @@ export class BallotBox {
     const { status, body } = answer;
     if (status === 200) return body;
     if (status === 403) return { text: "refuses this key", kind: "forbidden" };
-    return { text: `answers with status ${status}`, kind: status === 503 ? "passing" : "lasting" };
+    return { text: `returned status ${status}`, kind: status === 503 ? "passing" : "lasting" };
   }
 
   /** Runs `task` for every member until a quorum has succeeded. Members close their ports for a moment in each new view. */

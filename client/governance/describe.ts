@@ -111,7 +111,7 @@ function wordsFor(context: DescriptionContext, type: StatementType, body: Uint8A
 function historyWords(limits: Retention): Words {
   const { seconds, changes, bytes } = HISTORY_LIMITS;
   const isTooLow = limits.seconds < seconds.min || limits.changes < changes.min || limits.bytes < bytes.min;
-  return { title: historyText(limits), fault: isTooLow ? "with so little history, watches would end" : null };
+  return { title: historyText(limits), fault: isTooLow ? "the history is too short for watches" : null };
 }
 
 function moveWords({ chain, names, later = [] }: DescriptionContext, leader: ReplicaId): Words {
@@ -176,7 +176,7 @@ function grantWords({ crypto, names, present }: DescriptionContext, body: Uint8A
       ...(name === null ? [] : [field("name", name)]),
     ],
     access: { client: hex(id), rights },
-    fault: isSmallOrder(keys) ? "anybody could sign with these keys" : null,
+    fault: isSmallOrder(keys) ? "anyone could sign with these keys" : null,
   };
 }
 
@@ -237,7 +237,7 @@ function reconfigurationWords(context: DescriptionContext, { expected, resulting
     title: `${plan.text.replace(/replica \d+/, (replica) => replica + named)}: view ${view.id} -> ${view.id + 1}`,
     fields,
     notes: [...(sizes.length > 0 ? [sizes.join(", ")] : []), ...plan.notes],
-    fault: plan.next.digest === resulting ? null : "the resulting view is not the one that it names",
+    fault: plan.next.digest === resulting ? null : "the resulting view does not match the signed digest",
   };
 }
 

@@ -137,7 +137,7 @@ class Poll<Q, P> {
     if (answer.status === 403) return { type: "forbidden", problem: "refuses this key" };
     if (answer.status === 503) return { type: "none", problem: "is not ready" };
     const body = answer.status === 200 ? decoded(() => decode(this.#read.answer, answer.body)) : null;
-    if (body === null || isRejection(body)) return { type: "none", problem: "answers something else" };
+    if (body === null || isRejection(body)) return { type: "none", problem: "sent an unexpected response" };
     if (body.view === this.#view.id) return { type: "page", bytes: latin1(answer.body), page: body.page };
     return { type: body.view > this.#view.id ? "newer" : "none", problem: `is in view ${body.view}` };
   }
@@ -159,7 +159,7 @@ class Poll<Q, P> {
     const problems = members.flatMap(({ id }) => {
       const vote = this.#votes.get(id);
       if (vote?.type !== "page") return [`; replica ${id}: ${vote?.problem ?? "no answer in time"}`];
-      return equal(vote) < have ? [`; replica ${id}: answers differently`] : [];
+      return equal(vote) < have ? [`; replica ${id}: different answer`] : [];
     });
     const message = `${have} replicas gave matching responses, and ${need} are needed${problems.join("")}; see kv status`;
     return new QuorateError("QUORUM_UNAVAILABLE", message, { have, need });

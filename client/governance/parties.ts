@@ -68,7 +68,7 @@ export function unguardedRemovals(before: View, later: readonly View[]): string[
     .filter((id) => !memberOf(last, id))
     .map(
       (id) =>
-        `replica ${id} would still be a member when f is 0, and could stop the cluster for good if it is down or lies (replacing it is safe)`,
+        `replica ${id} would still be a member when f is 0, and could stop the cluster permanently if it is down or faulty (replacing it is safe)`,
     );
 }
 

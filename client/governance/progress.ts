@@ -82,7 +82,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
       if (level !== null) return voided(LATER_CHANGE);
       return {
         state: "superseded",
-        reason: "a later change has come, and the cluster has no record of what was before it",
+        reason: "a later change has been executed, and the cluster keeps no record of earlier ones",
       };
     default:
       return assertNever(outcome);

@@ -244,7 +244,7 @@ class Course implements NamedView {
     }
     // The step may be done already.
     for (let id = 1; id <= chain.newest.id; id++) if (chain.of(id)?.digest === resulting) return;
-    this.#refuse("OTHER_VIEW", "it was signed for a view other than the one that it would meet; propose it again");
+    this.#refuse("OTHER_VIEW", "it was signed for a view other than the one it would apply to; propose it again");
   }
 
   #upgrade(level: number): void {

@@ -54,7 +54,7 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
     if (undoes)
       found.push({ code: "UNDONE_BY", text: `${which} is a later change of the same thing, and could undo it` });
     if (!isApproved(other, before) && later.some((view) => isApproved(other, view))) {
-      found.push({ code: "COMPLETES", text: `afterwards ${which} has enough approvals, and anybody can finish it` });
+      found.push({ code: "COMPLETES", text: `afterwards ${which} has enough approvals, and anyone can finish it` });
     }
     return found;
   });

@@ -205,7 +205,7 @@ export class Mirror<T = string> {
 function text(bytes: Uint8Array): string {
   const decoded = textOf(bytes);
   if (decoded !== null) return decoded;
-  throw new QuorateError("DECODE_FAILED", "the value is not UTF-8 text; give connectMirror another codec");
+  throw new QuorateError("DECODE_FAILED", "the value is not UTF-8 text; pass another codec to connectMirror");
 }
 
 function faultsOf(faults: ReadonlyMap<string, QuorateError>): MirrorFault[] {

@@ -141,7 +141,7 @@ function voteRows({ signer, view, regency, instance, keyKnown }: DoubleVote, nam
     ["ballot", `view ${view}, regency ${regency}, instance ${instance}`],
     [
       "cause",
-      "a lie, or an accident: a restored disk, a second process with this key,",
+      "malice or an accident: a restored disk, a second process with this key,",
       "or a journal that was lost or set aside while more than f replicas were faulty",
     ],
   ];

@@ -53,7 +53,7 @@ test("kv status, kv view and kv snapshot save work from afar with a key, and nob
   };
 
   for (const path of ["/status", "/metrics"]) expect((await cluster.http(0, path)).code, path).toBe(403);
-  expect(await kv("status")).toMatchObject({ code: 4, stdout: expect.stringContaining("answers only with a key") });
+  expect(await kv("status")).toMatchObject({ code: 4, stdout: expect.stringContaining("requires a client key") });
   await succeeds("client-key", stranger);
   expect(await kv("status", "--identity", stranger)).toMatchObject({
     code: 4,

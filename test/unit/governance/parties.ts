@@ -254,7 +254,7 @@ export class Parties {
     const { requests, bytes } = this.traffic.get(request.path) ?? { requests: 0, bytes: 0 };
     const sent = answer.problem === null ? answer.body.length : 0;
     this.traffic.set(request.path, { requests: requests + 1, bytes: bytes + sent });
-    return sent > request.bytesMax ? { problem: "answers too much", cause: "invalid" } : answer;
+    return sent > request.bytesMax ? { problem: "sent an oversized response", cause: "invalid" } : answer;
   }
 
   async #answer(keys: Identity, member: Member, { path, body = EMPTY }: MemberRequest): Promise<MemberAnswer> {

@@ -236,8 +236,8 @@ describe("kv status", () => {
     const { code, out } = await status();
     expect(code).toBe(3);
     expect(out).not.toContain("\u001b");
-    expect(out).toMatch(/0 +no .*answers something else/);
-    expect(out).toMatch(/2 +no .*answers too much/);
+    expect(out).toMatch(/0 +no .*sent an unexpected response/);
+    expect(out).toMatch(/2 +no .*sent an oversized response/);
     expect(out).toContain("\\x1b[2Jgone\\n");
   });
 });

@@ -216,9 +216,9 @@ describe("problems", () => {
       (await requests.ask({ ...member, ...other }, { ...STATUS, ...more })).problem;
     expect(await problemAt({ clientPort: await freeBasePort() })).toBe("not running");
     expect(await problemAt({ id: 2 })).toBe("is replica 3");
-    expect(await problemAt({ boxKey: stranger.boxKey })).toMatch(/^has another key/);
+    expect(await problemAt({ boxKey: stranger.boxKey })).toMatch(/^has a different key/);
     expect(await problemAt({ boxKey: new Uint8Array(32) })).toBe("has a weak key");
-    expect(await problemAt({}, { bytesMax: 3 })).toBe("answers too much");
+    expect(await problemAt({}, { bytesMax: 3 })).toBe("sent an oversized response");
     expect(await problemAt({}, { body: new Uint8Array(SEALED_BODY_BYTES_MAX + 1) })).toMatch(/this large/);
   });
 

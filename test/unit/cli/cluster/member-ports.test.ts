@@ -75,8 +75,8 @@ test("without a key, the client port is asked only if the admin port is closed",
   expect(await askMember(member, "/status", { ...open.options, ...keyless })).toMatchObject({ problem: null });
   expect(open.opened).toEqual([]);
   expect(await askMember(member, "/status", { ...networkWith("refusing", "closed").options, ...keyless })).toEqual({
-    problem: "answers only with a key (--identity)",
+    problem: "requires a client key (--identity)",
     status: 403,
-    tried: "client port 7010: answers only with a key (--identity); admin port 7012: closed",
+    tried: "client port 7010: requires a client key (--identity); admin port 7012: closed",
   });
 });

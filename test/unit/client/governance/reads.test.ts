@@ -98,7 +98,7 @@ describe("equal answers", () => {
     await expect(cluster.reads().names(SOON)).rejects.toMatchObject({
       code: "QUORUM_UNAVAILABLE",
       message: expect.stringMatching(
-        /2 replicas .* 3 are needed; replica 0: answers differently; replica 3: no answer/,
+        /2 replicas .* 3 are needed; replica 0: different answer; replica 3: no answer/,
       ),
     });
   });
