@@ -306,7 +306,6 @@ export class BallotBox {
   }
 }
 
-/** A unique name for the ballot. */
 function nameOf(head: BallotHead): string {
   return latin1(encodeHead(head));
 }

@@ -75,7 +75,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
     case "refused":
       return voided(`the cluster refused it: ${quoted(outcome.message)}`);
     case "overtaken":
-      // A later REVOKE of the same party has done its work.
+      // A later REVOKE of the same party supersedes this step.
       if (facts.level >= SINCE.partyAccess && partyRevocationIn(step)) return DONE;
       return voided(facts.level < SINCE.statementRecord ? LATER_CHANGE : "a later change of the same thing came first");
     case "forgotten":

@@ -81,7 +81,6 @@ export interface LogPage {
 export interface GovernanceReadsOptions extends Asking {
   readonly session: Pick<Session, "known" | "submit" | "clusterMs">;
   readonly crypto: Crypto;
-  /** The default timeout. */
   readonly timeoutMs: number;
 }
 

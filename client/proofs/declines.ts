@@ -19,7 +19,7 @@ export function membersToBelieve(reason: Reason, { n, quorum }: View): number {
 
 const SIZES = `${NOTE_ENTRIES_MAX} entries, ${NOTE_BYTES_MAX / 1024} KiB of text and ${NOTE_VALUE_BYTES_MAX / 2 ** 20} MiB of values`;
 
-/** `oldest` is for COMPACTED. */
+/** `oldest` applies only to COMPACTED. */
 export function declinedError(reason: Reason, oldest = 0): QuorateError {
   const refused = (message: string): QuorateError => new QuorateError("REFUSED", message, { reason });
   switch (reason) {

@@ -28,7 +28,7 @@ import type {
 
 /** The pause before mirrors that are behind are asked again. */
 const AGAIN_MS = 200;
-/** If all mirrors fail, the error has the first of these codes that one of them caused. */
+/** If all mirrors fail, the first code in this list that occurred is reported. */
 const WORST_FIRST: readonly ErrorCode[] = ["RECEIPT_INVALID", "STALE", "NOT_MIRRORED", "MIRROR_UNAVAILABLE"];
 
 /**

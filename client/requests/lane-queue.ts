@@ -4,7 +4,6 @@ import { CACHED_REPLY_BYTES_MAX, REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX } from 
 import type { Call, Lane } from "./call.ts";
 import type { Timeouts } from "./timeouts.ts";
 
-/** Reserved for the header of a request. */
 const HEADER_BYTES = 256;
 /** The result of a put or a cas, with its length prefix. */
 const WRITTEN_BYTES_MAX = 48;
@@ -20,7 +19,7 @@ const ALONE = 1_000;
 assert(BUNDLE_COMMANDS_MAX <= REQUEST_COMMANDS_MAX, "a bundle fits a request");
 assert(BUNDLE_COMMANDS_MAX * WRITTEN_BYTES_MAX < CACHED_REPLY_BYTES_MAX, "a bundle's write results stay cached");
 
-/** A command of this size is alone in its request. */
+/** A command of this size fills a whole request. */
 export const COMMAND_BYTES_MAX = REQUEST_BYTES_MAX - HEADER_BYTES;
 
 export class LaneQueue {

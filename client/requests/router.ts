@@ -30,7 +30,6 @@ export function allowanceMs(bytes: number): number {
 }
 
 export class Router {
-  /** The latency of ordered requests. */
   readonly latency = new Latency(1 / 8);
   readonly leader: LeaderRoute;
   readonly #reads: ReadRoute;
@@ -89,7 +88,6 @@ export class Router {
   }
 }
 
-/** Whether the caller wants the reply of each replica. */
 function wantsAll(call: Call): boolean {
   return call.everybody || call.onReply !== null;
 }

@@ -10,7 +10,6 @@ import type { Reply, ReplyStatus } from "../../protocol/gateway/client-frames.ts
 import type { View } from "../../protocol/ordering/view.ts";
 import { credibleMaximum, type Votes } from "./quorum.ts";
 
-/** Statuses that end a request without a result. */
 export type EndStatus = "SEQUENCE_CONFLICT" | "DEADLINE" | "CANCELLED" | "WINDOW_FULL" | "ACKED";
 
 export type Verdict =

@@ -131,7 +131,6 @@ export class Stream {
     this.#begin();
   }
 
-  /** Ends the stream in this client and at the replicas. */
   close(): void {
     this.#over = true;
     this.#stop();

@@ -118,7 +118,6 @@ export class LogServer {
     if (from <= last) this.#serve(to, () => this.segment(from, Math.min(upTo, last), last));
   }
 
-  /** See `historySegment`. */
   segment(from: number, upTo: number, proofUpTo = Number.POSITIVE_INFINITY): Promise<MessageOf<"HISTORY">> {
     return historySegment(this.#source, { from, upTo, proofUpTo });
   }

@@ -56,7 +56,6 @@ function withoutApply(bytes: Uint8Array): Uint8Array {
     : bytes;
 }
 
-/** Returns the handlers by path. */
 export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readonly [string, Handler])[] {
   const overseer = (executor: Executor, keys: PublicKeys): boolean =>
     executor.view.administrators.some((key) => sameBytes(key, keys.signKey)) ||

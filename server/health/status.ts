@@ -60,7 +60,6 @@ export interface HealthParts {
   readonly logNames: LogNames;
 }
 
-/** The maximum number of fault kinds listed in /status. */
 const FAULT_KINDS_MAX = 64;
 const DISK_USE_MS_MAX = 1_000;
 

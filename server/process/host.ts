@@ -50,7 +50,6 @@ type Next =
   | { readonly type: "replica"; readonly kept: Kept | null }
   | { readonly type: "close"; readonly why: Closing };
 
-/** Endings after which the directory is closed. */
 type Closing = Exclude<StageEnding, { readonly type: "view" | "transfer" }>;
 
 export class Host implements HostView {

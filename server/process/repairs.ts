@@ -30,7 +30,6 @@ export class Repairs {
     this.#alarms = alarms;
   }
 
-  /** Reports the repairs that an opening made. */
   opened(repairs: readonly Repair[]): void {
     for (const repair of repairs) {
       if (repair.setAside !== null || !this.#reported.has(repair.store)) this.#report(repair);

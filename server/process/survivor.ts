@@ -34,7 +34,6 @@ export interface NewestState {
   readonly undecided: boolean;
   /** True if the state was fetched from another replica, and others have not confirmed it yet. */
   readonly unsettled: boolean;
-  /** The entries, in key order. */
   entries(): AsyncGenerator<readonly [key: string, value: Uint8Array]>;
 }
 

@@ -65,7 +65,6 @@ import { numberName, type ReplicatedState } from "./state.ts";
 export interface ClientTableLimits extends ClientStoreLimits {
   /** At level 0 a full table refuses a new client. From level 1 on it evicts another. */
   readonly maxClients: number;
-  /** The maximum number of sessions per client. */
   readonly sessionsMax: number;
   /** Only sequences below base + `sessionWindow` are executed. */
   readonly sessionWindow: number;

@@ -7,7 +7,6 @@ import type { StoreCommandOf, StoreResultOf } from "../../protocol/store/store-c
 
 export type Refused = ResultOf<"refused">;
 
-/** The client of a command, and the agreed time. */
 export type Caller = { readonly client: Digest; readonly timestampMs: number };
 
 /** Reports whether a client has keys or leases. */

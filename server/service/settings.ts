@@ -66,7 +66,6 @@ export class Setting<T> {
     return this.#value;
   }
 
-  /** Executes the statement that changes this setting. */
   change(body: Uint8Array, level: number): AdministrationResult {
     const { decode, malformed, fault } = this.definition;
     const value = decoded(() => decode(body));

@@ -15,7 +15,6 @@ import type { Membership } from "./membership.ts";
 import { judgeMove } from "./move.ts";
 import type { Setting } from "./settings.ts";
 
-/** The parts of the replicated state that statements read or change. */
 export interface Administered extends AccessParts {
   readonly administration: Administration;
   readonly membership: Membership;

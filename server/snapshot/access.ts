@@ -26,7 +26,7 @@ export interface SnapshotSource {
 export interface SnapshotAccessOptions extends Omit<AdminRequestCheck, "cluster"> {
   readonly cluster: Cluster;
   readonly source: SnapshotSource;
-  /** Whether the client may read all keys, as it must, because a snapshot has everything. */
+  /** Whether the client may read all keys, which a snapshot requires. */
   readonly mayRead: (client: Digest) => boolean;
 }
 

@@ -205,7 +205,7 @@ export class SnapshotReader {
     await this.#file.close();
   }
 
-  /** `previous` and `index` are positions in `RECORDS`, from 1, by which the order of the records is checked. */
+  /** `previous` and `index` are 1-based positions in `RECORDS`, used to check the record order. */
   async #record(previous: number): Promise<{ kind: Kind; value: Uint8Array; index: number }> {
     const at = this.#position;
     const header = await this.#read(RECORD_HEADER_BYTES);

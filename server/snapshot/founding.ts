@@ -35,7 +35,6 @@ export function needsFounding(cluster: Cluster, state: Pick<StateStore, "applied
 }
 
 export interface OriginOptions {
-  /** The data directory. */
   readonly directory: string;
   readonly cluster: Cluster;
   readonly charter?: ReadCharter;

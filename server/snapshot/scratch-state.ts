@@ -57,7 +57,6 @@ export class ScratchState implements StoredState {
     await written(dirname(this.#directory), batch.write());
   }
 
-  /** Yields the entries in key order. */
   async *entries(): AsyncGenerator<readonly [key: string, value: Uint8Array]> {
     const iterator = this.#level.iterator({ fillCache: false });
     try {
@@ -71,7 +70,6 @@ export class ScratchState implements StoredState {
     }
   }
 
-  /** The header of an image of the current entries. */
   async header(crypto: Crypto, place: Position): Promise<ImageHeader> {
     return imageHeader(crypto, place, await manifestOf(crypto, this.entries()));
   }

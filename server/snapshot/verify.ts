@@ -62,7 +62,7 @@ import {
 export interface SnapshotOptions {
   readonly file: string;
   readonly crypto: Crypto;
-  /** The cluster to which the snapshot must belong. Null trusts the cluster file inside it, which nothing confirms. */
+  /** The cluster that the snapshot must belong to. If null, its embedded cluster file is trusted unverified. */
   readonly clusterFile: ClusterFile | null;
   /** The verified views of `clusterFile`. Without them, the view links in the snapshot are all that is known. */
   readonly known?: ViewChain | undefined;

@@ -70,7 +70,7 @@ export class HeldRecords {
     this.#base = instance - 1;
   }
 
-  /** Whether a record of this write still exists. */
+  /** Whether a record from this write still exists. */
   cameWith(write: number): boolean {
     const at = this.#writes.indexOf(write);
     return at >= 0 && at < this.#count;

@@ -26,13 +26,11 @@ import {
 /** The capacity of a `WriteSet`, which no journal reaches. */
 const WRITES_MAX = 2 ** 33;
 
-/** The result of a scan, from which a `StoredJournal` is built. */
 export interface Scan {
   readonly summary: JournalSummary;
   readonly format: number;
   /** The number of the newest write. */
   readonly write: number;
-  /** The newest control record. */
   readonly control: ControlRecord;
   /** All control records on disk, by the number of their write. */
   readonly controls: ReadonlyMap<number, ControlRecord>;

@@ -4,7 +4,7 @@
  */
 import type { KeyRange } from "../base/byte-store.ts";
 
-/** In tables of the store's `maxFileSize`. LevelDB ends an output table when it overlaps ten of the level below. */
+/** Measured in tables of `maxFileSize`. LevelDB ends an output table when it overlaps ten tables of the next level. */
 const NEW_OVERLAP_TABLES = 14;
 /** LevelDB adds more inputs to a step while their total stays below this. */
 const EXPANDED_TABLES = 25;

@@ -127,7 +127,7 @@ export class ValueFiles {
     for (const file of sizes.keys()) this.#newest = Math.max(this.#newest, file);
   }
 
-  /** A file gets no further values when it has `fileBytes` bytes. */
+  /** A file is full once it reaches `fileBytes`. */
   static async open(directory: ValueDirectory, fileBytes: number): Promise<ValueFiles> {
     const { store, path, system } = directory;
     const sizes = new Map<number, number>();

@@ -76,7 +76,6 @@ export class StoredStaging implements StagedState {
     return this.#held;
   }
 
-  /** The state that `complete` created, or null. */
   get completed(): StoredState | null {
     return this.#state;
   }

@@ -21,7 +21,6 @@ import { REPLY_FULL, Refusal, refusable, refused } from "./refusal.ts";
 import { comparisonsOf, decodeTransaction, operationsOf } from "./steps.ts";
 import type { WorkMeter } from "./work.ts";
 
-/** The parts of the service that commands work on. */
 export interface Parts {
   /** Excludes `commit`, because writing here would bypass the lease index. */
   readonly store: Omit<KvStore, "commit">;
@@ -34,7 +33,6 @@ export interface Parts {
   readonly level: () => number;
 }
 
-/** A result, or its encoding. */
 export type Outcome = StoreResult | Uint8Array;
 
 interface Row<C> {

@@ -39,7 +39,7 @@ export interface Head extends HeadNumbers {
 
 export interface Part {
   readonly bytes: Uint8Array;
-  /** As in `Head.parts`. */
+  /** See `Head.parts`. */
   readonly end: number;
 }
 

@@ -72,7 +72,6 @@ const STEPS_MIN = 1_000;
 /** The maximum size of a change's entry, excluding key and value. */
 const CHANGE_HEADER_BYTES_MAX = 64 + STAMP_BYTES;
 
-/** The approximate overhead of an entry on disk. */
 const ENTRY_DISK_BYTES = 32;
 
 export interface KvStoreOptions {

@@ -54,7 +54,6 @@ export interface Lease {
   readonly seconds: number;
   /** The expiry time, on the lease clock. */
   readonly endMs: number;
-  /** The name of the lease's entry. */
   readonly name: string;
 }
 

@@ -161,7 +161,6 @@ export class Leases {
     this.#table.removeAll(this.#table.ownedBy(clients).filter(({ id }) => !this.#store.hasKeys(id)));
   }
 
-  /** See `Service.wakeMs`. */
   get wakeMs(): number | null {
     const { first, batchMs, nowMs } = this.#table;
     if (!first) return null;

@@ -51,7 +51,6 @@ export class Overlay {
     return changed === undefined ? this.#store.find(key, at) : changed;
   }
 
-  /** See `StoreHistory.scanAll`. */
   scanAll(range: Scan, at?: number): Iterable<Found> {
     const found = this.#history.scanAll(range, at);
     if (at !== undefined || !this.#changed) return found;

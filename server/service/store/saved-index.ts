@@ -22,7 +22,6 @@ const CHANGES_MIN = 100_000;
 /** An update writes all keys. Requiring one change per four keys keeps the amortized cost low. */
 const CHANGES_PER_KEY = 1 / 4;
 
-/** As in kv-store.ts and versions.ts. */
 interface Revisions {
   readonly revision: number;
   readonly founded: number;

@@ -46,7 +46,6 @@ export class Versions {
     return changeOf(key, this.#stored(key, revision, this.#log.index(at)), this.#log.deletes(at));
   }
 
-  /** See `StoreHistory.changesOf`. */
   *changesOf(key: string, { below, compacted }: { below: number; compacted: number }): Generator<StoredChange> {
     const slot = this.#keys.slot(key);
     if (slot === undefined) return;
@@ -66,7 +65,6 @@ export class Versions {
     return this.change(at).stamp?.()?.timeMs ?? null;
   }
 
-  /** The name of the entry that holds this version. */
   nameOf(key: string, revision: number, index: number): string {
     return this.#liesUnderKey(revision) ? KEY_SPACE + key : changeName(revision, index);
   }

@@ -150,7 +150,6 @@ export class Work {
     this.#cost += KEY_COST + ENTRY_COST;
   }
 
-  /** Counts lease renewals. */
   renew(leases: number): void {
     this.#use("keys", leases * RENEWAL_KEYS);
     this.#cost += leases * ENTRY_COST;
