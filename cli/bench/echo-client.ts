@@ -53,7 +53,7 @@ export class EchoClient {
       onCollected: () => undefined,
       onRequestState: () => undefined,
       onNegotiated: () => undefined,
-      onLeaderTold: () => undefined,
+      onLeaderHint: () => undefined,
       onLinks: () => "nothing" as const,
       onAddresses: () => undefined,
       onFault: () => undefined,

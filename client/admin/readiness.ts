@@ -40,7 +40,7 @@ export type AskMember = (
   { readonly problem: null; readonly status: number; readonly body: Uint8Array } | { readonly problem: string }
 >;
 
-export interface Awaited {
+export interface ReadinessOptions {
   readonly clock: Clock;
   readonly ask: AskMember;
   /** The fetch progress that the replica reports, or null. */
@@ -59,7 +59,7 @@ export interface Awaited {
 }
 
 /** @throws QuorateError TIMEOUT with the replica's last answer; REFUSED, ABORTED */
-export async function readiness(options: Awaited): Promise<Ready> {
+export async function readiness(options: ReadinessOptions): Promise<Ready> {
   const { clock, waitMs = WAIT_MS, signal } = options;
   const end = clock.monotonicMs() + waitMs;
   let joining = await invited(options);
@@ -86,7 +86,7 @@ export async function readiness(options: Awaited): Promise<Ready> {
   }
 }
 
-async function invited({ ask, look }: Awaited): Promise<Joining> {
+async function invited({ ask, look }: ReadinessOptions): Promise<Joining> {
   const joining = await look();
   const { view, invitation: body } = joining;
   if (body) await Promise.all(view.members.map((member) => ask(member, { path: "/invitation", body, ...LIMITS })));
@@ -94,7 +94,7 @@ async function invited({ ask, look }: Awaited): Promise<Joining> {
 }
 
 /** A string is the reason why there is no READY. */
-async function askReady({ ask }: Awaited, member: Member): Promise<ReadyAnswer | string> {
+async function askReady({ ask }: ReadinessOptions, member: Member): Promise<ReadyAnswer | string> {
   const answer = await ask(member, { path: "/ready", ...LIMITS });
   if (answer.problem !== null) {
     return `it is not responding at ${member.host} (${answer.problem}); its client port opens when it has fetched the state`;

@@ -80,7 +80,7 @@ export interface ConnectionEvents {
   onRequestState(position: number, state: RequestState): void;
   onNegotiated(): void;
   /** The replica has sent a `collectorHint`. */
-  onLeaderTold(): void;
+  onLeaderHint(): void;
   /** Afterwards the replica may have another position in a newer view, or the connection may be closed. */
   onLinks(links: Links): LinksVerdict;
   /** Null if the replica has no list. */
@@ -89,14 +89,14 @@ export interface ConnectionEvents {
 }
 
 /** The member's position in a view, and the client's credentials for that view. */
-export interface Place {
+export interface ViewPosition {
   readonly position: number;
   readonly view: number;
   readonly credentials: Credentials;
 }
 
 export interface ConnectionOptions {
-  readonly place: Place;
+  readonly place: ViewPosition;
   readonly member: Member;
   readonly cluster: Digest;
   readonly crypto: Crypto;
@@ -111,7 +111,7 @@ export class Connection {
   readonly member: Member;
   dialled: Member;
   readonly #options: ConnectionOptions;
-  #place: Place;
+  #place: ViewPosition;
   #session = 0;
   #channel: Channel | null = null;
   #ready = false;
@@ -267,7 +267,7 @@ export class Connection {
   }
 
   /** Reuses the connection for the same member in another view. */
-  move(place: Place): void {
+  move(place: ViewPosition): void {
     this.#place = place;
     this.#fetchLinks();
   }
@@ -393,7 +393,7 @@ export class Connection {
         return;
       case "LEADER":
         this.collectorHint = frame.hint;
-        this.#options.events.onLeaderTold();
+        this.#options.events.onLeaderHint();
         return;
       case "PONG":
         if (this.#heartbeat) this.#heartbeat.onPong(frame.serves);

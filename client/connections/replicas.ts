@@ -14,7 +14,7 @@ import type { Clock, Scheduled, Transport } from "../base/ports.ts";
 import { QuorumNews } from "../base/quorum-news.ts";
 import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN, NO_GRANT } from "./connection.ts";
 import type { Credentials } from "./credentials.ts";
-import { Patience } from "./patience.ts";
+import { SlowLinkBudget } from "./slow-link-budget.ts";
 
 /** The client uses its own clock if that differs from the cluster's time by at most this much. */
 const CLOCK_TOLERANCE_MS = 5_000;
@@ -70,7 +70,7 @@ export class Replicas {
   /** Connections to former members that are still closing. */
   readonly #leaving = new Set<Promise<void>>();
   #suspectUntil: number[] = [];
-  #patience: Patience | null = null;
+  #slowLinkBudget: SlowLinkBudget | null = null;
   #next = 0;
   #session = 0;
   #lookMs = CLIENT_LOOK_MS;
@@ -193,7 +193,7 @@ export class Replicas {
       };
       return kept ?? new Connection({ ...shared, place, member, cluster });
     });
-    this.#patience = null;
+    this.#slowLinkBudget = null;
     this.#suspectUntil = members.map(() => 0);
     this.#next = Math.floor(this.#clock.random() * n);
   }
@@ -268,11 +268,11 @@ export class Replicas {
     return count;
   }
 
-  /** Whether a timer should wait `PATIENCE_STEP_MS` longer, because large frames are arriving from this replica. */
+  /** Whether a timer should wait `SLOW_LINK_STEP_MS` longer, because large frames are arriving from this replica. */
   waitsFor(position: number, now: number): boolean {
     if (!this.#connections[position]?.receives(now)) return false;
-    this.#patience ??= new Patience(this.#view);
-    return this.#patience.waitsFor(position, now);
+    this.#slowLinkBudget ??= new SlowLinkBudget(this.#view);
+    return this.#slowLinkBudget.waitsFor(position, now);
   }
 
   /** The fastest quorum's handshake time. A slow member counts only if the client had to wait for it anyway. */

@@ -86,20 +86,20 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const { crypto, chain } = context;
   const { number, notAfterMs, note, dropsOldClients } = proposal;
   const id = hex(proposalId(crypto, chain.newest.cluster, proposal));
-  const course = new Course(context);
-  for (const step of proposal.steps) course.take(step);
+  const dryRun = new DryRun(context);
+  for (const step of proposal.steps) dryRun.take(step);
   const before = { view: chain.newest, names: context.names };
   // Execution can stop after any step, so each intermediate view counts.
-  const stages = (course.later.length > 0 ? course.later : [course.view]).map((view) => ({
+  const stages = (dryRun.later.length > 0 ? dryRun.later : [dryRun.view]).map((view) => ({
     view,
-    names: course.names,
+    names: dryRun.names,
   }));
   const atAnyStage = (code: string, textsOf: (before: NamedView, after: NamedView) => string[]): Finding[] =>
     [...new Set(stages.flatMap((stage) => textsOf(before, stage)))].map((text) => ({ code, text }));
   const unnamed = atAnyStage("UNNAMED_KEY", newlyUnnamed);
-  const canName = (course.level ?? SINCE.names) >= SINCE.names;
+  const canName = (dryRun.level ?? SINCE.names) >= SINCE.names;
   const others = context.pending.filter((other) => other.id !== id);
-  const access = accessWarnings(crypto, { steps: proposal.steps, before, after: course, level: context.level, others });
+  const access = accessWarnings(crypto, { steps: proposal.steps, before, after: dryRun, level: context.level, others });
   return {
     id,
     number,
@@ -107,20 +107,20 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
     note: note === "" ? "" : quoted(note),
     dropsOldClients,
     title: titleOf(
-      course,
-      partyTitle(crypto, { steps: proposal.steps, described: course.steps, before, after: course }),
+      dryRun,
+      partyTitle(crypto, { steps: proposal.steps, described: dryRun.steps, before, after: dryRun }),
     ),
-    steps: course.steps,
-    raisesLevelTo: course.raisesLevelTo,
-    parties: sharesOf(course),
+    steps: dryRun.steps,
+    raisesLevelTo: dryRun.raisesLevelTo,
+    parties: sharesOf(dryRun),
     refusals: [
       ...timeRefusals(proposal, context.nowMs),
-      ...course.refusals,
+      ...dryRun.refusals,
       ...invitationRefusals(proposal),
       ...oldClientRefusals(proposal, context),
     ],
     risks: [
-      ...unguardedRemovals(before.view, course.later).map((text) => ({ code: "UNGUARDED_REMOVAL", text })),
+      ...unguardedRemovals(before.view, dryRun.later).map((text) => ({ code: "UNGUARDED_REMOVAL", text })),
       ...atAnyStage("PARTY_POWER", concentrations),
       ...(canName ? unnamed : []),
     ],
@@ -128,10 +128,10 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       ...atAnyStage("NEW_KEYS", newKeys),
       ...(canName ? [] : unnamed),
       ...atAnyStage("THRESHOLD", weakThreshold),
-      ...course.steps.flatMap(({ warnings = [] }) => warnings.map((text) => ({ code: "OVERWRITES", text }))),
+      ...dryRun.steps.flatMap(({ warnings = [] }) => warnings.map((text) => ({ code: "OVERWRITES", text }))),
       ...(context.present === null ? [PRESENT_UNKNOWN] : []),
       ...access.map((text) => ({ code: "PARTY_ACCESS", text })),
-      ...rivalries(crypto, { proposal, others, level: context.level, before: before.view, later: course.later }),
+      ...rivalries(crypto, { proposal, others, level: context.level, before: before.view, later: dryRun.later }),
       ...(context.absence ?? []),
     ],
   };
@@ -196,7 +196,7 @@ const DROPS_OLD_CLIENTS =
   "drops old clients: programs with an SDK that does not support level 6 cannot follow this change; update them first";
 
 /** Simulates the steps in order, tracking the view, names and level under which each one runs. */
-class Course implements NamedView {
+class DryRun implements NamedView {
   readonly #context: ReviewContext;
   /** The views that the steps create. */
   readonly later: View[] = [];
@@ -273,7 +273,7 @@ const KINDS: Partial<Record<StatementType, string>> = {
 };
 
 /** Names the first step that is not preparatory, and the kinds of the others, so that no step is hidden. */
-function titleOf({ steps, given: names }: Course, ofParties: ReturnType<typeof partyTitle>): string {
+function titleOf({ steps, given: names }: DryRun, ofParties: ReturnType<typeof partyTitle>): string {
   const upgrades = steps.every(({ type }) => type === "upgrade");
   const main = upgrades ? steps.at(-1) : (steps.find(({ type }) => type !== "invite" && type !== "name") ?? steps[0]);
   const others = ofParties?.rest ?? (upgrades ? [] : steps.filter((step) => step !== main && step.type !== "invite"));

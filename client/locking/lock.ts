@@ -25,7 +25,7 @@ export interface LockOptions {
 }
 
 /** A contender's entry in a lock's queue. */
-export interface Place {
+export interface QueueEntry {
   /** The full key, including any namespace prefix. */
   readonly key: Uint8Array;
   readonly lease: Lease;
@@ -60,7 +60,7 @@ export class Lock implements AsyncDisposable {
 
   /** @internal Use `kv.lock()`. */
   constructor(
-    { key, lease }: Place,
+    { key, lease }: QueueEntry,
     fencingNumber: bigint,
     release: () => Promise<void>,
     signal: AbortSignal = lease.signal,

@@ -17,7 +17,7 @@ import type { Commands } from "../commands/commands.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import type { Scope } from "../commands/scope.ts";
 import type { Leases } from "../leases/leases.ts";
-import { type Place as HeldPlace, type Holding, Lock, type LockOptions } from "./lock.ts";
+import { type Holding, Lock, type LockOptions, type QueueEntry } from "./lock.ts";
 import { Queue, readQueue, WHOLE } from "./queue.ts";
 import { waitUntilDeleted } from "./wait-until-deleted.ts";
 
@@ -30,7 +30,7 @@ const CLOSE_MS_MAX = 3_000;
 /** Right after an outage, a lease may be about to count as lost. A lock is not returned with less time left. */
 const TRUSTED_MS_MIN = 5_000;
 const LEAVE_AGAIN_MS = 1_000;
-const FOR_EVER = Number.POSITIVE_INFINITY;
+const NO_TIMEOUT = Number.POSITIVE_INFINITY;
 
 interface LockParts<T> {
   readonly commands: Commands;
@@ -38,7 +38,7 @@ interface LockParts<T> {
   readonly scope: Scope<T>;
 }
 
-interface Wish extends LockOptions {
+interface LockRequest extends LockOptions {
   /** The complete name of the lock in the store, with its slash. */
   readonly prefix: Uint8Array;
   readonly value: Uint8Array;
@@ -46,7 +46,7 @@ interface Wish extends LockOptions {
   readonly waits: boolean;
 }
 
-interface Place extends HeldPlace {
+interface Waiter extends QueueEntry {
   lease: Lease;
   /** 0 until the key is known to exist. */
   createRevision: number;
@@ -122,15 +122,15 @@ class Locks {
   }
 
   /** Returns null if the caller does not wait and another client is ahead. @throws the errors of `Kv.lock` */
-  async take(wish: Wish): Promise<Holding | null> {
+  async take(request: LockRequest): Promise<Holding | null> {
     const stop = new AbortController();
     const ends = [
       onAbort(this.#closing.signal, () => stop.abort(new QuorateError("CLOSED", "the connection was closed"))),
-      onAbort(wish.signal, () => stop.abort(aborted(wish.signal))),
-      this.#commands.service.onQuorum(guarded(wish.onQuorum, (error) => stop.abort(error))),
+      onAbort(request.signal, () => stop.abort(aborted(request.signal))),
+      this.#commands.service.onQuorum(guarded(request.onQuorum, (error) => stop.abort(error))),
     ];
     try {
-      return await this.#track(this.#take(wish, stop.signal));
+      return await this.#track(this.#take(request, stop.signal));
     } catch (error) {
       throw stop.signal.aborted ? stop.signal.reason : error;
     } finally {
@@ -159,29 +159,29 @@ class Locks {
     return work;
   }
 
-  async #take(wish: Wish, stop: AbortSignal): Promise<Holding | null> {
-    const { prefix, waits } = wish;
+  async #take(request: LockRequest, stop: AbortSignal): Promise<Holding | null> {
+    const { prefix, waits } = request;
     // Read first: otherwise the key of a failed `tryLock` could make the lock seem taken to another client.
     const read = { signal: stop, consistency: "linearizable" } as const;
     if (!waits && (await readQueue(this.#commands, prefix, read)).length > 0) return null;
     for (;;) {
-      const place = await this.#newPlace(wish, stop);
-      const { queue, leave } = this.#join(place, prefix);
-      const turn = await this.#outlast(place, queue, wish, stop).catch((error: unknown) => {
+      const waiter = await this.#newWaiter(request, stop);
+      const { queue, leave } = this.#join(waiter, prefix);
+      const turn = await this.#outlast(waiter, queue, request, stop).catch((error: unknown) => {
         leave();
-        this.#leaveLater(place);
+        this.#leaveLater(waiter);
         throw error;
       });
-      if (typeof turn === "number") return this.#hold(place, turn, leave);
+      if (typeof turn === "number") return this.#hold(waiter, turn, leave);
       leave();
       if (turn === "taken") {
-        await this.#release(place).catch(() => undefined);
+        await this.#release(waiter).catch(() => undefined);
         return null;
       }
     }
   }
 
-  async #newPlace({ prefix, lease: given, waits }: Wish, signal: AbortSignal): Promise<Place> {
+  async #newWaiter({ prefix, lease: given, waits }: LockRequest, signal: AbortSignal): Promise<Waiter> {
     const count = given ? (placesOf.get(given) ?? 0) + 1 : 1;
     const room = KEY_BYTES_MAX - `/0123456789abcdef-${count}`.length;
     if (prefix.length - 1 > room) {
@@ -190,7 +190,7 @@ class Locks {
         `the lock name is ${prefix.length - 1} bytes long; the maximum is ${room}`,
       );
     }
-    const lease = given ?? (await this.#grant({ signal, timeoutMs: waits ? FOR_EVER : undefined }));
+    const lease = given ?? (await this.#grant({ signal, timeoutMs: waits ? NO_TIMEOUT : undefined }));
     placesOf.set(lease, count);
     return { key: concat([prefix, utf8(`${lease.id}-${count}`)]), lease, ownLease: !given, createRevision: 0 };
   }
@@ -202,19 +202,19 @@ class Locks {
       } catch (error) {
         const requestId = requestIdOf(error);
         if (requestId) void this.#track(this.#giveBack(requestId));
-        if (call.timeoutMs !== FOR_EVER || !isLostAnswer(error)) throw error;
+        if (call.timeoutMs !== NO_TIMEOUT || !isLostAnswer(error)) throw error;
       }
     }
   }
 
   /** Revokes the lease that this request granted, if any. */
   async #giveBack(requestId: RequestId): Promise<void> {
-    const outcome = await this.#commands.service.outcome(requestId, { timeoutMs: FOR_EVER });
+    const outcome = await this.#commands.service.outcome(requestId, { timeoutMs: NO_TIMEOUT });
     const result = outcome.type === "replied" ? readResult(outcome.bytes) : null;
-    if (result?.type === "leaseGranted") await this.#leases.revoke(hex(result.id), { timeoutMs: FOR_EVER });
+    if (result?.type === "leaseGranted") await this.#leases.revoke(hex(result.id), { timeoutMs: NO_TIMEOUT });
   }
 
-  #join(place: Place, prefix: Uint8Array): { queue: Queue; leave: () => void } {
+  #join(waiter: Waiter, prefix: Uint8Array): { queue: Queue; leave: () => void } {
     const name = latin1(prefix);
     const shared = this.#queues.get(name) ?? { queue: new Queue(this.#commands, prefix), users: 0 };
     this.#queues.set(name, shared);
@@ -223,7 +223,7 @@ class Locks {
     const leave = (): void => {
       if (left) return;
       left = true;
-      shared.queue.leave(place.createRevision);
+      shared.queue.leave(waiter.createRevision);
       if (--shared.users === 0) this.#queues.delete(name);
     };
     return { queue: shared.queue, leave };
@@ -233,54 +233,65 @@ class Locks {
    * Like `#turn`, but also waits through an outage in which the lease could not be renewed. The lease clock stops during an
    * outage, so the lease and the queue entry often still exist afterwards. Returns "expired" if they do not.
    */
-  async #outlast(place: Place, queue: Queue, wish: Wish, stop: AbortSignal): Promise<number | "taken" | "expired"> {
+  async #outlast(
+    waiter: Waiter,
+    queue: Queue,
+    request: LockRequest,
+    stop: AbortSignal,
+  ): Promise<number | "taken" | "expired"> {
     for (;;) {
-      const { signal: lost } = place.lease;
+      const { signal: lost } = waiter.lease;
       const either = new AbortController();
       const ends = [stop, lost].map((signal) => onAbort(signal, () => either.abort()));
       try {
-        const turn = await this.#turn(place, queue, wish, either.signal);
+        const turn = await this.#turn(waiter, queue, request, either.signal);
         either.signal.throwIfAborted();
-        const leftMs = place.lease.safeUntil - this.#commands.clock.monotonicMs();
-        if (!place.ownLease || !wish.waits || leftMs > TRUSTED_MS_MIN) return turn;
-        this.#leases.abandon(place.lease, new QuorateError("LEASE_NOT_FOUND", "the lease must be renewed first"));
+        const leftMs = waiter.lease.safeUntil - this.#commands.clock.monotonicMs();
+        if (!waiter.ownLease || !request.waits || leftMs > TRUSTED_MS_MIN) return turn;
+        this.#leases.abandon(waiter.lease, new QuorateError("LEASE_NOT_FOUND", "the lease must be renewed first"));
       } catch (error) {
         if (stop.aborted || !lost.aborted) throw error;
-        if (!place.ownLease || !wish.waits || !(lost.reason as QuorateError).detail.unrenewed) throw lost.reason;
+        if (!waiter.ownLease || !request.waits || !(lost.reason as QuorateError).detail.unrenewed) throw lost.reason;
       } finally {
         for (const end of ends) end();
       }
-      const lease = await this.#leases.resume(place.lease, stop);
+      const lease = await this.#leases.resume(waiter.lease, stop);
       if (lease === null) return "expired";
-      place.lease = lease;
+      waiter.lease = lease;
     }
   }
 
   /** Returns a revision at which the caller had the lock. */
-  async #turn(place: Place, queue: Queue, { value, waits }: Wish, signal: AbortSignal): Promise<number | "taken"> {
-    const call = { signal, timeoutMs: waits ? FOR_EVER : undefined, consistency: "linearizable" } as const;
-    const put = () => ({ type: "set", key: place.key, value, lease: fromHex(place.lease.id), ifRevision: 0 }) as const;
-    while (place.createRevision === 0) {
+  async #turn(
+    waiter: Waiter,
+    queue: Queue,
+    { value, waits }: LockRequest,
+    signal: AbortSignal,
+  ): Promise<number | "taken"> {
+    const call = { signal, timeoutMs: waits ? NO_TIMEOUT : undefined, consistency: "linearizable" } as const;
+    const put = () =>
+      ({ type: "set", key: waiter.key, value, lease: fromHex(waiter.lease.id), ifRevision: 0 }) as const;
+    while (waiter.createRevision === 0) {
       try {
-        place.createRevision = Number((await this.#commands.write(call, put, writtenOf)).createRevision);
+        waiter.createRevision = Number((await this.#commands.write(call, put, writtenOf)).createRevision);
       } catch (error) {
-        place.requestId = requestIdOf(error);
+        waiter.requestId = requestIdOf(error);
         // An earlier attempt has written the key.
-        if (error instanceof ConflictError) place.createRevision = Number(error.revision);
+        if (error instanceof ConflictError) waiter.createRevision = Number(error.revision);
         else if (!waits || !isLostAnswer(error)) throw error;
       }
     }
-    if (waits) await queue.first(place.createRevision, signal);
+    if (waits) await queue.first(waiter.createRevision, signal);
     for (;;) {
-      const { own, before } = await queue.around(place.createRevision, call);
+      const { own, before } = await queue.around(waiter.createRevision, call);
       if (before === undefined) return own.revision;
       if (!waits) return "taken";
       await waitUntilDeleted(this.#commands, before.key, BigInt(before.revision), signal);
     }
   }
 
-  #hold(place: Place, revision: number, leave: () => void): Holding {
-    const { key, lease, ownLease, createRevision } = place;
+  #hold(waiter: Waiter, revision: number, leave: () => void): Holding {
+    const { key, lease, ownLease, createRevision } = waiter;
     const lost = new AbortController();
     const over = new AbortController();
     const lose = (reason: unknown): void => {
@@ -304,28 +315,28 @@ class Locks {
     const release = async (): Promise<void> => {
       over.abort();
       forget();
-      const released = this.#release(place).finally(leave);
+      const released = this.#release(waiter).finally(leave);
       if (ownLease) lost.abort(lease.signal.reason);
       await released;
     };
-    return [place, BigInt(createRevision), release, lost.signal];
+    return [waiter, BigInt(createRevision), release, lost.signal];
   }
 
   /** @throws QuorateError if the key could not be deleted; the client then keeps retrying */
-  async #release(place: Place): Promise<void> {
-    if (!place.ownLease && place.lease.signal.aborted) return this.#leaveLater(place);
+  async #release(waiter: Waiter): Promise<void> {
+    if (!waiter.ownLease && waiter.lease.signal.aborted) return this.#leaveLater(waiter);
     try {
-      await this.#leave(place, undefined);
+      await this.#leave(waiter, undefined);
     } catch (error) {
-      this.#leaveLater(place);
+      this.#leaveLater(waiter);
       throw error;
     }
   }
 
   /** Retries without a timeout. Otherwise the key could stay as long as the program renews the lease, and all other clients would wait. */
-  #leaveLater(place: Place): void {
+  #leaveLater(waiter: Waiter): void {
     const leave = (): Promise<void> =>
-      this.#leave(place, FOR_EVER).catch(async (error: unknown) => {
+      this.#leave(waiter, NO_TIMEOUT).catch(async (error: unknown) => {
         if (!isLostAnswer(error) && !(error instanceof QuorateError && error.code === "BUSY")) throw error;
         await pause(this.#commands.clock, LEAVE_AGAIN_MS, this.#closing.signal);
         if (!this.#closing.signal.aborted) await leave();
@@ -333,7 +344,7 @@ class Locks {
     void this.#track(leave());
   }
 
-  async #leave({ key, lease, ownLease, requestId }: Place, timeoutMs: number | undefined): Promise<void> {
+  async #leave({ key, lease, ownLease, requestId }: Waiter, timeoutMs: number | undefined): Promise<void> {
     if (ownLease) return await this.#leases.release(lease, { timeoutMs });
     if (requestId) await this.#commands.service.outcome(requestId, { timeoutMs });
     await this.#commands.write({ timeoutMs }, () => ({ type: "delete", key, ifRevision: null }) as const, deletedOf);

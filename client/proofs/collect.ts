@@ -69,7 +69,7 @@ export async function collectNote(
 }
 
 /** The state of one member in the collection. */
-interface Heard {
+interface MemberState {
   readonly member: Member;
   readonly position: number;
   /** The member's last valid signature. It stays valid whatever the member sends later. */
@@ -95,7 +95,7 @@ class Collection implements PollEvents {
   readonly #options: CollectOptions & { readonly timeoutMs: number };
   readonly #caller: Caller;
   #view: View;
-  #heard: readonly Heard[] = [];
+  #heard: readonly MemberState[] = [];
   /** Values that match the quorum's text, cached so that they are hashed only once. */
   #values: readonly Uint8Array[] | null = null;
   /** Kept, because a faulty signer may sign another note while the collection waits for further members. */
@@ -161,7 +161,7 @@ class Collection implements PollEvents {
     }
   }
 
-  #ask(heard: Heard): void {
+  #ask(heard: MemberState): void {
     heard.retry?.cancel();
     heard.retry = null;
     heard.waiting = this.#around.replicas.connections[heard.position]?.ready === true;
@@ -193,7 +193,7 @@ class Collection implements PollEvents {
     this.#judge();
   }
 
-  #read(heard: Heard, { status, result, resultDigest }: Reply): Heard["said"] {
+  #read(heard: MemberState, { status, result, resultDigest }: Reply): MemberState["said"] {
     const { crypto } = this.#around;
     if (status !== "OK" && status !== "REFUSED") return "NOT_READY";
     if (crypto.sha256(result) !== resultDigest) return "INVALID";
@@ -237,8 +237,8 @@ class Collection implements PollEvents {
   }
 
   /** The members that have signed the most common text. */
-  #signers(): Heard[] {
-    let most: Heard[] = [];
+  #signers(): MemberState[] {
+    let most: MemberState[] = [];
     for (const { signed } of this.#heard) {
       const alike = signed ? this.#heard.filter((heard) => heard.signed?.text === signed.text) : [];
       if (alike.length > most.length) most = alike;
@@ -247,7 +247,7 @@ class Collection implements PollEvents {
   }
 
   /** A replier that stays silent is replaced by the next round. */
-  #askForValues(signers: readonly Heard[]): void {
+  #askForValues(signers: readonly MemberState[]): void {
     const { connections } = this.#around.replicas;
     if (this.#heard[this.#replier]?.waiting) return;
     const next = signers.find(({ askedForValues, position }) => !askedForValues && connections[position]?.ready);
@@ -340,7 +340,7 @@ class Collection implements PollEvents {
   }
 }
 
-function textOfAnswer(said: Heard["said"]): string {
+function textOfAnswer(said: MemberState["said"]): string {
   if (said === null) return "did not answer";
   if (said === "SIGNED") return "signed another note";
   return said === "INVALID" ? "sent an invalid answer" : `answered ${said}`;

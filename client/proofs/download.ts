@@ -10,14 +10,14 @@ export const ANSWER_BYTES_MAX = 8 * 1024 * 1024;
 export const NOT_MIRRORED_STATUS = 422;
 const SHOWN_BYTES_MAX = 200;
 
-export interface Patience {
+export interface DownloadLimits {
   readonly clock: Clock;
   readonly timeoutMs: number;
   readonly signal: AbortSignal | undefined;
 }
 
 /** @throws QuorateError MIRROR_UNAVAILABLE, NOT_MIRRORED, ABORTED */
-export async function download(url: string, { clock, timeoutMs, signal }: Patience): Promise<Uint8Array> {
+export async function download(url: string, { clock, timeoutMs, signal }: DownloadLimits): Promise<Uint8Array> {
   const stop = new AbortController();
   const timer = clock.after(timeoutMs, () => stop.abort());
   const forget = onAbort(signal, () => stop.abort());

@@ -13,7 +13,7 @@ import { pause } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
 import type { Key } from "../base/kv-types.ts";
 import { StoredEntry } from "../commands/entries.ts";
-import { download, type Patience } from "./download.ts";
+import { type DownloadLimits, download } from "./download.ts";
 import { type Accepted, MirrorAnswers, viewOf } from "./mirror-answers.ts";
 import { baseUrl, invalid, type MirrorRequest, refuseOthers, requestOf } from "./mirror-requests.ts";
 import type {
@@ -127,12 +127,12 @@ export class Mirror<T = string> {
 
   async #askAll(request: MirrorRequest, minRevision: number, signal: AbortSignal | undefined) {
     const clock = this.#clock;
-    const patience = { clock, timeoutMs: this.#timeoutMs, signal };
+    const limits = { clock, timeoutMs: this.#timeoutMs, signal };
     const faults = new Map<string, QuorateError>();
     let waitsUntil: number | undefined;
     for (let urls = this.#urls; ; await pause(clock, AGAIN_MS, signal)) {
       for await (const url of this.#slowNamesLast(urls)) {
-        const accepted = await this.#ask(url, { request, minRevision, patience, faults });
+        const accepted = await this.#ask(url, { request, minRevision, limits, faults });
         if (accepted === null) continue;
         this.#urls = [url, ...this.#urls.filter((other) => other !== url)];
         faults.delete(url);
@@ -160,15 +160,15 @@ export class Mirror<T = string> {
    */
   async #ask(
     url: string,
-    read: { request: MirrorRequest; minRevision: number; patience: Patience; faults: Map<string, QuorateError> },
+    read: { request: MirrorRequest; minRevision: number; limits: DownloadLimits; faults: Map<string, QuorateError> },
   ): Promise<Accepted | null> {
-    const { request, minRevision, patience, faults } = read;
+    const { request, minRevision, limits, faults } = read;
     for (;;) {
       const stale = faults.get(url)?.detail.revision;
       const min = stale === undefined ? "" : `&min=${Math.max(Number(stale) + 1, minRevision, this.#answers.revision)}`;
       try {
-        const answer = await download(url + request.target + min, patience);
-        return await this.#accept(answer, { url, range: request.range, minRevision, patience });
+        const answer = await download(url + request.target + min, limits);
+        return await this.#accept(answer, { url, range: request.range, minRevision, limits });
       } catch (error) {
         if (!(error instanceof QuorateError) || error.code === "ABORTED") throw error;
         faults.set(url, error);
@@ -179,13 +179,13 @@ export class Mirror<T = string> {
 
   async #accept(
     answer: Uint8Array,
-    asked: { url: string; range: MirrorRequest["range"]; minRevision: number; patience: Patience },
+    asked: { url: string; range: MirrorRequest["range"]; minRevision: number; limits: DownloadLimits },
   ): Promise<Accepted> {
     try {
       return this.#answers.accept(answer, asked);
     } catch (error) {
       if (!(error instanceof QuorateError) || error.detail.reason !== "UNKNOWN_VIEW") throw error;
-      this.#answers.learn(await download(`${asked.url}views?min=${viewOf(answer)}`, asked.patience));
+      this.#answers.learn(await download(`${asked.url}views?min=${viewOf(answer)}`, asked.limits));
       return this.#answers.accept(answer, asked);
     }
   }

@@ -49,7 +49,7 @@ const SLOW_TIMES = 3;
 const SLOW_SAMPLES_MAX = 8;
 
 /** The client's statistics for one leader. */
-class Conduct {
+class LeaderStats {
   faults = 0;
   lastSampleMs = 0;
   /** The answers that no sample has judged yet: their number, the sum of their latencies, and how many of them were late. */
@@ -95,7 +95,7 @@ export class LeaderRoute {
   #sampledAt = Number.NEGATIVE_INFINITY;
   /** The member that collects replies, or did so last. */
   #member: ReplicaId = -1;
-  #conduct = new Conduct();
+  #stats = new LeaderStats();
 
   constructor(replicas: Replicas, latency: Latency) {
     this.#replicas = replicas;
@@ -114,7 +114,7 @@ export class LeaderRoute {
     this.#position = position;
     // A leader that only stopped collecting for a moment keeps its record.
     const member = this.#replicas.connections[position]?.member.id ?? this.#member;
-    if (member !== this.#member) this.#conduct = new Conduct();
+    if (member !== this.#member) this.#stats = new LeaderStats();
     this.#member = member;
     return true;
   }
@@ -143,11 +143,11 @@ export class LeaderRoute {
     const position = this.#position;
     const leader = this.#replicas.connections[position];
     if (!leader || now < (this.#distrust.get(leader.member.id)?.untilMs ?? 0)) return SAMPLE;
-    const { acceptedMs, slowSamples, late } = this.#conduct;
+    const { acceptedMs, slowSamples, late } = this.#stats;
     if (late === 0 && this.isBulk(bytes)) return { type: "leader", position };
     if (leader.collectorHint?.direct && bytes <= DIRECT_BYTES_MAX) return SAMPLE;
     const pauseMs = SAMPLE_MS + SAMPLE_MS_PER_KIB * Math.floor(bytes / 1_024) + SAMPLE_LATENCIES * acceptedMs;
-    const doubts = slowSamples > 0 || late > 0 || this.#conduct.delayMs(this.#sampleMs) >= DELAY_MS_MAX;
+    const doubts = slowSamples > 0 || late > 0 || this.#stats.delayMs(this.#sampleMs) >= DELAY_MS_MAX;
     if (!doubts && this.#sinceSample < SAMPLED && now - this.#sampledAt < pauseMs) {
       this.#sinceSample++;
       return { type: "leader", position };
@@ -159,45 +159,45 @@ export class LeaderRoute {
 
   /** The latency of a sample. A slow past sample, for example during a leader change, must not excuse the leader for long. */
   get #sampleMs(): number {
-    return Math.min(this.#latency.usualMs, 2 * this.#conduct.lastSampleMs);
+    return Math.min(this.#latency.usualMs, 2 * this.#stats.lastSampleMs);
   }
 
   /** A delay is left for the next sample to judge. */
   answered(latencyMs: number, bytes: number): void {
-    const conduct = this.#conduct;
-    conduct.faults = Math.max(0, conduct.faults - FAULTS_PER_ANSWER);
+    const stats = this.#stats;
+    stats.faults = Math.max(0, stats.faults - FAULTS_PER_ANSWER);
     if (this.isBulk(bytes)) return;
-    conduct.answers++;
-    conduct.answersMs += latencyMs;
-    const delayMs = conduct.delayMs(this.#sampleMs);
-    if (delayMs <= 0 && conduct.late === 0) conduct.judge(delayMs);
+    stats.answers++;
+    stats.answersMs += latencyMs;
+    const delayMs = stats.delayMs(this.#sampleMs);
+    if (delayMs <= 0 && stats.late === 0) stats.judge(delayMs);
   }
 
   /** The recent answers are compared with this sample too, so a rising load does not make the leader seem slower than the others. */
   sampled(latencyMs: number, bytes: number, now: number): void {
-    const conduct = this.#conduct;
-    conduct.lastSampleMs = latencyMs;
+    const stats = this.#stats;
+    stats.lastSampleMs = latencyMs;
     this.#countIfSlow(latencyMs, bytes, now);
-    const delayMs = conduct.delayMs(Math.max(this.#sampleMs, latencyMs));
-    if (delayMs <= 0) conduct.faults = Math.max(0, conduct.faults - conduct.late);
-    if (conduct.judge(delayMs)) this.#distrusted(this.#member, now);
+    const delayMs = stats.delayMs(Math.max(this.#sampleMs, latencyMs));
+    if (delayMs <= 0) stats.faults = Math.max(0, stats.faults - stats.late);
+    if (stats.judge(delayMs)) this.#distrusted(this.#member, now);
   }
 
   /** After a slow sample all requests are samples, until one of them is not slow, or until the replicas have seen enough of them. */
   #countIfSlow(latencyMs: number, bytes: number, now: number): void {
-    const conduct = this.#conduct;
-    if (latencyMs <= Math.max(SLOW_MS + bytes / 1_024, SLOW_TIMES * conduct.acceptedMs)) {
-      conduct.slowSamples = 0;
-      conduct.acceptedMs = Math.min(conduct.acceptedMs, this.#latency.usualMs);
+    const stats = this.#stats;
+    if (latencyMs <= Math.max(SLOW_MS + bytes / 1_024, SLOW_TIMES * stats.acceptedMs)) {
+      stats.slowSamples = 0;
+      stats.acceptedMs = Math.min(stats.acceptedMs, this.#latency.usualMs);
       return;
     }
     // Samples that were in flight together count once, because they may have been in one proposal.
-    if (conduct.slowSamples > 0 && now - latencyMs < conduct.slowSampleAt) return;
-    conduct.slowSampleAt = now;
-    if (++conduct.slowSamples < SLOW_SAMPLES_MAX) return;
-    conduct.slowSamples = 0;
+    if (stats.slowSamples > 0 && now - latencyMs < stats.slowSampleAt) return;
+    stats.slowSampleAt = now;
+    if (++stats.slowSamples < SLOW_SAMPLES_MAX) return;
+    stats.slowSamples = 0;
     // The average lags behind the new latency, but it keeps one very slow sample from being accepted.
-    conduct.acceptedMs = Math.min(latencyMs, 2 * this.#latency.usualMs);
+    stats.acceptedMs = Math.min(latencyMs, 2 * this.#latency.usualMs);
   }
 
   /**
@@ -205,18 +205,18 @@ export class LeaderRoute {
    * answer, so a leader that is often late counts as slow. A `late` answer is forgiven if the next sample shows that the cluster is slow.
    */
   failed(position: number, { lostMs, late }: { lostMs: number; late: boolean }, now: number): void {
-    const conduct = this.#conduct;
+    const stats = this.#stats;
     const member = this.#replicas.connections[position]?.member.id;
-    if (late) conduct.late++;
-    conduct.answers++;
-    conduct.answersMs += lostMs;
-    if (member === undefined || ++conduct.faults < FAULTS_MAX) return;
-    conduct.faults = 0;
+    if (late) stats.late++;
+    stats.answers++;
+    stats.answersMs += lostMs;
+    if (member === undefined || ++stats.faults < FAULTS_MAX) return;
+    stats.faults = 0;
     this.#distrusted(member, now);
   }
 
   #distrusted(member: ReplicaId, now: number): void {
-    this.#conduct.forgetDelays();
+    this.#stats.forgetDelays();
     const last = this.#distrust.get(member);
     if (last && now < last.untilMs) return;
     // The backoff resets once ten times the last pause's length has passed.

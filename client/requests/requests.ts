@@ -23,8 +23,8 @@ import { encodeResolve, type ResolveTarget, SESSION_END } from "../../protocol/o
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { decodeResolution, encodeResolution, type Resolution } from "../../protocol/store/commands.ts";
 import type { Clock, Scheduled } from "../base/ports.ts";
-import { PATIENCE_STEP_MS } from "../connections/patience.ts";
 import type { Replicas } from "../connections/replicas.ts";
+import { SLOW_LINK_STEP_MS } from "../connections/slow-link-budget.ts";
 import { type Call, type Calls, type InFlight, isUnordered, type Lane } from "./call.ts";
 import { type Congestion, IN_FLIGHT_BYTES_MAX } from "./congestion.ts";
 import { asExecuted, cutOff, interrupted, lostSession, timedOut } from "./failures.ts";
@@ -378,7 +378,7 @@ export class Requests {
   }
 
   /** A former leader may never order requests that only it received, so they are sent to all replicas. */
-  leaderTold(): void {
+  onLeaderHint(): void {
     if (!this.#router.leader.refresh()) return;
     const now = this.#clock.monotonicMs();
     const { position } = this.#router.leader;
@@ -393,12 +393,12 @@ export class Requests {
     if (!this.queues.write.empty) this.#scheduleFlush();
   }
 
-  stateTold(position: number, { sequence, body }: RequestState): void {
+  onRequestState(position: number, { sequence, body }: RequestState): void {
     const entry = this.#table.ordered.get(sequence);
     if (!entry || entry.abandoned) return;
     const now = this.#clock.monotonicMs();
     const hoped = this.#slowLinks.mayBeProposed(entry, now);
-    this.#sender.stateTold(entry, position, body);
+    this.#sender.onRequestState(entry, position, body);
     if (hoped && !this.#slowLinks.mayBeProposed(entry, now)) this.#repeat(entry, now);
   }
 
@@ -416,7 +416,7 @@ export class Requests {
 
   disconnected(position: number): void {
     this.unexecuted.giveUp(this.#memberAt(position));
-    this.leaderTold();
+    this.onLeaderHint();
     this.#scheduleFlush();
   }
 
@@ -528,7 +528,7 @@ export class Requests {
     if (!moves && !links.mayBeProposed(entry, now)) return false;
     if (!moves) this.#sender.probe(entry);
     if (moves || links.isExpected(entry)) this.timeouts.progressed(entry, now);
-    entry.resendAt = now + PATIENCE_STEP_MS;
+    entry.resendAt = now + SLOW_LINK_STEP_MS;
     return true;
   }
 

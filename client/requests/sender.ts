@@ -235,7 +235,7 @@ export class Sender {
   }
 
   /** Unsolicited states are ignored, so a gateway cannot cause more uploads than the client's own retries. */
-  stateTold(entry: InFlight, position: number, body: BodyState): void {
+  onRequestState(entry: InFlight, position: number, body: BodyState): void {
     const delivery = this.#deliveryOf(entry, position);
     if (!delivery?.asked) return;
     const probed = delivery.asked === "probe";

@@ -30,8 +30,8 @@ import { Sender } from "../requests/sender.ts";
 import { type SessionNumbers, SessionOpening } from "../requests/session-opening.ts";
 import type { Wanted } from "../watch/stream.ts";
 import { type Subscription, Watches } from "../watch/watches.ts";
+import { reportedLeader } from "./reported-leader.ts";
 import { RevisionFloor } from "./revision-floor.ts";
-import { toldLeader } from "./told-leader.ts";
 
 const QUEUE_BYTES_MAX = 256 * 1024 * 1024;
 
@@ -104,9 +104,9 @@ export class Session {
           replies.receive(position, reply);
         },
         onCollected: (position, reply) => replies.receiveCollected(position, reply),
-        onRequestState: (position, state) => this.#requests.stateTold(position, state),
+        onRequestState: (position, state) => this.#requests.onRequestState(position, state),
         onNegotiated: () => this.#requests.negotiated(),
-        onLeaderTold: () => this.#requests.leaderTold(),
+        onLeaderHint: () => this.#requests.onLeaderHint(),
         onLinks: (links) => this.#views.take(links),
         onAddresses: (list) => {
           if (list && this.#views.takeAddresses(list)) this.#replicas.followAddresses();
@@ -160,7 +160,7 @@ export class Session {
 
   /** The leader that the replicas report. Unverified, and meaningless where leaders take turns. */
   get leader(): ReplicaId | null {
-    return toldLeader(this.#replicas);
+    return reportedLeader(this.#replicas);
   }
 
   get polls(): Polls {

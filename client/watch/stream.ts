@@ -23,8 +23,8 @@ import {
   type StoreResultOf,
 } from "../../protocol/store/store-commands.ts";
 import type { Clock, Scheduled } from "../base/ports.ts";
-import { PATIENCE_STEP_MS } from "../connections/patience.ts";
 import type { Replicas } from "../connections/replicas.ts";
+import { SLOW_LINK_STEP_MS } from "../connections/slow-link-budget.ts";
 import type { LoneRequest } from "../requests/sender.ts";
 import { endOfWatch } from "./ending.ts";
 import { Proof, type Proven } from "./proof.ts";
@@ -388,7 +388,7 @@ export class Stream {
   /** Asking again would make a replica repeat what it is still delivering. */
   #allowForSlowLinks(now: number): void {
     const { replicas } = this.#options;
-    const later = now + PATIENCE_STEP_MS;
+    const later = now + SLOW_LINK_STEP_MS;
     if (this.#due > 0 && now >= this.#lateAt && replicas.waitsFor(this.#sender, now)) this.#lateAt = later;
     for (const [position, asked] of this.#asked.entries()) {
       if (asked.request && now >= asked.againAt && replicas.waitsFor(position, now)) asked.againAt = later;

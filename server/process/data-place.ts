@@ -22,12 +22,12 @@ export function refuseUnusable(dataDir: string, access: Access = accessSync): vo
   if (!statSync(dataDir).isDirectory()) {
     throw new QuorateError("CONFIG_INVALID", `dataDir: ${dataDir} is not a directory`, { dataDir });
   }
-  refuseClosed(dataDir, dataDir, access);
+  requireAccess(dataDir, dataDir, access);
   for (const store of ["journal", "state"]) {
     const place = join(dataDir, store);
     if (!existsSync(place)) continue;
-    refuseClosed(dataDir, place, access);
-    for (const name of readdirSync(place)) refuseClosed(dataDir, join(place, name), access);
+    requireAccess(dataDir, place, access);
+    for (const name of readdirSync(place)) requireAccess(dataDir, join(place, name), access);
   }
 }
 
@@ -38,7 +38,7 @@ function refuseLinkToNothing(dataDir: string): void {
 }
 
 /** The typical cause is an earlier run as root. */
-function refuseClosed(dataDir: string, path: string, access: Access): void {
+function requireAccess(dataDir: string, path: string, access: Access): void {
   try {
     access(path, constants.R_OK | constants.W_OK);
   } catch (cause) {

@@ -28,7 +28,7 @@ import {
   sealedWithCrc,
   unseal,
 } from "./records.ts";
-import { StoredState, standing } from "./state.ts";
+import { appliedPosition, StoredState } from "./state.ts";
 
 /** `retain` deletes whole chunks, in writes of about this many changes. */
 const DROP_CHANGES = 4_096;
@@ -68,7 +68,7 @@ export class StoredStaging implements StagedState {
    * @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED
    */
   static async open(store: ByteStore, crypto: Crypto): Promise<StoredStaging | null> {
-    if (readInstallNote(store, crypto, "staging") || (await standing(store, crypto, "staging"))) return null;
+    if (readInstallNote(store, crypto, "staging") || (await appliedPosition(store, crypto, "staging"))) return null;
     return new StoredStaging(store, crypto, await chunksIn(store, crypto));
   }
 

@@ -101,7 +101,7 @@ async function readGroups(
  * The last instance of the state, or null without a group record. @throws QuorateError STORAGE_DAMAGED, STORAGE_FORMAT,
  * STORAGE_FAILED
  */
-export async function standing(store: ByteStore, crypto: Crypto, name: StoreName): Promise<Position | null> {
+export async function appliedPosition(store: ByteStore, crypto: Crypto, name: StoreName): Promise<Position | null> {
   return (await readGroups(store, crypto, name))?.applied ?? null;
 }
 

@@ -13,7 +13,7 @@ import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protoc
 import type { ExecutionContext, Resource } from "../contract.ts";
 import type { Store, StoreHistory } from "./contract.ts";
 import { requireDistinctKeys } from "./distinct-keys.ts";
-import { isRead, type Operation, Operations, requireSound } from "./operations.ts";
+import { isRead, type Operation, Operations, requireValid } from "./operations.ts";
 import { Overlay } from "./overlay.ts";
 import { Reads, type StampedRead } from "./reads.ts";
 import { answered, REPLY_FULL, Refusal, refusable, requireKey } from "./refusal.ts";
@@ -26,7 +26,7 @@ import type { WriteOptions } from "./writes.ts";
 export type KeyCommand = StoreCommandOf<"getAt" | "rangeAt" | "count" | "versions" | "set" | "deleteRange" | "txn">;
 
 /** A command that has passed all checks that do not depend on the state. */
-type Sound = Exclude<KeyCommand, { type: "txn" }> | Transaction;
+type ValidCommand = Exclude<KeyCommand, { type: "txn" }> | Transaction;
 
 /**
  * A transaction without reads and with at most this many operations has a small result, and is executed even if `replyFull` is
@@ -62,11 +62,11 @@ export class KeyCommands {
   execute(command: KeyCommand, context: ExecutionContext, work: Work): StoreResult {
     return answered(() => {
       const level = this.#level();
-      const sound = soundOf(command, level);
-      if (context.replyFull && !hasSmallResult(sound)) return REPLY_FULL;
+      const valid = validate(command, level);
+      if (context.replyFull && !hasSmallResult(valid)) return REPLY_FULL;
       const view = new Overlay(this.#store, this.#history);
       const leaseRefusal: WriteOptions["leaseRefusal"] = (lease) => this.#leases.refusal(lease, context);
-      const result = this.#execute(sound, view, { work, level, leaseRefusal });
+      const result = this.#execute(valid, view, { work, level, leaseRefusal });
       if (result.type === "txn" && level >= SINCE.largeValues && !fits(result, context)) return REPLY_FULL;
       view.commit();
       return result;
@@ -77,17 +77,17 @@ export class KeyCommands {
   query(command: KeyCommand, work: Work): StoreResult | null {
     const result = answered(() => {
       const level = this.#level();
-      const sound = soundOf(command, level);
-      if (mayWrite(sound)) return null;
+      const valid = validate(command, level);
+      if (mayWrite(valid)) return null;
       const view = new Overlay(this.#store, this.#history);
-      return this.#execute(sound, view, { work, level, leaseRefusal: () => null });
+      return this.#execute(valid, view, { work, level, leaseRefusal: () => null });
     });
     return unlessEarly(result);
   }
 
   stamped(command: StampedRead, work: Work): StoreResult {
     return answered(() => {
-      soundOf(command, this.#level());
+      validate(command, this.#level());
       return new Reads(new Overlay(this.#store, this.#history), work).stamped(command, this.#history);
     });
   }
@@ -106,10 +106,10 @@ export class KeyCommands {
     return !(transaction instanceof Refusal) && operationsOf(transaction).some(adds);
   }
 
-  #execute(sound: Sound, view: Overlay, options: WriteOptions): StoreResult {
-    if (sound.type === "transaction") return executeTransaction(sound, view, options);
-    if (sound.type === "versions") return new Reads(view, options.work).versions(sound, this.#history);
-    return new Operations(view, options).execute(sound);
+  #execute(valid: ValidCommand, view: Overlay, options: WriteOptions): StoreResult {
+    if (valid.type === "transaction") return executeTransaction(valid, view, options);
+    if (valid.type === "versions") return new Reads(view, options.work).versions(valid, this.#history);
+    return new Operations(view, options).execute(valid);
   }
 }
 
@@ -119,7 +119,7 @@ export function unlessEarly(result: StoreResult | null): StoreResult | null {
 }
 
 /** @throws Refusal */
-function soundOf(command: KeyCommand, level: number): Sound {
+function validate(command: KeyCommand, level: number): ValidCommand {
   if (command.type === "txn") {
     const transaction = decodeTransaction(command, level);
     if (level >= SINCE.etcdTransactions) requireSingleWrites(transaction);
@@ -127,13 +127,13 @@ function soundOf(command: KeyCommand, level: number): Sound {
     return transaction;
   }
   if (command.type === "versions") requireKey(command.key);
-  else requireSound(command, level);
+  else requireValid(command, level);
   return command;
 }
 
-function mayWrite(sound: Sound): boolean {
-  if (sound.type === "versions") return false;
-  return sound.type === "transaction" ? !operationsOf(sound).every(isRead) : !isRead(sound);
+function mayWrite(valid: ValidCommand): boolean {
+  if (valid.type === "versions") return false;
+  return valid.type === "transaction" ? !operationsOf(valid).every(isRead) : !isRead(valid);
 }
 
 /** The smaller results of earlier levels always fit, because `replyFull` leaves room for them. */
@@ -145,9 +145,9 @@ function fits(
   return bytes <= replyBytesLeft;
 }
 
-function hasSmallResult(sound: Sound): boolean {
-  if (sound.type === "versions") return false;
-  if (sound.type !== "transaction") return !isRead(sound);
-  const operations = operationsOf(sound);
+function hasSmallResult(valid: ValidCommand): boolean {
+  if (valid.type === "versions") return false;
+  if (valid.type !== "transaction") return !isRead(valid);
+  const operations = operationsOf(valid);
   return operations.length <= SMALL_OPERATIONS_MAX && !operations.some(isRead);
 }

@@ -10,7 +10,7 @@ import { type WriteOptions, Writes } from "./writes.ts";
 export type Operation = Exclude<OperationCommand, { type: "txn" }>;
 
 /** Runs the stateless checks. @throws Refusal */
-export function requireSound(operation: Operation, level: number): void {
+export function requireValid(operation: Operation, level: number): void {
   if ("key" in operation) requireKey(operation.key);
   if ("value" in operation && operation.value) requireValue(operation.value, level);
   if ("lease" in operation && operation.lease) requireLease(operation.lease);

@@ -14,7 +14,7 @@ import {
   type StoreCommandOf,
 } from "../../../protocol/store/store-commands.ts";
 import { requireComparison } from "./comparison.ts";
-import { type Operation, requireSound } from "./operations.ts";
+import { type Operation, requireValid } from "./operations.ts";
 import { refuse } from "./refusal.ts";
 
 export interface Transaction {
@@ -69,6 +69,6 @@ function operationOf(command: Exclude<StoreCommand, { type: "txn" }>, level: num
   if ("ifRevision" in command && command.ifRevision !== null) {
     refuse("INVALID_ARGUMENT", "an operation of a transaction has no condition; use a comparison");
   }
-  requireSound(command, level);
+  requireValid(command, level);
   return command;
 }

@@ -4,7 +4,7 @@ import type { Replicas } from "../connections/replicas.ts";
 import { credibleMaximum } from "../requests/quorum.ts";
 
 /** The leader of the highest regency that W members name. Null while fewer than a quorum have named theirs. */
-export function toldLeader({ view, connections }: Pick<Replicas, "view" | "connections">): ReplicaId | null {
+export function reportedLeader({ view, connections }: Pick<Replicas, "view" | "connections">): ReplicaId | null {
   const regencies = connections.flatMap(({ ready, collectorHint: hint }) =>
     ready && hint?.view === view.id ? [hint.regency] : [],
   );

@@ -11,9 +11,9 @@ const OWN_MS = 3_200;
 const DECAY_MS = 20 * OWN_MS;
 const SHARED_TIMES = 4;
 /** An extended timer checks again after this time. */
-export const PATIENCE_STEP_MS = 100;
+export const SLOW_LINK_STEP_MS = 100;
 
-export class Patience {
+export class SlowLinkBudget {
   /** The time spent waiting for each replica, by position, with exponential decay. */
   readonly #waitedMs: number[];
   readonly #paidUntil: number[];
@@ -36,7 +36,7 @@ export class Patience {
     const sharedMs = [...waitedMs].sort((a, b) => b - a)[this.#witnesses - 1] ?? 0;
     const ownMs = waitedMs[position] ?? 0;
     if (ownMs > OWN_MS + SHARED_TIMES * sharedMs) return false;
-    const until = now + PATIENCE_STEP_MS;
+    const until = now + SLOW_LINK_STEP_MS;
     waitedMs[position] = ownMs + until - Math.max(now, this.#paidUntil[position] ?? 0);
     this.#paidUntil[position] = until;
     return true;
