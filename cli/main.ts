@@ -1,4 +1,4 @@
-/** The entry point of `kv`. If the reader of stdout closes the pipe, it ends without an error. */
+/** The entry point of `kv`. If the reader of stdout closes the pipe, it exits without an error. */
 
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { isolateLookups } from "../files/dial-options.ts";
@@ -23,7 +23,7 @@ const { stdin, stdout, stderr, env } = process;
 void run(exactArguments(process.argv.slice(2)), { stdin, sharesStdin: isPartlyRead, stdout, stderr, env }).then(
   (exitCode) => {
     stdout.write("", () => process.exit(exitCode));
-    // A reader that reads nothing must not keep a process that was asked to end.
+    // A stalled reader must not keep an interrupted process alive.
     if (wasInterrupted()) setTimeout(() => process.exit(exitCode), 1_000);
   },
 );

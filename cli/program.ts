@@ -61,7 +61,7 @@ const EXIT_CODES = `Exit codes:
 
 Global options can appear before or after the command.`;
 
-/** They print JSON, or only their own keys, commands and addresses to copy. */
+/** These commands print JSON, or keys, commands and addresses that users copy. */
 const VERBATIM_COMMANDS = ["export", "dump", "init", "ui", "id", "client-key", "admin-key", "completion"];
 
 /** The commands under their headings in `kv --help`, everyday commands first. */
@@ -111,7 +111,7 @@ function commandGroups(io: Io, end: (code: number) => void): Record<string, Comm
   };
 }
 
-/** A command that has printed its output calls `end` to set another exit code than 0. */
+/** A command that has printed its output calls `end` to set a nonzero exit code. */
 export function buildProgram(streams: Io, end: (code: number) => void): Command {
   let verbatim = false;
   let stdout = streams.stdout;
@@ -157,7 +157,7 @@ export function buildProgram(streams: Io, end: (code: number) => void): Command 
   return program.addHelpText("after", helpTail({ notes: EXIT_CODES, examples }));
 }
 
-/** Returns the exit code. `argv` comes without interpreter and script. */
+/** Returns the exit code. `argv` excludes the interpreter and script. */
 export async function run(argv: readonly string[], io: Io): Promise<number> {
   let exitCode: number = EXIT.OK;
   const program = buildProgram(io, (code) => {
@@ -176,7 +176,7 @@ export async function run(argv: readonly string[], io: Io): Promise<number> {
   }
 }
 
-/** A command for administrators needs `--propose` if several of them must sign. */
+/** Adds `--propose` to suggested commands if several administrators must sign. */
 async function fitted(line: string, globals: Pick<Globals, "cluster">): Promise<string> {
   const proposing = withProposals(line);
   if (proposing === line) return line;
@@ -187,7 +187,7 @@ async function fitted(line: string, globals: Pick<Globals, "cluster">): Promise<
   }
 }
 
-/** With its subcommand, for example `client grant`. An unknown word ends it, so that no argument passes for a verb. */
+/** The command with its subcommand, such as `client grant`. Stops at the first unknown word, which may be an argument. */
 function verbIn(program: Command, argv: readonly string[]): string | null {
   const takesValue = (word = ""): boolean =>
     program.options.some(({ long, short, required }) => required && (word === long || word === short));

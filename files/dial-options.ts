@@ -1,4 +1,4 @@
-/** What every dial of a member passes to node:net, so that all dials of a process share one bound on lookups. */
+/** The node:net options for every connection to a member, so that a process has one shared limit on DNS lookups. */
 import dns, { type LookupAddress, type LookupOptions } from "node:dns";
 import { isIP, type LookupFunction } from "node:net";
 import { DIAL_EACH_ADDRESS } from "../protocol/gateway/dialling.ts";
@@ -33,7 +33,7 @@ export async function hasSlowName(url: string): Promise<boolean> {
 }
 
 /**
- * Moves all lookups of this process to the child, because even `process.exit` waits for one that runs here. It replaces
+ * Moves all lookups of this process to the child, because even `process.exit` waits for an in-process lookup. It replaces
  * `dns.lookup`, since `fetch` has no option for it, so only a program may call it, never a library.
  */
 export function isolateLookups(): void {

@@ -11,10 +11,10 @@ import { getHeapStatistics, setFlagsFromString } from "node:v8";
 const MIB = 1024 * 1024;
 /** How much a small heap and its buffers may grow before a full collection. */
 const GROWTH_BYTES_MAX = 160 * MIB;
-/** But at most this share of the heap's limit. */
+/** The growth is also limited to this fraction of the heap limit. */
 const GROWTH_SHARE = 1 / 4;
 
-/** Once, at the start of the program. */
+/** Call once, at program start. */
 export function collectLessOften(): void {
   adapt();
   // V8 reads the setting after each full collection. The heap grows in between, so minor collections adapt it, too.

@@ -1,6 +1,6 @@
 /**
  * Collects garbage early while the replica fetches or loads a state, or is far behind. V8 alone would let received
- * messages and the data of verification pile up to the heap's limit. Clients hardly notice: the others answer them.
+ * messages and the data of verification pile up to the heap's limit. Clients hardly notice: the other replicas serve them.
  *
  * Large reads need it too. Their buffers live outside the heap and hardly fill its young generation, so V8 would free
  * them only in full collections, several times a second.
@@ -32,7 +32,7 @@ export class GcTrigger {
     if (this.#bytes >= BYTES) this.collect();
   }
 
-  /** A read had a result of this size. */
+  /** Records a read result of this size. */
   read(bytes: number): void {
     if (bytes < LARGE_BYTES_MIN) return;
     this.#readBytes += bytes;

@@ -16,7 +16,7 @@ const MEMORY_FILE_SYSTEMS: ReadonlySet<number> = new Set([0x01021994, 0x858458f6
 /** @throws QuorateError KEY_FILE_PERMISSIONS with the command that corrects the mode; a system error from `stat` */
 export function refuseReadable(file: string): void {
   const stat = statSync(file);
-  // Before `getuid`, which needs a further permission in Deno. Reading a folder fails by itself.
+  // This check precedes `getuid`, which needs an extra permission in Deno. Reading a directory fails anyway.
   if ((stat.mode & OTHERS) === 0 || stat.isDirectory()) return;
   const uid = process.getuid?.();
   // On systems without user ids, the mode does not say who can read the file.

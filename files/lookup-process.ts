@@ -1,17 +1,17 @@
 /**
  * Runs `dns.lookup` in a child process with a large thread pool, so /etc/hosts and search domains apply as usual. The
- * child starts on demand, and ends when it is idle or its parent ends. Without a child, `fallback` answers.
+ * child starts on demand, and exits when it is idle or its parent exits. Without a child, `fallback` is used.
  */
 import type { ChildProcess } from "node:child_process";
 import { getDefaultResultOrder, type LookupAddress } from "node:dns";
 import { basename } from "node:path";
 import type { Resolve } from "./name-lookup.ts";
 
-/** libuv uses half of them for lookups, which is more than the f of any view. */
+/** Thread pool size. libuv uses half for lookups, which is more than the f of any view. */
 const THREADS = 64;
 const IDLE_MS = 10_000;
 
-/** It kills itself, because a normal exit waits for running lookups. */
+/** The child's code. It kills itself, because a normal exit waits for running lookups. */
 const PROGRAM = `
 process.on("disconnect", () => process.kill(process.pid, "SIGKILL"));
 process.on("message", async ({ id, host, options }) => {
@@ -27,7 +27,7 @@ type Answer =
   | { readonly id: number; readonly error: { readonly message: string } };
 
 export function inChildProcess(fallback: Resolve, start: () => ChildProcess | null = startLookupProcess): Resolve {
-  /** Null means that the child has ended. */
+  /** A null answer means that the child has exited. */
   const pending = new Map<number, (answer: Answer | null) => void>();
   let child: ChildProcess | null = null;
   let idle: NodeJS.Timeout | undefined;
@@ -81,7 +81,7 @@ export function startLookupProcess(): ChildProcess | null {
     return process.getBuiltinModule("node:child_process").spawn(process.execPath, ["-e", PROGRAM], {
       env: { ...process.env, NODE_OPTIONS: "", UV_THREADPOOL_SIZE: String(THREADS) },
       stdio: ["ignore", "ignore", "ignore", "ipc"],
-      // Ctrl-C must not end it before its parent.
+      // Ctrl-C must not kill the child before its parent.
       detached: process.platform !== "win32",
       windowsHide: true,
     });

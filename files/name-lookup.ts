@@ -14,7 +14,7 @@ export interface NameQuery {
   readonly hints: number;
 }
 
-/** Gives at least one address, or rejects with the error of `dns.lookup`. Never throws. */
+/** Resolves with at least one address, or rejects with the error of `dns.lookup`. Never throws. */
 export type Resolve = (query: NameQuery) => Promise<LookupAddress[]>;
 
 /** Long enough that a working resolver rarely causes a child process, and far below the deadline of a handshake. */
@@ -69,7 +69,7 @@ export function oneAtATime(resolve: Resolve, overflow: Resolve): Resolve {
 export const SLOW_LOOKUP_MS = 1_000;
 
 /**
- * Tells whether the lookup of a name is slow, for callers of `fetch`, which cannot use `sharedLookup`. A verdict lasts until
+ * Reports whether the lookup of a name is slow, for callers of `fetch`, which cannot use `sharedLookup`. A verdict lasts until
  * `SLOW_LOOKUP_MS` after its lookup has ended. A quick error is not slow: a proxy may know the name.
  */
 export function slowNames(lookUp: (host: string) => Promise<unknown>): (host: string) => Promise<boolean> {

@@ -21,7 +21,7 @@ export function readLimited(path: string | number, bytesMax = JSON_FILE_BYTES_MA
   }
 }
 
-/** Node.js makes stdin non-blocking. */
+/** Retries on EAGAIN, because Node.js makes stdin non-blocking. */
 function readPiece(file: number, piece: Buffer): number {
   for (;;) {
     try {

@@ -1,4 +1,4 @@
-/** Says in the user's words why the operating system, or the runtime, refused to read or write a file. */
+/** Explains in plain words why the operating system, or the runtime, refused to read or write a file. */
 
 const CAUSES: Readonly<Record<string, string>> = {
   ENOENT: "no such file or directory",

@@ -27,7 +27,7 @@ export function bindableHost(host: string, interfaces = networkInterfaces): stri
   return own.length > 0 && own.every(({ family }) => family === "IPv4") ? "0.0.0.0" : host;
 }
 
-/** A list compares numbers, not texts: one IPv6 address has many spellings, and may stand for an IPv4 address. */
+/** A BlockList compares addresses, not strings: one IPv6 address has many spellings, and may map to an IPv4 address. */
 function ownAddresses(interfaces: typeof networkInterfaces): BlockList {
   const own = new BlockList();
   for (const { address, family } of addressesOf(interfaces))
@@ -35,7 +35,7 @@ function ownAddresses(interfaces: typeof networkInterfaces): BlockList {
   return own;
 }
 
-/** Empty if a sandbox forbids the question. */
+/** Empty if a sandbox forbids listing the interfaces. */
 function addressesOf(interfaces: typeof networkInterfaces): NetworkInterfaceInfo[] {
   try {
     return Object.values(interfaces()).flatMap((all) => all ?? []);

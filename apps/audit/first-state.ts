@@ -19,7 +19,7 @@ export interface FirstStateOptions {
   readonly directory: string;
 }
 
-/** Null if the cluster has none, or the folder lacks the file. @throws QuorateError CONFIG_INVALID */
+/** Null if the cluster has no charter, or its file is missing. @throws QuorateError CONFIG_INVALID */
 export function charterIn({ crypto, clusterFile, directory }: FirstStateOptions): Charter | null {
   const cluster = clusterOf(crypto, clusterFile);
   const charter = readCharter(crypto, { cluster, clusterFile, clusterPath: join(directory, "cluster.json") });
@@ -27,7 +27,7 @@ export function charterIn({ crypto, clusterFile, directory }: FirstStateOptions)
   return charter;
 }
 
-/** The name of a file that the first state needs and the folder lacks, or null. @throws like `charterIn` */
+/** The name of a missing file that the initial state needs, or null. @throws like `charterIn` */
 export function lackingFile(options: FirstStateOptions): typeof CHARTER_FILE | typeof ORIGIN_FILE | null {
   const cluster = clusterOf(options.crypto, options.clusterFile);
   const charter = charterIn(options);
@@ -36,7 +36,7 @@ export function lackingFile(options: FirstStateOptions): typeof CHARTER_FILE | t
   return needsSnapshot && !existsSync(join(options.directory, ORIGIN_FILE)) ? ORIGIN_FILE : null;
 }
 
-/** No file may be lacking. The caller must close the state. @throws QuorateError CONFIG_INVALID, SNAPSHOT_INVALID */
+/** No file may be missing. The caller must close the state. @throws QuorateError CONFIG_INVALID, SNAPSHOT_INVALID */
 export async function firstState(options: FirstStateOptions, scratchParent: string): Promise<ScratchState> {
   const { crypto, clusterFile, directory } = options;
   const cluster = clusterOf(crypto, clusterFile);

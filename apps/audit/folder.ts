@@ -1,4 +1,4 @@
-/** The folder of an audit's archive (docs/internals/archive-format.md): its files, and where its log ends. Only reads. */
+/** The directory of an audit archive (docs/internals/archive-format.md): its files, and where its log ends. Read-only. */
 import { readdir } from "node:fs/promises";
 import { join } from "node:path";
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -11,7 +11,7 @@ import { decidedBy, followed, type Link, ViewChain } from "../../protocol/member
 import { provenBatches } from "../../server/snapshot/history-proof.ts";
 import { historyIn, type LogFile, readLogFile } from "./log-file.ts";
 
-/** What contradicts the archive. */
+/** Evidence of a history that conflicts with the archive. */
 export const OTHER_HISTORY_FILE = "other-history.qlog";
 /** The snapshot from which the cluster was founded. */
 export const ORIGIN_FILE = "origin.qsnap";
@@ -24,13 +24,13 @@ export function snapshotName(number: number): string {
   return logName(number).replace(".qlog", ".qsnap");
 }
 
-/** Ascending. */
+/** In ascending order. */
 export async function logNumbers(directory: string): Promise<number[]> {
   const names = (await readdir(directory)).filter((name) => /^\d{8}\.qlog$/.test(name));
   return names.map((name) => Number.parseInt(name, 10)).sort((a, b) => a - b);
 }
 
-/** The newest file whose beginning can be read. */
+/** The newest file with a readable header. */
 export interface Tail {
   readonly number: number;
   readonly clusterFile: ClusterFile;
@@ -40,8 +40,8 @@ export interface Tail {
 }
 
 /**
- * Null if there is no such file. Of the log, only the last certificate is verified.
- * @throws QuorateError CLUSTER_MISMATCH unless the archive is of `expected`, if that is given
+ * Null if there is no such file. Verifies only the log's last certificate.
+ * @throws QuorateError CLUSTER_MISMATCH if `expected` is given and the archive belongs to another cluster
  */
 export async function tailOf(
   crypto: Crypto,
@@ -72,7 +72,7 @@ function requireCluster(crypto: Crypto, directory: string, files: { found: Clust
     found.id === expected.id
       ? `was made with another cluster file (${editsOf(files.found, files.expected)})`
       : `is the archive of cluster ${shortId(found.id)}, not of ${shortId(expected.id)}`;
-  throw new QuorateError("CLUSTER_MISMATCH", `${directory} ${why}; name another folder, or its cluster with --cluster`);
+  throw new QuorateError("CLUSTER_MISMATCH", `${directory} ${why}; choose another directory, or select its cluster with --cluster`);
 }
 
 /** h(instance), or null if no readable part of the archive has it. */
@@ -95,7 +95,7 @@ export async function digestAt(
   return null;
 }
 
-/** The first link of `other` that ends a view otherwise than `chain` does. */
+/** The first view link of `other` that conflicts with `chain`. */
 export function rivalLink(crypto: Crypto, chain: ViewChain, other: ViewChain): Link | null {
   const { cluster } = chain.genesis;
   const rival = other.linksFrom(0).find((link, view) => {

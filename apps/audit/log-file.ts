@@ -1,7 +1,6 @@
 /**
- * One file of an audit's archive (docs/internals/archive-format.md). Header and content of a record have checksums of
- * their own, so a write that a crash has cut off never looks like a changed length, nor the reverse. The checksums
- * prove nothing; certificates do.
+ * One file of an audit archive (docs/internals/archive-format.md). A record's header and content have separate checksums, so a torn write
+ * and a corrupt length can be told apart. Only certificates prove authenticity.
  */
 import { createHash } from "node:crypto";
 import { open } from "node:fs/promises";
@@ -16,7 +15,7 @@ import { encodeLink, type ViewChain } from "../../protocol/membership/view-chain
 import { decodeMessage, digest, type MessageOf } from "../../protocol/ordering/messages.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 
-/** A file gets no further history once it has this size. */
+/** A new file is started at this size. */
 export const FILE_BYTES = 64 * 1024 * 1024;
 /** The rest of a larger file is not read. */
 const READ_BYTES_MAX = 2 * FILE_BYTES;
@@ -35,13 +34,13 @@ export interface Flaw {
   readonly text: string;
 }
 
-/** What a file has before its first flaw. */
+/** A file's content up to its first flaw. */
 export interface LogFile {
-  /** Null if the flaw comes before the first history could. */
+  /** Null if the flaw is in the file's header. */
   readonly head: { readonly clusterFile: ClusterFile; readonly start: Start } | null;
-  /** From view 0 on. */
+  /** The view links, starting at view 0. */
   readonly links: readonly Uint8Array[];
-  /** See `historyIn`. */
+  /** Encoded HISTORY messages; see `historyIn`. */
   readonly histories: readonly Uint8Array[];
   /** The next file existed when this one ended. */
   readonly ended: boolean;
@@ -71,7 +70,7 @@ export function headBytes(clusterFile: ClusterFile, chain: ViewChain, start: Sta
   ]);
 }
 
-/** Null if the record is no HISTORY. The copy keeps batches from holding on to the whole file. */
+/** Null if the record is not a HISTORY. The copy keeps batches from holding on to the whole file. */
 export function historyIn(content: Uint8Array): MessageOf<"HISTORY"> | null {
   if (content.length > FRAME_BYTES_MAX) return null;
   const message = decodeMessage(copyOf(content));
@@ -91,7 +90,7 @@ export async function readLogFile(path: string, bytesMax = READ_BYTES_MAX): Prom
       }
       const parsed = parse(buffer.subarray(0, length));
       return size > READ_BYTES_MAX
-        ? { ...parsed, flaw: { type: "damaged", text: `it is too large: it has more than ${READ_BYTES_MAX} bytes` } }
+        ? { ...parsed, flaw: { type: "damaged", text: `it is larger than the limit of ${READ_BYTES_MAX} bytes` } }
         : parsed;
     } finally {
       await file.close();
@@ -111,26 +110,26 @@ function parse(bytes: Buffer): LogFile {
   const until = (flaw: Flaw | null): LogFile => ({ head, links, histories, ended, bytes: at, flaw });
   const flawed = (type: Flaw["type"], what: string): LogFile =>
     until({ type: head && !ended ? type : "damaged", text: `the record at byte ${at} ${what}` });
-  if (!sameBytes(bytes.subarray(0, at), MAGIC)) return until({ type: "damaged", text: "it is no file of an archive" });
+  if (!sameBytes(bytes.subarray(0, at), MAGIC)) return until({ type: "damaged", text: "it is not an archive file" });
   while (at < bytes.length || !head) {
     const header = bytes.subarray(at, at + HEADER_BYTES);
-    if (header.length < HEADER_BYTES) return flawed("cut", "is cut off");
+    if (header.length < HEADER_BYTES) return flawed("cut", "is truncated");
     if (!sameBytes(checksum(header.subarray(0, CHECKED_BYTES), 3), header.subarray(CHECKED_BYTES))) {
-      return flawed(bytes.subarray(at).every((byte) => byte === 0) ? "last" : "damaged", "has a wrong header");
+      return flawed(bytes.subarray(at).every((byte) => byte === 0) ? "last" : "damaged", "has an invalid header");
     }
     const end = at + HEADER_BYTES + header.readUInt32BE(1);
-    if (end > bytes.length) return flawed("cut", "is cut off");
+    if (end > bytes.length) return flawed("cut", "is truncated");
     const content = bytes.subarray(at + HEADER_BYTES, end);
     if (!sameBytes(checksum(content, 8), header.subarray(5, CHECKED_BYTES))) {
       return flawed(end === bytes.length ? "last" : "damaged", "has a wrong checksum");
     }
     const code = ended ? null : header[0];
-    // Both have signatures. Millions of empty records would need many times their size in memory.
+    // Both kinds contain signatures. Millions of empty records would need many times their size in memory.
     if ((code === CODES.link || code === CODES.history) && content.length < SIGNATURE_BYTES)
       return flawed("damaged", "is malformed");
     if (code === CODES.cluster && !clusterFile) {
       clusterFile = clusterFileIn(content);
-      if (!clusterFile) return flawed("damaged", "is no cluster file");
+      if (!clusterFile) return flawed("damaged", "is not a cluster file");
     } else if (code === CODES.start && clusterFile && !head) {
       const start = decoded(() => decode(startSchema, content));
       if (isRejection(start)) return flawed("damaged", "is malformed");
@@ -138,7 +137,7 @@ function parse(bytes: Buffer): LogFile {
     } else if (code === CODES.link && clusterFile) links.push(copyOf(content));
     else if (code === CODES.history && head) histories.push(content);
     else if (code === CODES.end && head) ended = true;
-    else return flawed("damaged", "is out of its place");
+    else return flawed("damaged", "is out of order");
     at = end;
   }
   return until(null);

@@ -1,6 +1,6 @@
 /**
- * Judges notes by the changes of a replay (protocol section 12, "Audit"). It is pure, and shares no code with the signer
- * but the hashes of trees. It keeps one record for each key in the ranges of the notes, and no values.
+ * Checks notes against the changes of a replay (protocol section 12, "Audit"). It is pure, and shares only the tree hashes with the signer.
+ * It keeps one record for each key in the notes' ranges, and no values.
  */
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
@@ -29,7 +29,7 @@ const outside = (why: string): Judgement => ({ verdict: "outside", why });
 
 interface Case {
   readonly note: Note;
-  /** For a note of changes: by revision and key. */
+  /** The changes in the note's interval, by revision and key. */
   readonly changes: Map<string, NoteEntry>;
   judgement: Judgement | null;
 }
@@ -41,7 +41,7 @@ export class NoteJudge {
   /** The cases without a judgement, by descending revision. */
   readonly #open: Case[];
   readonly #keys = new Map<string, NotedPut>();
-  /** Of the last change; null before the first. */
+  /** Time of the last change; null before the first. */
   #changedMs: number | null = null;
 
   constructor(crypto: Pick<Crypto, "sha256">, notes: readonly Note[], { keys, ...base }: Base) {
@@ -58,11 +58,11 @@ export class NoteJudge {
     }
   }
 
-  /** Gets every change, in order. */
+  /** Must be called for every change, in order. */
   take(change: AuditedChange): void {
     const { key, revision, timeMs } = change;
     for (let due = this.#open.at(-1); due && due.note.revision < revision; due = this.#open.at(-1)) {
-      const late = `revision ${revision} was made before the note's time`;
+      const late = `revision ${revision} was created before the note's timestamp`;
       due.judgement = due.note.timeMs > timeMs ? refuted(late) : this.#judge(due);
       this.#open.pop();
     }
@@ -78,17 +78,17 @@ export class NoteJudge {
     }
   }
 
-  /** One for each note, after the last batch. `timeMs` is the agreed time of that batch. */
+  /** Returns a verdict for each note; call after the last batch. `timeMs` is the agreed time of that batch. */
   verdicts(end: { readonly revision: number; readonly timeMs: number }): Judgement[] {
     return this.#cases.map((each) => {
       const { note, judgement } = each;
       if (judgement) return judgement;
       if (note.revision > end.revision) {
-        if (note.timeMs < end.timeMs) return refuted("its revision was not reached at its time");
+        if (note.timeMs < end.timeMs) return refuted("its revision did not exist yet at its timestamp");
         return outside(`the executed log ends at revision ${end.revision}`);
       }
       const judged = this.#judge(each);
-      return judged === TRUE && note.timeMs > end.timeMs ? outside("the executed log ends before its time") : judged;
+      return judged === TRUE && note.timeMs > end.timeMs ? outside("the executed log ends before its timestamp") : judged;
     });
   }
 
@@ -99,9 +99,9 @@ export class NoteJudge {
     return { type: "put", ...change, createRevision, version, valueHash: this.#crypto.sha256(value) };
   }
 
-  /** While the state is that of the note's revision. */
+  /** Call while the state is at the note's revision. */
   #judge({ note, changes }: Case): Judgement {
-    if (note.timeMs < (this.#changedMs ?? 0)) return refuted("its revision was made after its time");
+    if (note.timeMs < (this.#changedMs ?? 0)) return refuted("its revision was created after its timestamp");
     if (note.kind === "changes" && note.after < this.#base.revision) {
       return outside(`the executed log begins after revision ${this.#base.revision}`);
     }
@@ -111,7 +111,7 @@ export class NoteJudge {
         : this.#stateFault(note);
     if (fault !== null) return refuted(fault);
     const isDated = this.#changedMs !== null || note.timeMs >= this.#base.sinceMs;
-    return isDated ? TRUE : outside("the executed log begins after its time");
+    return isDated ? TRUE : outside("the executed log begins after its timestamp");
   }
 
   #stateFault(note: Exclude<Note, { kind: "changes" }>): string | null {
@@ -123,21 +123,21 @@ export class NoteJudge {
       );
     const tree = new Tree(this.#crypto);
     for (const entry of entries) tree.set(entry.key, leafHash(this.#crypto, entry.key, entry));
-    return tree.root() === note.root ? null : "its root is not that of the keys at its revision";
+    return tree.root() === note.root ? null : "its root hash does not match the keys at its revision";
   }
 }
 
 /** Null unless the note is about a revision before the replay. */
 function before(note: Note, { revision, timeMs }: Omit<Base, "keys">): Judgement | null {
   if (note.revision >= revision) return null;
-  if (note.timeMs > timeMs) return refuted(`revision ${revision} was made before the note's time`);
+  if (note.timeMs > timeMs) return refuted(`revision ${revision} was created before the note's timestamp`);
   return outside(`the executed log begins after revision ${revision}`);
 }
 
 function difference(noted: readonly NoteEntry[], real: readonly NoteEntry[]): string | null {
   const [notedLines, realLines] = [new Set(noted.map(entryLine)), new Set(real.map(entryLine))];
   const invented = noted.find((entry) => !realLines.has(entryLine(entry)));
-  if (invented) return `the log does not have what it says about the key ${quotedKey(invented.key)}`;
+  if (invented) return `the log contradicts its entry for the key ${quotedKey(invented.key)}`;
   const hidden = real.find((entry) => !notedLines.has(entryLine(entry)));
-  return hidden ? `it leaves out the key ${quotedKey(hidden.key)}` : null;
+  return hidden ? `it omits the key ${quotedKey(hidden.key)}` : null;
 }

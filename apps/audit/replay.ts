@@ -1,5 +1,5 @@
 /**
- * Executes batches as a replica does, and says who changed what (protocol section 12, "Audit"). Writers and times come
+ * Executes batches as a replica does, and reports who changed what (protocol section 12, "Audit"). Writers and times come
  * from the batches, not from stamps, so they exist at every level.
  */
 import { copyOf, type Digest, latin1, sameBytes } from "../../protocol/base/bytes.ts";
@@ -40,17 +40,17 @@ export interface AuditedChange extends Placed {
   readonly writer: Digest | null;
   /** The writer's name at that moment. */
   readonly name: string | null;
-  /** The level gives the change a stamp. */
+  /** Whether changes are stamped at this level. */
   readonly stamped: boolean;
   /** Null for a deletion. */
   readonly put: (Pick<Version, "createRevision" | "version" | "lease"> & { readonly value: Uint8Array }) | null;
 }
 
-/** Signed by enough administrators, and without a stored result from an earlier batch. */
+/** A statement with enough signatures that no earlier batch has executed. */
 export interface AuditedStatement extends Placed {
   readonly type: "statement";
   readonly statement: SignedStatement;
-  /** The client of the request. Anybody who has the signatures can send them, at any time. */
+  /** The client that sent the request; any client with the signatures can do so. */
   readonly sender: Digest;
   /** Why it changed nothing, or null. */
   readonly refusal: string | null;
@@ -65,9 +65,9 @@ const CLIENT_CHANGED = new Uint8Array(encodeStoreResult({ type: "clientChanged" 
 /** The state before the first batch of a replay. */
 export interface Base {
   readonly revision: number;
-  /** The agreed time of the last batch that the state has. */
+  /** The agreed time of the last applied batch. */
   readonly timeMs: number;
-  /** The revision was made at this time or before it. */
+  /** Upper bound on the time at which the revision was created. */
   readonly sinceMs: number;
   readonly keys: Iterable<readonly [key: string, version: Version]>;
 }
@@ -79,7 +79,7 @@ export interface ReplayOptions {
   readonly applied: Position;
 }
 
-/** Knows the client whose command is being executed. */
+/** Tracks the client whose command is being executed. */
 class ObservedService extends KvService {
   running: Digest | null = null;
   onClientChange: ((command: StoreCommand, sender: Digest) => void) | null = null;
@@ -120,7 +120,7 @@ export class Replay {
     return { revision, timeMs, sinceMs, keys: this.#service?.newestVersions() ?? [] };
   }
 
-  /** In the order of execution. @throws QuorateError LEVEL_UNKNOWN */
+  /** Returns the events in execution order. @throws QuorateError LEVEL_UNKNOWN */
   execute(batch: Batch, digest: Digest): Audited[] {
     const { executor } = this;
     const { instance, timestampMs: timeMs, requests } = batch;
@@ -151,7 +151,7 @@ export class Replay {
     return statements.size === 0 ? audited : audited.sort((a, b) => a.index - b.index);
   }
 
-  /** By position. Any client can send a statement again, or send one with the names of others and false signatures. */
+  /** The batch's new statements by position. Skips replays and forgeries, which any client can send. */
   #newStatements(requests: readonly Request[]): Map<number, SignedStatement> {
     const { crypto, cluster } = this.#options;
     const statements = new Map<number, SignedStatement>();
@@ -176,6 +176,6 @@ function putOf(found: Version): AuditedChange["put"] {
 function refusalIn(reply: OrderedReply | undefined): string | null {
   if (reply?.status !== "OK" || !reply.result) return "it is for another cluster";
   const result = decodeAdministrationResult(reply.result);
-  if (result.type === "overtaken") return "a later statement has overtaken it";
+  if (result.type === "overtaken") return "a later statement has superseded it";
   return result.type === "refused" ? result.message : null;
 }

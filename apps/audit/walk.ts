@@ -1,11 +1,11 @@
 /**
  * Verifies an archive from its first file to its last, and executes it (protocol section 12, "Audit"). Memory holds one
- * file, and what a replica holds of the state; values are in a temporary folder.
+ * file, and the same in-memory state as a replica; values are in a temporary directory.
  *
  * Invariants:
  * 1. A batch is executed only if a certificate of its view proves it, and only on the state after the batch before it.
  * 2. Without findings, every instance from the beginning of the archive to its end was executed.
- * 3. A finding does not end the walk: it goes on at the next file, and executes again from the next snapshot.
+ * 3. A finding does not end the walk: it continues with the next file, and executes again from the next snapshot.
  */
 import { existsSync } from "node:fs";
 import { join } from "node:path";
@@ -28,7 +28,7 @@ import { logName, OTHER_HISTORY_FILE, rivalLink, snapshotName, type Tail } from 
 import { historyIn, readLogFile, type Start } from "./log-file.ts";
 import { type Audited, Replay } from "./replay.ts";
 
-/** The changes of the state go to the disk after this many bytes of batches. */
+/** State changes are flushed after this many bytes of batches. */
 const UNWRITTEN_BYTES_MAX = 4 * 1024 * 1024;
 
 export interface Finding {
@@ -49,37 +49,37 @@ export interface Moment {
 export interface Stretch {
   readonly after: Moment;
   readonly last: Moment;
-  /** It begins with a snapshot that replaced keys could have forged. */
+  /** The stretch starts from a snapshot that could have been forged with replaced keys. */
   readonly restsOnOldKeys: boolean;
 }
 
 export interface Visitor {
   begin?(replay: Replay): void;
-  /** After each batch. False ends the walk. */
+  /** Called after each batch; returning false ends the walk. */
   batch(audited: readonly Audited[], replay: Replay): boolean | Promise<boolean>;
   end?(stretch: Stretch): void;
   finding(finding: Finding): void;
-  /** Something that takes nothing from the proof, or that no archive can avoid. */
+  /** Reports a harmless or unavoidable irregularity. */
   remark(text: string): void;
 }
 
 export interface Archive {
   readonly crypto: Crypto;
   readonly directory: string;
-  /** Of the files, ascending. What `kv audit follow` adds later is left out. */
+  /** File numbers in ascending order, without files that `kv audit follow` adds later. */
   readonly numbers: readonly number[];
   readonly tail: Tail;
   /** The views that are known without the archive. */
   readonly known: ViewChain | null;
 }
 
-/** Known views come first: old keys cannot replace them. */
+/** Known views take precedence, so that old keys cannot replace them. */
 export function viewsOf({ crypto, tail, known }: Archive): ViewChain {
   if (!known) return tail.chain;
   return known.newest.id >= tail.chain.newest.id || rivalLink(crypto, known, tail.chain) ? known : tail.chain;
 }
 
-/** @throws QuorateError LEVEL_UNKNOWN; STORAGE_FAILED if `scratchParent` has no room */
+/** @throws QuorateError LEVEL_UNKNOWN; STORAGE_FAILED if `scratchParent` is out of space */
 export async function walk(archive: Archive, scratchParent: string, visitor: Visitor): Promise<void> {
   const walking = new Walk(archive, scratchParent, visitor);
   try {
@@ -112,7 +112,7 @@ class Walk {
   #executed: Moment | null = null;
   #unexecutedFrom: number | null = null;
   #unwrittenBytes = 0;
-  /** Whether present keys prove `#at`. */
+  /** Whether `#at` is certified by current keys. */
   #isCurrent = true;
   #stopped = false;
   #hasFindings = false;
@@ -133,7 +133,7 @@ class Walk {
     const { crypto, directory, numbers, tail } = this.#archive;
     await this.#otherHistory();
     const rival = rivalLink(crypto, this.#chain, tail.chain);
-    if (rival) this.#find("contradiction", `its change of the view at instance ${rival.instance} is not the known one`);
+    if (rival) this.#find("contradiction", `its reconfiguration at instance ${rival.instance} conflicts with the known one`);
     let expected = 1;
     for (const number of numbers) {
       if (number > expected) {
@@ -150,12 +150,12 @@ class Walk {
       this.#find("missing", `the files after ${logName(tail.number)} are missing`);
     }
     if (!this.#isCurrent) {
-      const why = `keys that view ${this.#chain.newest.id} does not have, and whoever kept them could have forged it`;
+      const why = `keys that are no longer in view ${this.#chain.newest.id}, so anyone who kept them could have forged it`;
       this.#find("former", `the end of the archive is proven only by ${why}; kv audit follow brings it up to date`);
     }
-    // Auditors compare the end that the tail names, so it must be the end of what was executed.
+    // Auditors compare the tail's end point, so execution must have ended there too.
     if (!this.#hasFindings && this.#at?.instance !== tail.last.instance) {
-      const ends = `ends at instance ${tail.last.instance}, but other files go on to instance ${this.#at?.instance}`;
+      const ends = `ends at instance ${tail.last.instance}, but other files continue to instance ${this.#at?.instance}`;
       this.#find("damage", `${logName(tail.number)} ${ends}; kv audit follow brings it up to date`);
     }
   }
@@ -175,7 +175,7 @@ class Walk {
     if (!existsSync(path)) return;
     const { head } = await readLogFile(path);
     const where = head ? ` up to instance ${head.start.instance}` : "";
-    this.#find("contradiction", `kv audit follow was shown another history${where}; see ${OTHER_HISTORY_FILE}`);
+    this.#find("contradiction", `kv audit follow received a conflicting history${where}; see ${OTHER_HISTORY_FILE}`);
   }
 
   async #file(number: number): Promise<void> {
@@ -187,7 +187,7 @@ class Walk {
     const flaw = file.flaw ?? (isTail ? tail.file.flaw : null);
     if (!head) return this.#find("damage", `${name}: ${flaw?.text}`);
     if (head.start.number !== number || head.clusterFile.clusterId !== tail.clusterFile.clusterId) {
-      return this.#find("damage", `${name} is another file under this name`);
+      return this.#find("damage", `${name} has the wrong file number or cluster id in its header`);
     }
     await this.#start(head.start);
     let previous: HistoryPoint = head.start;
@@ -196,20 +196,20 @@ class Walk {
       const proven = history ? provenBatches(crypto, this.#chain, history) : [];
       const from = `its log from instance ${previous.instance + 1} on`;
       if (!history?.proof || proven.length === 0 || proven.length < history.batches.length) {
-        return this.#find("unproven", `${name}: no certificate of the members of that time proves ${from}`);
+        return this.#find("unproven", `${name}: no valid certificate proves ${from}`);
       }
       if (history.from !== previous.instance + 1 || history.previous !== previous.digest) {
-        return this.#find("contradiction", `${name}: ${from} does not continue what comes before it`);
+        return this.#find("contradiction", `${name}: ${from} does not continue the preceding history`);
       }
       for (const batch of proven) {
         await this.#batch(batch);
         if (this.#stopped) return;
         previous = batch;
       }
-      // Repeated instances below the end may be of another history, so their certificate says nothing about the end.
+      // Repeated instances below the end may belong to another history, so their certificate says nothing about the end.
       if (previous.instance === this.#at?.instance) this.#isCurrent = this.#hasPresentKeys(history.proof.certificate);
     }
-    if (flaw?.type === "cut") this.#visitor.remark(`${name}: ${flaw.text}, as during a write or after a crash`);
+    if (flaw?.type === "cut") this.#visitor.remark(`${name}: ${flaw.text}, which is normal during a write or after a crash`);
     else if (flaw) this.#find("damage", `${name}: ${flaw.text}`);
   }
 
@@ -223,7 +223,7 @@ class Walk {
     await this.#interrupt();
     const from = (at?.instance ?? 0) + 1;
     if (instance >= from && (number > 1 || snapshot === null)) {
-      this.#find("gap", `the archive lacks ${instancesText(from, instance)}`, { from, to: instance });
+      this.#find("gap", `the archive is missing ${instancesText(from, instance)}`, { from, to: instance });
     }
     this.#at = { instance, digest };
     try {
@@ -237,10 +237,10 @@ class Walk {
 
   async #fromFirstState(digest: Digest): Promise<void> {
     if (digest !== this.#cluster.genesis)
-      return this.#find("damage", "the log does not begin with the cluster file in it");
+      return this.#find("damage", "the start of the log does not match the archive's cluster file");
     const options = { ...this.#archive, clusterFile: this.#archive.tail.clusterFile };
     const lacking = lackingFile(options);
-    if (lacking) return this.#find("missing", `${lacking} is missing, which has the cluster's first state`);
+    if (lacking) return this.#find("missing", `${lacking} is missing; it contains the cluster's initial state`);
     const state = await firstState(options, this.#scratchParent);
     await this.#begin(state, { instance: 0, digest, timestampMs: 0 }, false);
   }
@@ -265,7 +265,7 @@ class Walk {
     this.#isCurrent = standing === "current";
     if (!this.#isCurrent) {
       this.#visitor.remark(
-        `${name} is signed by keys that were replaced, and whoever kept them could have forged its content`,
+        `${name} is signed by keys that were replaced, so anyone who kept them could have forged it`,
       );
     }
     await this.#begin(state, { instance, digest, timestampMs }, !this.#isCurrent);
@@ -295,7 +295,7 @@ class Walk {
   }
 
   async #contradiction(instance: number): Promise<void> {
-    this.#find("contradiction", `quorums have signed two histories up to instance ${instance}`);
+    this.#find("contradiction", `quorums have signed two conflicting histories up to instance ${instance}`);
     await this.#interrupt();
   }
 
@@ -306,7 +306,7 @@ class Walk {
     const batch = decoded(() => decodeBatch(this.#archive.crypto, bytes));
     const isPossible =
       !isRejection(batch) && batch.instance === instance && batch.timestampMs >= executor.applied.timestampMs;
-    // The log itself may have ended the view whose keys go on to certify it.
+    // The log may already have ended the view whose keys certify this batch.
     if (!isPossible || executor.view.digest !== this.#chain.at(instance).digest) {
       this.#find("contradiction", `no correct member has voted for the batch of instance ${instance}`);
       await this.#interrupt();
@@ -321,7 +321,7 @@ class Walk {
     return true;
   }
 
-  /** Ends the stretch that is being executed, or the one that cannot be. */
+  /** Ends the current stretch, whether or not it could be executed. */
   async #interrupt(): Promise<void> {
     const [from, to] = [this.#unexecutedFrom, this.#at?.instance ?? 0];
     this.#unexecutedFrom = null;

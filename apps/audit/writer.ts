@@ -1,11 +1,11 @@
 /**
- * Adds to an audit's archive (docs/internals/archive-format.md). The caller has verified what it adds.
+ * Appends to an audit archive (docs/internals/archive-format.md). The caller has verified what it adds.
  *
  * Invariants:
- * 1. One process at most has the folder open. The system frees the lock when that process ends, however it ends.
- * 2. A record is on disk before the next one is begun, and a new file appears only with its whole beginning.
- * 3. After a failed call, `last` and `chain` are what the files have, and the call can be repeated.
- * 4. Only an unfinished last record is ever removed. A damaged file stays, and the log goes on in a new one.
+ * 1. At most one process has the directory open. The OS releases the lock when that process exits or crashes.
+ * 2. A record is on disk before the next one is begun, and a new file appears only with a complete header.
+ * 3. After a failed call, `last` and `chain` match the files, and the call can be repeated.
+ * 4. Only an unfinished last record is ever removed. A damaged file stays, and the log continues in a new one.
  */
 import { existsSync } from "node:fs";
 import { copyFile, mkdir, open, rename, rm } from "node:fs/promises";
@@ -25,20 +25,20 @@ import { digestAt, logName, logNumbers, OTHER_HISTORY_FILE, snapshotName, tailOf
 import { FILE_BYTES, headBytes, recordBytes } from "./log-file.ts";
 
 const LOCK_FOLDER = ".lock";
-/** For files that are not complete yet. */
+/** Holds incomplete files. */
 const DRAFT_FOLDER = ".drafts";
 
 export interface WriterOptions {
   readonly crypto: Crypto;
   readonly directory: string;
   readonly clusterFile: ClusterFile;
-  /** Something was found that a crash or damage has left. */
+  /** Reports damage, or leftovers of a crash. */
   readonly onRemark: (text: string) => void;
   /** Only for tests. */
   readonly fileBytes?: number | undefined;
 }
 
-/** Where another history has been proven, and by what. */
+/** The point at which a conflicting history was proven, and the proof. */
 export interface OtherHistory extends HistoryPoint {
   readonly chain: ViewChain;
   readonly history: MessageOf<"HISTORY"> | null;
@@ -49,7 +49,7 @@ export class ArchiveWriter {
   readonly #lock: Level;
   #last: HistoryPoint;
   #chain: ViewChain;
-  /** Of the newest file. */
+  /** Number of the newest file. */
   #number = 0;
   /** The size of the newest file; null if nothing may be added to it. */
   #bytes: number | null = null;
@@ -100,7 +100,7 @@ export class ArchiveWriter {
     return await digestAt(this.#options.crypto, this.#options.directory, { chain: this.#chain, instance });
   }
 
-  /** `chain` continues the archive's. @throws QuorateError STORAGE_FAILED, like all that write */
+  /** `chain` must extend the archive's chain. @throws QuorateError STORAGE_FAILED, like every method that writes */
   async addViews(chain: ViewChain): Promise<void> {
     for (const link of chain.linksFrom(this.#chain.newest.id)) {
       if (this.#bytes !== null) await this.#add(recordBytes("link", encodeLink(link)));
@@ -116,7 +116,7 @@ export class ArchiveWriter {
     this.#last = { instance, digest };
   }
 
-  /** Goes on after the snapshot that `save` writes and verifies. */
+  /** Continues the archive from the snapshot that `save` writes and verifies. */
   async addSnapshot(save: (path: string) => Promise<SnapshotSummary>): Promise<SnapshotSummary> {
     const summary = await this.#place(snapshotName(this.#number + 1), save);
     await this.#nextFile(summary, latin1(summary.sha256));
@@ -146,7 +146,7 @@ export class ArchiveWriter {
     if (tail) [this.#last, this.#chain, this.#begun] = [tail.last, tail.chain, true];
     if (this.#number === 0) return;
     const path = join(directory, logName(this.#number));
-    const goesOn = `the log goes on in a new file after instance ${this.#last.instance}`;
+    const goesOn = `the log continues in a new file after instance ${this.#last.instance}`;
     if (tail?.number !== this.#number || tail.file.flaw?.type === "damaged") onRemark(`${path} is damaged; ${goesOn}`);
     else if (tail.file.ended) onRemark(`the files after ${path} are missing; ${goesOn}`);
     else {
@@ -161,7 +161,7 @@ export class ArchiveWriter {
     const number = this.#number + 1;
     const head = headBytes(this.#options.clusterFile, this.#chain, { number, instance, digest, snapshot });
     await this.#place(logName(number), (draft) => writeAt(draft, null, head));
-    // The end only helps to notice that later files are lost, so the archive is whole without it.
+    // The end record is optional: it only helps to detect the loss of later files.
     if (this.#bytes !== null) await this.#add(recordBytes("end", EMPTY)).catch(() => {});
     [this.#number, this.#bytes, this.#last, this.#begun] = [number, head.length, { instance, digest }, true];
   }
@@ -173,7 +173,7 @@ export class ArchiveWriter {
     this.#bytes = at + bytes.length;
   }
 
-  /** Lets `write` make the file elsewhere, and moves it into the archive when it is on disk. */
+  /** Lets `write` create a draft, then syncs it and moves it into the archive. */
   async #place<T>(name: string, write: (draft: string) => Promise<T>): Promise<T> {
     const { directory } = this.#options;
     const drafts = join(directory, DRAFT_FOLDER);
@@ -193,7 +193,7 @@ export class ArchiveWriter {
   }
 }
 
-/** Replaces all from the byte `at` on, which a failed write may have left. With null it creates the file. */
+/** Overwrites the file from offset `at`, dropping leftovers of a failed write. Creates the file if `at` is null. */
 async function writeAt(path: string, at: number | null, bytes: Uint8Array): Promise<void> {
   const file = await open(path, at === null ? "w" : "r+", 0o600);
   const from = at ?? 0;
@@ -226,11 +226,11 @@ async function locked(directory: string): Promise<Level> {
   } catch (error) {
     const cause = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
     if (cause.code === "LEVEL_LOCKED") {
-      const todo = "stop it, or name another folder";
-      throw new QuorateError("STORAGE_LOCKED", `another kv audit follow writes to ${directory}; ${todo}`, {}, cause);
+      const todo = "stop it, or choose another directory";
+      throw new QuorateError("STORAGE_LOCKED", `another kv audit follow is writing to ${directory}; ${todo}`, {}, cause);
     }
     const why = `cannot be locked (${cause.message.split(": ").at(-1)})`;
-    const todo = `it needs free space and the right to write; ${LOCK_FOLDER} in it may be deleted while no kv audit follow runs`;
+    const todo = `check free space and write permission; you can delete its ${LOCK_FOLDER} while kv audit follow is not running`;
     throw new QuorateError("STORAGE_FAILED", `${directory} ${why}; ${todo}`, {}, cause);
   }
 }

@@ -7,21 +7,21 @@ import type { Review } from "../../client/governance/review.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 import type { LocalReplica } from "./conditions.ts";
 
-/** Answer to GET /api/cluster: what the page needs to connect to the replicas itself. */
+/** Response to GET /api/cluster: what the page needs to connect to the replicas directly. */
 export interface ClusterAnswer {
   readonly cluster: ClusterFile;
   /** The content of a client's key file. Null if `kv ui` has only an administrator's key. */
   readonly keyFile: string | null;
-  /** The options with which a command of `kv` reaches this cluster, quoted for a shell. */
+  /** The `kv` options that select this cluster, quoted for a shell. */
   readonly options: string;
   /** The page must connect with wss:. */
   readonly secure: boolean;
-  /** The verified views and addresses stored beside the cluster file, as base64. */
+  /** The verified views and addresses stored next to the cluster file, as base64. */
   readonly views: string | null;
   readonly addresses: string | null;
 }
 
-/** Answer to GET /api/status. */
+/** Response to GET /api/status. */
 export interface StatusReport {
   readonly replicas: readonly StatusAnswer[];
   readonly parties: Parties;
@@ -43,7 +43,7 @@ export interface Named {
   readonly name: string | null;
 }
 
-/** From the newest verified view. */
+/** The members and administrators of the newest verified view. */
 export interface Parties {
   readonly members: readonly (Named & {
     readonly replica: number;
@@ -66,12 +66,12 @@ export interface GrantLine extends Named, Pick<ClientRights, "state" | "expiresM
 export interface Grants {
   /** Every client has all rights. */
   readonly open: boolean;
-  /** The first ones by name. */
+  /** The first clients, sorted by name. */
   readonly clients: readonly GrantLine[];
   readonly count: number;
 }
 
-/** GET /api/proposals has one for each proposal, the newest first. GET /api/proposals/ID has the `ProposalInfo`. */
+/** An item of GET /api/proposals, which lists the newest first. GET /api/proposals/ID returns a `ProposalInfo`. */
 export interface ProposalLine
   extends Omit<ProposalInfo, "review" | "steps">,
     Pick<Review, "title" | "note" | "notAfterMs"> {}

@@ -36,7 +36,7 @@ export interface ConsoleOptions {
   readonly identity: string;
   /** 0 means any free port. */
   readonly port: number;
-  /** Stores newer views beside the cluster file, if a replica has some. */
+  /** Fetches newer views, if any, and stores them next to the cluster file. */
   readonly follow: () => Promise<void>;
 }
 
@@ -51,7 +51,7 @@ function pageFolder(): URL {
  */
 export function contentPolicy(members: readonly { readonly host: string; readonly clientPort: number }[]): string {
   const scheme = isSecure() ? "wss" : "ws";
-  // A policy cannot name IPv6 addresses, so it then allows WebSockets to all.
+  // A CSP cannot name IPv6 addresses, so with those it allows WebSockets to any host.
   const named = members.some(({ host }) => isIPv6(host))
     ? [`${scheme}:`]
     : members.map(({ host, clientPort }) => `${scheme}://${host}:${clientPort}`);

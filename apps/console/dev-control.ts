@@ -1,6 +1,6 @@
 /**
  * The control server of `kv dev`, through which `kv ui` changes the condition of its replicas. Its port and token are
- * in `dev.json` beside the cluster file, which only the user can read.
+ * in `dev.json` next to the cluster file, which only the user can read.
  */
 
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
@@ -80,7 +80,7 @@ export interface DevControl {
   change(replica: number, condition: Condition): Promise<GuardedAnswer>;
 }
 
-/** Null if there is no usable `dev.json` beside the cluster file. */
+/** Null if there is no usable `dev.json` next to the cluster file. */
 export function findDevControl(clusterPath: string): DevControl | null {
   let found: z.output<typeof place>;
   try {

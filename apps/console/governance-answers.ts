@@ -21,7 +21,7 @@ const RECORD_PAGE = 20;
 export class GovernanceAnswers {
   readonly #cluster: ClusterChoice;
   readonly #identity: Identity;
-  /** Opened by the first question, and again after a failure. */
+  /** Opened by the first request, and again after a failure. */
   #opening: Promise<Governance> | null = null;
 
   constructor(cluster: ClusterChoice, identity: Identity) {
@@ -29,7 +29,7 @@ export class GovernanceAnswers {
     this.#identity = identity;
   }
 
-  /** Null for a path that is none of these questions. */
+  /** Null for an unknown path. */
   answer(path: string): Promise<Read<unknown>> | null {
     if (path === "/api/grants") return this.#read(grantsOf);
     if (path === "/api/proposals") return this.#read(proposalsOf);
@@ -79,7 +79,7 @@ function causeOf({ code, detail }: QuorateError): ReadProblem["cause"] {
 
 async function grantsOf(governance: Governance): Promise<Grants> {
   const [{ open, clients }, names] = await Promise.all([governance.clients(), governance.names()]);
-  // "~" follows every character of a name.
+  // "~" sorts after every character of a name.
   const order = (id: string): string => `${names.get(id) ?? "~"} ${id}`;
   const first = clients.toSorted((a, b) => (order(a.id) < order(b.id) ? -1 : 1)).slice(0, GRANTS_MAX);
   const shown = (prefixes: readonly Uint8Array[]): (string | null)[] =>

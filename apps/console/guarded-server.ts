@@ -34,14 +34,14 @@ export interface GuardedOptions {
   readonly port: number;
   /** Answers paths below `/api/`. An exception becomes a 500. */
   api(request: GuardedRequest): Promise<GuardedAnswer>;
-  /** Answers all other paths, for anybody on this machine, so without secrets. */
+  /** Serves all other paths without authentication, so it must not return secrets. */
   open?(path: string): GuardedAnswer | null;
-  /** Headers of every answer. */
+  /** Headers of every response. */
   readonly headers?: (port: number) => Readonly<Record<string, string>>;
 }
 
 export interface GuardedServer {
-  /** As the system reports it. */
+  /** The bound address, as reported by the OS. */
   readonly address: string;
   readonly port: number;
   readonly token: string;

@@ -1,4 +1,4 @@
-/** Decides which key the browser gets. It never gets that of an administrator. */
+/** Decides which key the browser gets. It never gets an administrator's key. */
 import { existsSync, readFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { readIdentityFile } from "../../client/files/identity-file.ts";
@@ -12,7 +12,7 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 
 /**
- * The text of a key file: the user's own key; if that is an administrator's, client.key beside the cluster file; else
+ * The text of a key file: the user's own key; if that is an administrator's, client.key next to the cluster file; else
  * a new key if the cluster is open; else null.
  * @throws QuorateError of `readIdentityFile`, for the user's own key
  */

@@ -18,8 +18,7 @@ const NAMES_WAIT_MS = 200;
 const RENEW_MS = 3_000;
 
 /**
- * Waits only `waitMs` for a replica, but lets the request go on, and returns its answer to the next caller. The first
- * time in a row, a late replica's previous answer stands in.
+ * Waits only `waitMs` for a replica, but keeps the request running for the next caller. The first time a replica is late, its previous response is used.
  */
 export function withoutWaiting(ask: typeof askReplica, waitMs: number): typeof askReplica {
   const pending = new Map<number, Promise<StatusAnswer>>();
@@ -45,7 +44,7 @@ export class StatusReports {
   readonly #cluster: ClusterChoice;
   readonly #asker: Asker;
   readonly #follow: () => Promise<void>;
-  /** The last that a quorum has confirmed. They stay when it is lost, to show who is missing. */
+  /** The names that a quorum last confirmed. They are kept without a quorum, to show who is missing. */
   #names: ReadonlyMap<string, string> | null = null;
   #renewAtMs = 0;
   readonly #ask = withoutWaiting(askReplica, WAIT_MS);
@@ -76,7 +75,7 @@ export class StatusReports {
   async #renew(replicas: readonly StatusAnswer[]): Promise<void> {
     this.#renewAtMs = performance.now() + RENEW_MS;
     const known = await knownAddresses(this.#cluster);
-    // Not awaited, because a liar can claim a newer view each time. A later report has the result.
+    // Not awaited, because a faulty replica can claim a newer view each time. A later report has the result.
     if (replicas.some(({ status }) => status && status.view > known.chain.newest.id)) this.#follow().catch(() => null);
     const network = { transport: await realTransport(), asker: this.#asker };
     this.#names = (await viewNames(network, known, replicas, ANSWER_MS_MAX)) ?? this.#names;

@@ -1,5 +1,5 @@
 /**
- * etcd's services `Cluster`, `Maintenance` and `Auth`, as far as they make sense here. The API server appears as the
+ * etcd's `Cluster`, `Maintenance` and `Auth` services, where they apply. The API server appears as the
  * only member, because etcd's clients cannot connect to replicas.
  */
 import { crc32 } from "node:zlib";
@@ -14,9 +14,7 @@ import { readRevisionOf } from "./numbers.ts";
 import { ALARM, type Reports } from "./reports.ts";
 import { as, type Store } from "./store.ts";
 
-/**
- * At least 3.5.8: below that, some clients do not ask for the progress of their watches, which etcd answered wrongly.
- */
+/** At least 3.5.8: some clients do not request watch progress from older versions, where it was buggy. */
 export const ETCD_VERSION = "3.5.21";
 
 interface Answer {
@@ -32,16 +30,16 @@ export class ClusterService {
     this.#scheme = scheme;
   }
 
-  /** Clients that look for further addresses thus stay with this API server. */
+  /** Lists only this API server, so that clients that sync endpoints keep using it. */
   async memberList(_: unknown, { address }: Call) {
     const urls = [`${this.#scheme}://${address}`];
     const member = { ID: this.#store.memberId, name: "quorate", peerURLs: urls, clientURLs: urls };
-    // As in etcd, this answer needs no quorum and names no revision.
+    // As in etcd, this response needs no quorum and has no revision.
     return { header: this.#store.header(0), members: [member] };
   }
 }
 
-/** Failures of a move that keep their text. None is UNAVAILABLE, after which etcd's clients would repeat the call. */
+/** MoveLeader errors that keep their message. None maps to UNAVAILABLE, which etcd clients would retry. */
 const MOVE_STATUS: Readonly<Record<string, number>> = {
   REFUSED: status.FAILED_PRECONDITION,
   LEVEL_TOO_LOW: status.FAILED_PRECONDITION,
@@ -50,7 +48,7 @@ const MOVE_STATUS: Readonly<Record<string, number>> = {
 
 const ACTION = { GET: 0, ACTIVATE: 1, DEACTIVATE: 2 } as const;
 
-/** Makes a replica the leader, with the keys of administrators. */
+/** Makes a replica the leader, using administrator keys. */
 export type MoveLeader = (replica: number) => Promise<unknown>;
 
 export class MaintenanceService {
@@ -65,7 +63,7 @@ export class MaintenanceService {
     this.#reports = reports;
   }
 
-  /** Asks the cluster, so an answer shows that a quorum works. */
+  /** Queries the cluster, so a response shows that a quorum is available. */
   async status() {
     const store = this.#store;
     const asked = [store.history(), this.#reports.storeBytes(store.view), this.#reports.alarms(store.view)] as const;
@@ -77,10 +75,10 @@ export class MaintenanceService {
     return { header: store.header(revision), version: ETCD_VERSION, leader: store.memberId, errors, ...raft, ...sizes };
   }
 
-  /** An alarm ends with its cause; a client cannot deactivate it. */
+  /** An alarm clears when its cause is gone; a client cannot deactivate it. */
   async alarm({ action, alarm: wanted }: { readonly action: number; readonly alarm: number }) {
     if (action === ACTION.ACTIVATE) {
-      throw new EtcdError(status.UNIMPLEMENTED, "replicas raise alarms themselves; see them with: kv status");
+      throw new EtcdError(status.UNIMPLEMENTED, "only replicas can raise alarms; list them with: kv status");
     }
     const store = this.#store;
     const raised = action === ACTION.GET ? await this.#reports.alarms(store.view) : [];
@@ -88,7 +86,7 @@ export class MaintenanceService {
     return { header: await store.newestHeader(), alarms: alarms.map((alarm) => ({ memberID: store.memberId, alarm })) };
   }
 
-  /** The store needs no defragmentation. etcd also answers without a header. */
+  /** The store needs no defragmentation. etcd's response has no header either. */
   async defragment(): Promise<object> {
     return {};
   }
@@ -101,14 +99,14 @@ export class MaintenanceService {
       throw new EtcdError(status.PERMISSION_DENIED, `only administrators may move the leader; ${todo}`);
     }
     if (targetID.high !== 0 || targetID.low < 0) throw badTransferee();
-    if (this.#moving) throw new EtcdError(status.FAILED_PRECONDITION, "another move is under way; try again after it");
+    if (this.#moving) throw new EtcdError(status.FAILED_PRECONDITION, "another leader move is in progress; try again when it has finished");
     this.#moving = true;
     try {
       await this.#move(targetID.low);
     } catch (error) {
       if (codeOf(error) === "NOT_ADMINISTRATOR") {
-        const todo = "start it with more, or use: kv leader move --propose";
-        throw new EtcdError(status.PERMISSION_DENIED, `kv etcd has too few keys of administrators; ${todo}`);
+        const todo = "restart it with more --admin-key options, or use: kv leader move --propose";
+        throw new EtcdError(status.PERMISSION_DENIED, `kv etcd has too few administrator keys; ${todo}`);
       }
       const code = MOVE_STATUS[codeOf(error) ?? ""];
       throw code === undefined ? error : new EtcdError(code, (error as Error).message);
@@ -147,7 +145,7 @@ export class MaintenanceService {
   }
 }
 
-/** Clients send it with each call, where it is ignored. Some take an empty token for a failure. */
+/** Clients send this token with each call; it is ignored. Some treat an empty token as a failure. */
 const TOKEN = "unchecked";
 
 /** There are no users and passwords: all programs act with the API server's own client key. */

@@ -2,7 +2,7 @@
  * The API server: etcd's v3 API, as gRPC and JSON on one port, on the client's own machine (docs/guides/etcd-api.md).
  * Each call becomes calls of the SDK, so programs for etcd need to trust only their own machine.
  *
- * With its large packages it is a bundle of its own, loaded only by `kv etcd` and `kv import --from-etcd`.
+ * Its dependencies are large, so it is a separate bundle, loaded only by `kv etcd` and `kv import --from-etcd`.
  */
 import { createServer as createHttpServer } from "node:http";
 import { Http2ServerRequest, Http2ServerResponse, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
@@ -27,13 +27,13 @@ export { EtcdClient } from "./client.ts";
 export interface ApiServerOptions {
   readonly host: string;
   readonly port: number;
-  /** Opens another connection with the same client key; the API server closes it when it ends. */
+  /** Opens another connection with the same client key; the API server closes it on shutdown. */
   readonly connect: () => Promise<Kv<unknown>>;
   readonly ask: AskReplicas;
-  /** Without it, MoveLeader is refused. */
+  /** If unset, MoveLeader is refused. */
   readonly moveLeader?: MoveLeader | undefined;
   readonly tls?: TlsFiles | undefined;
-  /** For faults that do not end the API server. */
+  /** Reports non-fatal errors. */
   readonly warn: (text: string) => void;
 }
 
@@ -45,8 +45,7 @@ export interface ApiServer {
 /** The preface of HTTP/2. All other connections use HTTP/1.1. */
 const HTTP2_BEGINS = Buffer.from("PRI * HTTP/2");
 /**
- * Pings keep a connection open through proxies. Only TCP keep-alive ends a dead one, so a busy program keeps its
- * watches.
+ * Ping interval, which keeps connections open through proxies. Only TCP keep-alive closes a dead connection, so a busy program keeps its watches.
  */
 const QUIET_MS = 10_000;
 
@@ -77,7 +76,7 @@ export async function serveEtcd(kv: Kv<unknown>, options: ApiServerOptions): Pro
   const routes = routesOf(servicesOf(store, scheme, reports, options.moveLeader), leader);
   const grpc = grpcListener(routes, address);
   const json = new JsonServer(routes, new Monitoring({ store, reports, leader, routes }), address);
-  // The body of a watch may stay open. Other upgrades, such as `curl --http2` asks for, get a plain answer.
+  // A watch's request body may stay open. Other upgrade requests, as from `curl --http2`, get a plain response.
   const http1 = createHttpServer({ requestTimeout: 0 }, json.request);
   const webSockets = createHttpServer(json.request).on("upgrade", json.upgrade);
   const onStream = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders): void => {

@@ -5,16 +5,16 @@ export interface Call {
   readonly signal: AbortSignal;
   /** The address by which the client reached the API server, such as `127.0.0.1:2379`. */
   readonly address: string;
-  /** The client has sent `hasleader`: it wants an error while the cluster cannot answer. */
+  /** The client sent `hasleader`: the call must fail while the cluster is unavailable. */
   readonly requiresLeader: boolean;
 }
 
 export interface StreamCall<Answer> extends Call {
-  /** Resolves when the client can take the next answer. */
+  /** Resolves when the client is ready for the next response. */
   readonly send: (answer: Answer) => Promise<void>;
 }
 
-/** Falls back to `listening`, because some clients name their target and not an address. */
+/** Falls back to `listening`, because some clients send a target name instead of an address. */
 export function addressOf(named: string | undefined, listening: string): string {
   return named !== undefined && /^[\w.-]+:\d+$|^\[[\da-f:]+\]:\d+$/i.test(named) ? named : listening;
 }

@@ -1,4 +1,4 @@
-/** TLS of the API server. The files are read for each new connection, so a renewed certificate needs no restart. */
+/** TLS for the API server. The files are read for each new connection, so a renewed certificate needs no restart. */
 import { readFileSync } from "node:fs";
 import { createServer, type Server, type TLSSocket } from "node:tls";
 
@@ -25,7 +25,7 @@ export function tlsServer(files: TlsFiles, accept: (socket: TLSSocket) => void, 
       warned = "";
     } catch (error) {
       const { message } = error as Error;
-      if (message !== warned) warn(`the files for TLS cannot be used (${message}); the former ones stay in use`);
+      if (message !== warned) warn(`cannot load the TLS files (${message}); still using the previous ones`);
       warned = message;
     }
   });
@@ -35,7 +35,7 @@ function contentOf({ cert, key, ca }: TlsFiles): TlsFiles {
   return { cert: pemOf(cert), key: pemOf(key), ca: ca === undefined ? undefined : pemOf(ca) };
 }
 
-/** A file is empty while it is rewritten, and Node.js takes that for no certificate, or for the public authorities. */
+/** A file is empty while it is rewritten, which Node.js would treat as no certificate, or as the default CAs. */
 function pemOf(path: string): string {
   const text = readFileSync(path, "utf8");
   if (text.includes("-----END ")) return text;

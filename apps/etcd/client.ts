@@ -21,7 +21,7 @@ export interface EtcdClientOptions {
   readonly url: string;
   readonly tls: SecureClientSessionOptions;
   readonly user: { readonly name: string; readonly password: string } | null;
-  /** How long etcd may be silent. */
+  /** Idle timeout for each call to etcd. */
   readonly timeoutMs: number;
 }
 
@@ -49,7 +49,7 @@ const ATTEMPTS = 3;
 const PAUSE_MS = 500;
 const ZERO = Uint8Array.of(0);
 
-/** All methods throw EtcdError, also for faults of the connection. */
+/** All methods throw EtcdError, including for connection errors. */
 export class EtcdClient {
   readonly #options: EtcdClientOptions;
   readonly #definitions = loadDefinitions();
@@ -60,7 +60,7 @@ export class EtcdClient {
     this.#options = options;
   }
 
-  /** At the newest revision. `cluster` is the cluster's id in hexadecimal digits. */
+  /** Counts keys at the latest revision. `cluster` is the cluster id in hex. */
   async count(
     bounds: Bounds,
   ): Promise<{ readonly count: number; readonly revision: number; readonly cluster: string }> {
@@ -92,7 +92,7 @@ export class EtcdClient {
     }
   }
 
-  /** The time that a renewal gives; null if the lease has ended. */
+  /** The lease's granted TTL; null if the lease no longer exists. */
   async leaseSeconds(id: string): Promise<number | null> {
     const request = { ID: leaseNumber(fromHex(id)) };
     const { TTL, grantedTTL } = await this.#ask<{ TTL: Long; grantedTTL: Long }>("Lease/LeaseTimeToLive", request);
@@ -107,7 +107,7 @@ export class EtcdClient {
     this.#session?.destroy();
   }
 
-  /** Retries after a lost connection, a change of etcd's leader, or an expired token. */
+  /** Retries after a lost connection, an etcd leader change, or an expired token. */
   async #ask<Answer>(name: string, request: object): Promise<Answer> {
     for (let attempt = 1; ; attempt++) {
       this.#token ??= this.#authenticate();
@@ -145,7 +145,7 @@ export class EtcdClient {
     return new Promise((resolve, reject) => {
       const frames = new FrameReader(ANSWER_BYTES_MAX);
       const lost = (why: string): void => reject(new EtcdError(status.UNAVAILABLE, why));
-      const timer = setTimeout(() => session.destroy(new Error(`no answer in ${timeoutMs / 1_000} s`)), timeoutMs);
+      const timer = setTimeout(() => session.destroy(new Error(`no response within ${timeoutMs / 1_000} s`)), timeoutMs);
       const hear = (headers: IncomingHttpHeaders): void => {
         const code = Number(headers["grpc-status"] ?? 0);
         if (code !== status.OK) reject(new EtcdError(code, querystring.unescape(String(headers["grpc-message"]))));
@@ -157,7 +157,7 @@ export class EtcdClient {
         try {
           for (const message of frames.push(chunk)) resolve(types.response.decode(message) as Answer);
         } catch (error) {
-          reject(error instanceof EtcdError ? error : new EtcdError(status.INTERNAL, "its answer is not one of etcd"));
+          reject(error instanceof EtcdError ? error : new EtcdError(status.INTERNAL, "the response is not an etcd response"));
           stream.destroy();
         }
       });
@@ -166,7 +166,7 @@ export class EtcdClient {
       );
       stream.on("close", () => {
         clearTimeout(timer);
-        lost("the connection ended without an answer");
+        lost("the connection closed without a response");
       });
       stream.end(frameOf(types.request.encode(request).finish()));
     });

@@ -19,9 +19,9 @@ interface Store {
   watch(wanted: Wanted, after: number): Subscription;
 }
 
-/** Put and deleted to make a revision that changes nothing. Watches of etcd's clients leave it out. */
+/** This key is put and deleted to create an empty revision. It is hidden from etcd watches. */
 const FILLER = utf8("quorate/etcd");
-/** A compaction keeps the changes of its revision only up to this many, because they pin the values they replaced. */
+/** A compaction keeps its own revision's changes only if there are at most this many: they pin the values they replaced. */
 const KEPT_CHANGES_MAX = 16;
 const CHANGES_MS = 10_000;
 const LOOK_EVERY_MS = 5_000;
@@ -34,7 +34,7 @@ export function isFiller(key: Uint8Array): boolean {
 export class Compaction {
   readonly #store: Store;
   readonly #clock: Clock;
-  /** The last compaction through this API server. The replicas keep older revisions for some more seconds. */
+  /** The last compaction through this API server. The replicas keep older revisions for a few more seconds. */
   #compacted = -1;
   #lookedMs = Number.NEGATIVE_INFINITY;
   #filling: Promise<void> | null = null;
@@ -48,7 +48,7 @@ export class Compaction {
     return revision >= this.#compacted;
   }
 
-  /** 0 stands for the newest revision. @throws EtcdError */
+  /** 0 means the newest revision. @throws EtcdError */
   requireKept(revision: number): void {
     if (revision > 0 && !this.keeps(revision)) throw compacted();
   }
@@ -66,7 +66,7 @@ export class Compaction {
   }
 
   /**
-   * The first revision that clients can both read and watch. It is made if the store has not reached it, so an empty
+   * The first revision that clients can both read and watch. It is created if the store has not reached it, so an empty
    * cluster has revision 1, as in etcd.
    */
   async firstRevision(): Promise<number> {
@@ -82,7 +82,7 @@ export class Compaction {
 
   /**
    * Some clients watch from the revision of a read, not from the next one. The history of an idle cluster shrinks to
-   * that revision and then lacks its changes, so reads check for this now and then.
+   * that revision and then lacks its changes, so reads check for this periodically.
    */
   async beforeRead(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
@@ -102,7 +102,7 @@ export class Compaction {
     return Math.max(oldest === 0 ? -1 : Math.min(oldest + 1, revision), this.#compacted);
   }
 
-  /** Only a default quota keeps a client with all rights from compacting. The API server then just hides the history. */
+  /** A client with all rights is refused compaction only under a default quota. The API server then just hides the history. */
   async #isLeftToRetention(result: StoreResult): Promise<boolean> {
     if (result.type !== "refused" || result.code !== "NOT_PERMITTED") return false;
     const me = await this.#store.write({ type: "whoami" }).catch(() => null);

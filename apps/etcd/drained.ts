@@ -1,4 +1,4 @@
-/** Backpressure: waits until a stream can take more answers, or its client is gone. */
+/** Backpressure: waits until a stream can accept more data, or its client is gone. */
 import type { Writable } from "node:stream";
 
 export function drained(stream: Pick<Writable, "once" | "off">, signal: AbortSignal): Promise<void> {

@@ -1,11 +1,11 @@
 /**
- * Writes the field `kvs` of a `RangeResponse` page by page, with one copy of each value. Protobuf lets a message be
- * joined from parts, so a large answer needs neither an object for each entry nor a buffer for the whole.
+ * Writes the field `kvs` of a `RangeResponse` page by page, with one copy of each value. Protobuf messages can be concatenated, so a large
+ * response needs neither an object for each entry nor a buffer for the whole.
  */
 import type { Type } from "protobufjs";
 import type { StoreEntry } from "../../protocol/store/store-commands.ts";
 
-/** A field's number, and whether it is a number (0) or has a length (2). See definitions/store.ts. */
+/** Tags: the field number and wire type (0 = varint, 2 = length-delimited). See definitions/store.ts. */
 const KVS = (2 << 3) | 2;
 const KEY = (1 << 3) | 2;
 const CREATE_REVISION = 2 << 3;
@@ -14,12 +14,12 @@ const VERSION = 4 << 3;
 const VALUE = (5 << 3) | 2;
 const LEASE = 6 << 3;
 
-/** An answer whose field `kvs` may be encoded already. */
+/** A response whose `kvs` field may already be encoded. */
 export interface WithEncodedEntries {
   readonly encodedEntries?: readonly Uint8Array[];
 }
 
-/** The parts of the encoded answer. */
+/** The parts of the encoded response. */
 export function partsOf(type: Type, answer: object & WithEncodedEntries): [Uint8Array, ...Uint8Array[]] {
   return [type.encode(answer).finish(), ...(answer.encodedEntries ?? [])];
 }
@@ -78,7 +78,7 @@ function writeBytes(out: Uint8Array, start: number, tag: number, bytes: Uint8Arr
   return at + bytes.length;
 }
 
-/** An id has 64 bits, which a number cannot hold. */
+/** A lease id has 64 bits, too many for a `number`. */
 function leaseField(id: Uint8Array): number[] {
   const field = [LEASE];
   let left = id.reduce((sum, byte) => (sum << 8n) + BigInt(byte), 0n);

@@ -76,11 +76,11 @@ const COUNTERPARTS: Readonly<Partial<Record<ErrorCode, () => EtcdError>>> = {
   QUORUM_UNAVAILABLE: noLeader,
   CLOSED: stopped,
   TIMEOUT: timedOut,
-  // The write may have been executed. etcd answers the same then, and its clients do not repeat the write.
+  // The write may have been executed. etcd returns the same error, and its clients do not retry.
   UNKNOWN_OUTCOME: timedOut,
 };
 
-/** The code of an error of the SDK. `instanceof` would fail, because the SDK may be in another bundle. */
+/** The code of an SDK error. `instanceof` would fail, because the SDK may be in another bundle. */
 export function codeOf(error: unknown): string | undefined {
   const { code } = (error ?? {}) as { code?: unknown };
   return typeof code === "string" ? code : undefined;

@@ -4,7 +4,7 @@ import { EtcdError, status } from "./errors.ts";
 
 const HEAD_BYTES = 5;
 
-/** If the message goes on in `rest`, the result is only the start of the frame. */
+/** If the message continues in `rest`, the result is only the start of the frame. */
 export function frameOf(message: Uint8Array, rest: readonly Uint8Array[] = []): Buffer {
   const frame = Buffer.allocUnsafe(HEAD_BYTES + message.length);
   frame[0] = 0;
@@ -54,7 +54,7 @@ export class FrameReader {
     try {
       return unzipSync(message, { maxOutputLength: this.#bytesMax });
     } catch {
-      const text = `grpc: a compressed message must be gzip or deflate, and have at most ${this.#bytesMax} bytes`;
+      const text = `grpc: a compressed message must use gzip or deflate, and expand to at most ${this.#bytesMax} bytes`;
       throw new EtcdError(status.INVALID_ARGUMENT, text);
     }
   }

@@ -125,7 +125,7 @@ function decoded(type: Type, message: Buffer): never {
   try {
     return type.decode(message) as never;
   } catch (error) {
-    throw new EtcdError(status.INTERNAL, `grpc: the request is no ${type.name}: ${(error as Error).message}`);
+    throw new EtcdError(status.INTERNAL, `grpc: the request is not a valid ${type.name}: ${(error as Error).message}`);
   }
 }
 

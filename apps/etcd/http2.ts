@@ -2,7 +2,7 @@
  * The HTTP/2 server. A client may cancel any number of calls without losing its connection.
  *
  * By default, Node.js closes a connection after 1,000 RST_STREAM frames, to defend public servers against rapid resets.
- * gRPC sends one for each cancelled call and expired deadline, and this server's clients have all its rights anyway.
+ * gRPC sends one for each cancelled call and expired deadline, and this server's clients are trusted anyway.
  */
 import { constants, createServer, type IncomingHttpHeaders, type ServerHttp2Stream } from "node:http2";
 import type { Socket } from "node:net";
@@ -13,7 +13,7 @@ type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) 
 
 const UNLIMITED = 2 ** 32 - 1;
 const OPTIONS = {
-  // Without this, Node.js refuses further calls of a connection while 10 MB of answers wait.
+  // Without this, Node.js refuses further calls on a connection while 10 MB of responses are queued.
   maxSessionMemory: Number.MAX_SAFE_INTEGER,
   streamResetBurst: UNLIMITED,
   streamResetRate: UNLIMITED,
@@ -35,7 +35,7 @@ export function serveHttp2(socket: Socket, onStream: StreamListener, pingMs: num
   server.emit("connection", HAS_RESET_OPTIONS ? socket : withoutResets(socket, server));
 }
 
-/** Where the limit is fixed, Node.js never sees the client's resets: the server closes those streams itself. */
+/** For Node.js versions with a fixed limit: hides the client's resets from Node.js, and closes those streams here. */
 function withoutResets(socket: Socket, server: ReturnType<typeof createServer>): Duplex {
   const open = new Map<number, ServerHttp2Stream>();
   /** Streams that were reset before the server had read their headers. */
@@ -71,7 +71,7 @@ function withoutResets(socket: Socket, server: ReturnType<typeof createServer>):
   return filtered;
 }
 
-/** `close` alone would wait until the client has read all answers. */
+/** `close` alone would wait until the client has read all responses. */
 function cancel(stream: ServerHttp2Stream): void {
   stream.close(constants.NGHTTP2_CANCEL);
   stream.destroy();

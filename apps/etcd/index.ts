@@ -1,4 +1,4 @@
-/** The etcd gateway. Its server has large packages, so it is a separate script that is loaded on demand. */
+/** The etcd gateway. Its server has large dependencies, so it is a separate script that is loaded on demand. */
 import { createRequire } from "node:module";
 import { fileURLToPath } from "node:url";
 

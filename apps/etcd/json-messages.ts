@@ -27,7 +27,7 @@ export async function* requestsIn(type: Type, body: AsyncIterable<Uint8Array>): 
   if (isEmpty) yield messageOf(type, {});
 }
 
-const notJson = (): EtcdError => new EtcdError(status.INVALID_ARGUMENT, "the body of the request is not a JSON object");
+const notJson = (): EtcdError => new EtcdError(status.INVALID_ARGUMENT, "the request body is not a JSON object");
 
 /** `JSON.parse` would round long numbers, so each first becomes an object with its digits in this field. */
 const DIGITS = "\u0000digits";
@@ -73,13 +73,13 @@ function known(type: Type, json: unknown): unknown {
 
 function fieldOf({ name, type, resolvedType: inner }: Field, value: unknown): unknown {
   if (inner && "fields" in inner) return known(inner, value);
-  // `fromJson` would read other bytes from base64 with a line end.
+  // `fromJson` would misread base64 that contains a line break.
   if (type === "bytes" && typeof value === "string" && !isBase64(value)) throw new Error(`${name} is not base64`);
   if (!type.endsWith("int64") || value === null) return value;
   if (typeof value === "object") return (value as Record<string, unknown>)[DIGITS] ?? value;
   const isDigits = typeof value === "string" && /^[+-]?\d+$/.test(value);
   if (isDigits || !(Math.abs(Number(value)) > Number.MAX_SAFE_INTEGER)) return value;
-  throw new Error(`${name}: write a number of this size with all its digits, and without a point or an exponent`);
+  throw new Error(`${name}: a number this large must be written as an integer, without a decimal point or an exponent`);
 }
 
 function isBase64(text: string): boolean {

@@ -74,7 +74,7 @@ const PATHS: Readonly<Record<string, readonly [service: string, call: string]>> 
   "/v3/auth/role/revoke": ["etcdserverpb.Auth", "RoleRevokePermission"],
 };
 
-/** By status of gRPC, as in etcd; 500 for all others. */
+/** HTTP status for each gRPC status, as in etcd; 500 for all others. */
 const HTTP_STATUS: Readonly<Record<number, number>> = {
   [status.INVALID_ARGUMENT]: 400,
   [status.FAILED_PRECONDITION]: 400,
@@ -102,7 +102,7 @@ export class JsonServer {
 
   readonly request = async (request: Request, given: ServerResponse | Http2ServerResponse): Promise<void> => {
     const response: Response = given;
-    // Before the first `await`, because the client may have left by then.
+    // Must precede the first `await`, because the client may have disconnected by then.
     const call = this.#callOf(request, response);
     try {
       const { path, query } = targetOf(request);
@@ -112,7 +112,7 @@ export class JsonServer {
       if (request.method !== "POST")
         return end(response, { code: 405, body: { error: "use POST", message: "use POST" } });
       const body = request.iterator({ destroyOnReturn: false });
-      // A single answer is sent with its length, which simple clients need.
+      // A unary response has a Content-Length, which simple clients need.
       const send = route.handler.streams ? call.send : async (json: object) => end(response, { code: 200, body: json });
       await answer(route, body, { ...call, send });
       if (!response.writableEnded) response.end();
@@ -124,7 +124,7 @@ export class JsonServer {
     }
   };
 
-  /** Over a WebSocket, each message is one request or one answer. */
+  /** Over a WebSocket, each message is one request or one response. */
   readonly upgrade = (request: IncomingMessage, socket: Duplex, head: Buffer): void => {
     try {
       const route = this.#routeOf(targetOf(request).path);
@@ -169,7 +169,7 @@ export class JsonServer {
 /** @throws EtcdError if a web page has sent the request */
 function targetOf({ url = "", headers }: Request): { readonly path: string; readonly query: URLSearchParams } {
   if (headers.origin !== undefined) {
-    throw new EtcdError(status.PERMISSION_DENIED, "this API server does not serve web pages");
+    throw new EtcdError(status.PERMISSION_DENIED, "this API server refuses requests from web pages (the Origin header is set)");
   }
   const [path = "", query] = url.split("?", 2);
   return { path, query: new URLSearchParams(query) };

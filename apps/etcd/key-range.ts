@@ -1,4 +1,4 @@
-/** Converts the ranges of keys in etcd's requests to those of the store. */
+/** Converts the key ranges in etcd's requests to those of the store. */
 import { EMPTY, prefixEndBytes, sameBytes } from "../../protocol/base/bytes.ts";
 import { KEY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import { emptyKey, tooLarge } from "./errors.ts";
@@ -10,7 +10,7 @@ export interface Bounds {
   readonly to: Uint8Array | null;
 }
 
-/** The `range_end` of a range without an end. */
+/** The `range_end` of an unbounded range. */
 const ENDLESS = Uint8Array.of(0);
 
 /** @throws EtcdError if the key is empty or too long */

@@ -1,5 +1,5 @@
 /**
- * etcd's service `KV`. A request becomes one command of the store, and takes one round trip to the cluster. Only ranges
+ * etcd's `KV` service. A request becomes one store command, and takes one round trip to the cluster. Only ranges
  * above 256 KiB or 10,000 keys take more.
  */
 import type Long from "long";
@@ -59,7 +59,7 @@ export class KvService {
       asked > 0 ? this.#store.history({ serializable }) : null,
     ]);
     // Many clients watch from the header's revision after a read, and would miss changes if it were newer than the
-    // entries. Only a read at an older revision names the newest one, as in etcd.
+    // entries. Only a read at an older revision reports the newest one, as in etcd.
     return { header: this.#store.header(Math.max(revision, newest?.revision ?? 0)), ...fields };
   }
 
@@ -126,7 +126,7 @@ export class KvService {
     return { header: this.#store.header() };
   }
 
-  /** One revision can delete only a limited number of keys. */
+  /** Deletes in steps, because one revision can delete only a limited number of keys. */
   async #deleteInSteps(request: DeleteRangeRequest): Promise<DeleteRangeResponse> {
     const store = this.#store;
     const { from, to } = boundsOf(request);

@@ -1,13 +1,12 @@
 /**
- * What etcd calls having a leader: a quorum of replicas answers the API server. Otherwise programs that ask for one
- * (`hasleader`) get the error "no leader", and try another endpoint. If the replicas refuse the API server's key, the
- * error is "permission denied".
+ * Emulates etcd's "has a leader": true while a quorum responds to the API server. Otherwise calls with `hasleader` fail with "no leader",
+ * so that clients try another endpoint, or with "permission denied" if the replicas refuse the API server's key.
  */
 import type { Clock } from "../../client/base/ports.ts";
 import { codeOf, type EtcdError, noLeader, permissionDenied } from "./errors.ts";
 import type { Store } from "./store.ts";
 
-/** Longer than a leader change: ending all watches is costly for their programs, so a short outage must not do it. */
+/** Longer than a leader change, so that a short outage does not cancel all watches, which is costly for clients. */
 export const ANSWER_MS = 5_000;
 const ASK_EVERY_MS = 1_000;
 
@@ -17,7 +16,7 @@ export class Leader {
   /** One function for each open stream that requires a leader. */
   readonly #ends = new Set<() => void>();
   #isAsking = false;
-  /** Remembered, because the SDK forgets a refusal while it connects again. */
+  /** Remembered, because the SDK forgets a refusal while it reconnects. */
   #isRefused = false;
 
   constructor(store: Store, clock: Clock) {
@@ -64,7 +63,7 @@ export class Leader {
       try {
         if (this.#ends.size > 0) await this.#store.history({ timeoutMs: ANSWER_MS });
       } catch (error) {
-        // A cluster that is only busy has answered.
+        // A BUSY error shows that the cluster is responding.
         if (codeOf(error) !== "BUSY") for (const end of this.#ends) end();
       }
       this.#askSoon();

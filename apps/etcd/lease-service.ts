@@ -1,5 +1,5 @@
 /**
- * etcd's service `Lease`. All leases belong to the API server's own client key, so each of its clients may use any of
+ * etcd's `Lease` service. All leases belong to the API server's own client key, so each of its clients may use any of
  * them. The API server renews none by itself.
  */
 import type Long from "long";
@@ -33,7 +33,7 @@ export async function grantLease(
   options: CallOptions = {},
 ): Promise<Omit<Granted, "header">> {
   if (ttl > LEASE_SECONDS_MAX) throw leaseTooLong();
-  // etcd also raises a time that is too short.
+  // etcd also raises a TTL that is too short.
   const seconds = Math.max(ttl, LEASE_SECONDS_MIN);
   const granted = id.isZero()
     ? await store.granting.grant(seconds, (command) => store.write(command, options))
@@ -58,7 +58,7 @@ export class LeaseService {
     return { header: this.#store.header(revision) };
   }
 
-  /** A lease that has ended is answered with the time 0. */
+  /** Returns TTL 0 for a lease that no longer exists. */
   async leaseKeepAlive(requests: AsyncIterable<LeaseId>, call: StreamCall<Granted>): Promise<void> {
     const answers = new Set<Promise<void>>();
     let fail: (error: unknown) => void = () => undefined;

@@ -1,4 +1,4 @@
-/** etcd's services `Lock` and `Election` (queue.ts). */
+/** etcd's `Lock` and `Election` services (queue.ts). */
 import type Long from "long";
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import type { StoreEntry } from "../../protocol/store/store-commands.ts";

@@ -1,7 +1,7 @@
 /**
- * Reads from the history what did not fit into an operation's result: a page of the store has at most 10,000 entries
- * and 256 KiB, but etcd's clients expect all entries in one answer.
- * Invariant: all entries of an answer belong to the state that the operation saw.
+ * Reads from the history what did not fit into an operation's result: a store page has at most 10,000 entries
+ * and 256 KiB, but etcd's clients expect all entries in one response.
+ * Invariant: all entries of a response belong to the state that the operation saw.
  */
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreEntry, StoreResultOf } from "../../protocol/store/store-commands.ts";
@@ -55,7 +55,7 @@ export class AtRevision implements Moment {
     return entries;
   }
 
-  /** `first`, and the pages after it up to the limit. */
+  /** Yields `first` and the following pages, up to the limit. */
   async *pages(wanted: Wanted, first: StoreResultOf<"pageAt">): AsyncGenerator<StoreResultOf<"pageAt">> {
     const { from, to } = wanted.bounds;
     let { limit } = wanted;

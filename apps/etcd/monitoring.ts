@@ -1,4 +1,4 @@
-/** The pages that etcd has for probes and for Prometheus: /version, /health, /livez, /readyz and /metrics. */
+/** etcd's HTTP endpoints for probes and for Prometheus: /version, /health, /livez, /readyz and /metrics. */
 import { ETCD_VERSION } from "./administration.ts";
 import { etcdErrorOf, status } from "./errors.ts";
 import { ANSWER_MS, type Leader } from "./leader.ts";
@@ -12,7 +12,7 @@ export interface Page {
   readonly body: string | object;
 }
 
-/** Resolves with what is wrong, or with null. */
+/** Resolves with the failure message, or null if the check passes. */
 type Check = () => Promise<string | null>;
 
 const CLUSTER_VERSION = "3.5.0";
@@ -24,7 +24,7 @@ export class Monitoring {
   readonly #leader: Leader;
   readonly #routes: Routes;
   readonly #checks: Readonly<Record<string, Readonly<Record<string, Check>>>> = {
-    // Alive as long as it answers: a restart of the API server would not bring replicas back.
+    // Always live: restarting the API server would not bring replicas back.
     livez: { serializable_read: passes },
     readyz: {
       data_corruption: async () => ((await this.#alarms()).includes("CORRUPT") ? "alarm activated: CORRUPT" : null),
@@ -93,15 +93,15 @@ export class Monitoring {
       [...counts.ended].map(([code, count]): Sample => [`grpc_code="${codeName(code)}",${labels}`, count]),
     );
     return [
-      metric("etcd_server_has_leader", "1 if a quorum of replicas answers", one(fault ? 0 : 1)),
+      metric("etcd_server_has_leader", "1 if a quorum of replicas is responding", one(fault ? 0 : 1)),
       metric("etcd_server_version", "The version of the API", one(1, `server_version="${ETCD_VERSION}"`)),
       metric("etcd_debugging_mvcc_current_revision", "The newest known revision", one(store.revision)),
-      metric("etcd_mvcc_db_total_size_in_bytes", "The size of the store on the disk of a replica", one(bytes)),
-      metric("grpc_server_started_total", "Calls that have begun", started),
-      metric("grpc_server_handled_total", "Calls that have ended", handled),
+      metric("etcd_mvcc_db_total_size_in_bytes", "The size of the store on a replica's disk", one(bytes)),
+      metric("grpc_server_started_total", "Calls started", started),
+      metric("grpc_server_handled_total", "Calls completed", handled),
       metric("process_cpu_seconds_total", "CPU time of the API server", one((user + system) / 1e6)),
-      metric("process_resident_memory_bytes", "Memory of the API server", one(process.memoryUsage.rss())),
-      metric("process_start_time_seconds", "Start of the API server", one(Math.round(performance.timeOrigin / 1_000))),
+      metric("process_resident_memory_bytes", "Resident memory of the API server", one(process.memoryUsage.rss())),
+      metric("process_start_time_seconds", "Start time of the API server", one(Math.round(performance.timeOrigin / 1_000))),
     ].join("");
   }
 }
@@ -113,7 +113,7 @@ function metric(name: string, help: string, samples: readonly Sample[]): string 
   return `# HELP ${name} ${help}.\n# TYPE ${name} ${name.endsWith("_total") ? "counter" : "gauge"}\n${lines.join("")}`;
 }
 
-/** In Go's spelling, which alert rules for etcd use. */
+/** The status name in Go's spelling, which etcd alert rules use. */
 function codeName(code: number): string {
   const [name = "UNKNOWN"] = Object.entries(status).find(([, each]) => each === code) ?? [];
   if (name === "OK") return name;

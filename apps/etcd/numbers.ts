@@ -17,7 +17,7 @@ export function leaseBytes(id: Long): Uint8Array {
   return Uint8Array.from(id.toBytesBE());
 }
 
-/** No lease is an empty id in the store, and 0 in etcd. */
+/** "No lease" is an empty id in the store, and 0 in etcd. */
 export function leaseNumber(id: Uint8Array): Long {
   return id.length === 0 ? Long.ZERO : Long.fromBytesBE([...id], false);
 }

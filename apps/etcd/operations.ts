@@ -1,5 +1,5 @@
 /**
- * Converts etcd's requests for keys to commands of the store, and their results to etcd's answers. An operation runs
+ * Converts etcd's key requests to store commands, and their results to etcd responses. An operation runs
  * alone or in a transaction.
  */
 import { EMPTY } from "../../protocol/base/bytes.ts";
@@ -76,7 +76,7 @@ export function rangeOperation(request: RangeRequest): Operation<RangeResponse> 
   const isStoreOrder = target === TARGET.KEY && filter === everything;
   const wanted = {
     bounds,
-    // One entry more shows whether there are more.
+    // One extra entry shows whether there are more.
     limit: isStoreOrder ? limit + 1 : Number.POSITIVE_INFINITY,
     reverse: isStoreOrder && order === SORT.DESCEND,
     keysOnly: request.keys_only && target !== TARGET.VALUE,
@@ -107,7 +107,7 @@ export function limitOf({ limit }: RangeRequest): number {
   return numberOf(limit) > 0 ? numberOf(limit) : Number.POSITIVE_INFINITY;
 }
 
-/** Whether the answer is a range as the store pages it: ascending by key, and unfiltered. */
+/** Whether the store can page the range directly: ascending by key, and unfiltered. */
 export function isPlainRange(request: RangeRequest): boolean {
   const isInOrder =
     request.sort_target === TARGET.KEY && (request.sort_order === SORT.NONE || request.sort_order === SORT.ASCEND);

@@ -1,9 +1,7 @@
 /**
- * Answers the ranges that the store can page (`isPlainRange`), which may have hundreds of megabytes. Every page and
- * every count is a read of its own.
- *
- * Each answer with a limit also counts the rest of the range. A client that goes on after the last key, at the same
- * revision, gets its count from the answer before: the keys at a revision never change.
+ * Serves the ranges that the store can page (`isPlainRange`), which may be hundreds of megabytes. Every page and count is a separate read.
+ * A response with a limit also counts the rest of the range. That count is cached for a client that continues after the last key at the
+ * same revision, whose keys never change.
  */
 
 import { GcTrigger } from "../../files/gc-trigger.ts";
@@ -19,7 +17,7 @@ import { limitOf } from "./operations.ts";
 import { as, type Store } from "./store.ts";
 import { together } from "./together.ts";
 
-/** One for each list that is under way. */
+/** Cache size: one count for each paginated list in progress. */
 const COUNTS_MAX = 1_024;
 
 interface Answer {
@@ -30,7 +28,7 @@ interface Answer {
 export class PlainRanges {
   readonly #store: Store;
   readonly #garbage = new GcTrigger();
-  /** By `nameOf`, the oldest first. Only counts that a quorum backs. */
+  /** Quorum-confirmed counts by `nameOf`, oldest first. */
   readonly #counts = new Map<string, number>();
 
   constructor(store: Store) {
@@ -51,7 +49,7 @@ export class PlainRanges {
     const results = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];
     const first = as("pageAt", results[0]);
     const { revision } = first;
-    // A call makes its signal on demand, and a range of one page needs none.
+    // A call creates its signal lazily, and a single-page range does not need it.
     const signal = first.next === null ? undefined : call.signal;
     const state = new AtRevision(this.#store, revision, { serializable, signal });
     const encodedEntries: Uint8Array[] = [];

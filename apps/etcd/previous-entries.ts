@@ -12,7 +12,7 @@ const ENTRY_BYTES = 256;
 
 export class PreviousEntries {
   readonly #read: (key: Uint8Array, revision: number) => Promise<StoreEntry | null>;
-  /** In the order of their changes; the oldest is evicted first. */
+  /** Ordered by last change; the oldest is evicted first. */
   readonly #entries = new Map<string, StoreEntry>();
   #bytes = 0;
 

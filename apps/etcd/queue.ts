@@ -1,5 +1,5 @@
 /**
- * The queue for a lock or an election. Each client has a key below `name/`, under its lease, and the oldest key holds
+ * The queue for a lock or an election. Each client has a key under `name/`, attached to its lease, and the oldest key holds
  * the lock. etcd's libraries and Quorate's SDK use the same keys, so all of them can share a lock.
  */
 
@@ -21,7 +21,7 @@ import { AtRevision, pageCommand } from "./moment.ts";
 import { leaseBytes } from "./numbers.ts";
 import { as, type Store } from "./store.ts";
 
-/** For a client that names no lease, as in etcd. */
+/** The TTL if the client passes no lease, as in etcd. */
 const LEASE_SECONDS = 60;
 
 export interface Place {
@@ -58,7 +58,7 @@ export async function waitForTurn(
       await store.waitUntilDeleted(before.key, revision, signal);
     }
   } catch (error) {
-    // If this fails, the key goes when its lease ends.
+    // If this fails, the key is deleted when its lease ends.
     if (signal.aborted) void leave(store, place).catch(() => undefined);
     throw error;
   }
@@ -77,7 +77,7 @@ async function enter(
     [{ type: "getAt", key, revision: 0 }],
   );
   if (succeeded) return as("written", results[0]).createRevision;
-  // The key may be another client's, which has chosen the id of this ended lease. Then the lease is not found.
+  // The key may belong to another client that reused this ended lease's id. The lookup then fails.
   as("lease", await store.repeat({ type: "lease", id: leaseBytes(lease), keys: false, after: null }));
   const { entry } = as("entryAt", results[0]);
   const createRevision = entry?.createRevision ?? 0;
@@ -85,7 +85,7 @@ async function enter(
   return createRevision;
 }
 
-/** Changes the value of a place. Returns the new revision, or null if the client has lost its place. */
+/** Updates a waiter's value. Returns the new revision, or null if the waiter is no longer queued. */
 export async function announce(
   store: Store,
   { key, createRevision, lease }: Place,
@@ -102,7 +102,7 @@ export async function leave(store: Store, { key, createRevision }: Omit<Place, "
   return revision;
 }
 
-/** All places of a queue, the oldest first. */
+/** All entries of a queue, oldest first. */
 export async function entriesOf(
   store: Store,
   bounds: Bounds,

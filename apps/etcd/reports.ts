@@ -1,6 +1,6 @@
 /**
- * Alarms and size for etcd's clients, from the replicas' unproven reports. An alarm counts when so many replicas report
- * it that the others are no quorum, and a size is never above the largest one of a correct replica.
+ * Alarms and size for etcd's clients, from the replicas' unproven reports. An alarm counts once the replicas without it are fewer than a
+ * quorum. The size never exceeds the largest size of a correct replica.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { credibleMaximum } from "../../client/requests/quorum.ts";
@@ -19,7 +19,7 @@ export type AskReplicas = () => Promise<readonly ReplicaReport[]>;
 /** The names of etcd's alarms, by their numbers. */
 export const ALARM: readonly string[] = ["NONE", "NOSPACE", "CORRUPT"];
 
-/** Each alarm of etcd, with the alarms of replicas that mean the same. */
+/** Each etcd alarm, with the equivalent replica alarms. */
 const ALARMS: readonly { readonly alarm: number; readonly codes: readonly string[] }[] = [
   { alarm: 1, codes: ["DISK_FULL", "DISK_LOW", "MEMORY_LOW"] },
   { alarm: 2, codes: ["OTHER_HISTORY", "ROOT_MISMATCH"] },

@@ -1,4 +1,4 @@
-/** Joins each call with the types of its messages, and does what all calls have in common: `hasleader`, and counting. */
+/** Binds each call to its message types, and handles what all calls share: `hasleader` and metrics. */
 import type { Method, Type } from "protobufjs";
 import { loadDefinitions, typesOf } from "./definitions/load.ts";
 import { EtcdError, etcdErrorOf, status } from "./errors.ts";
@@ -16,11 +16,11 @@ export interface Route {
 
 interface Counts {
   started: number;
-  /** By status. */
+  /** Finished calls, by gRPC status. */
   readonly ended: Map<number, number>;
 }
 
-/** By the path of a call in gRPC, such as `/etcdserverpb.KV/Range`. */
+/** Routes by gRPC path, such as `/etcdserverpb.KV/Range`. */
 export type Routes = ReadonlyMap<string, Route>;
 
 export function routesOf(services: Services, leader: Leader): Routes {

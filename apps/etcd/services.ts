@@ -23,7 +23,7 @@ export interface StreamHandler {
 }
 
 export type Handler = UnaryHandler | StreamHandler;
-/** By the names of service and call. */
+/** Handlers by service name and method name. */
 export type Services = Readonly<Record<string, Readonly<Record<string, Handler>>>>;
 
 const unary = (answer: Unary): Handler => ({ streams: false, answer });

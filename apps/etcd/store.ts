@@ -28,7 +28,7 @@ export interface CallOptions {
 }
 
 export interface ReadOptions extends CallOptions {
-  /** One replica is enough. Its answer may be old, or a lie. */
+  /** Reads from a single replica, whose answer may be stale or false. */
   readonly serializable?: boolean;
 }
 
@@ -89,7 +89,7 @@ export class Store {
     return { cluster_id: this.#clusterId, member_id: this.memberId, revision, raft_term: this.term };
   }
 
-  /** For an answer whose command names no revision. @throws QuorateError */
+  /** The header for a response whose result has no revision. @throws QuorateError */
   async newestHeader(options: ReadOptions = {}): Promise<Header> {
     return this.header((await this.history(options)).revision);
   }
@@ -102,12 +102,12 @@ export class Store {
   async read(command: StoreCommand, { serializable = false, ...options }: ReadOptions = {}): Promise<StoreResult> {
     const consistency = serializable ? "local" : "linearizable";
     const result = await this.#commands.read({ ...options, consistency }, () => command, same);
-    // One replica alone may lie about the revision.
+    // A single replica may report a false revision.
     if (!serializable) this.#see(result);
     return result;
   }
 
-  /** For the later pages of a range, at the revision of the first. @throws QuorateError */
+  /** Reads a later page of a range, at the first page's revision. @throws QuorateError */
   readPast(command: StoreCommandOf<"rangeAt">, { serializable, ...options }: ReadOptions): Promise<StoreResult> {
     return serializable ? this.read(command, { serializable, ...options }) : this.#commands.readPast(options, command);
   }

@@ -1,5 +1,5 @@
 /**
- * Converts etcd's transactions to those of the store. The answer has what each operation saw, also for ranges that are
+ * Converts etcd's transactions to those of the store. The response has what each operation saw, also for ranges that are
  * too large for the result of the store's transaction.
  */
 import Long from "long";
@@ -24,7 +24,7 @@ import { as, type Store } from "./store.ts";
 
 type Fields = Omit<ResponseOp[keyof ResponseOp] & object, "header">;
 
-/** An operation, with the name of its answer in `ResponseOp`. */
+/** An operation, with the name of its response field in `ResponseOp`. */
 interface Step {
   readonly name: keyof ResponseOp;
   readonly operation: Operation<{ readonly header: unknown }>;

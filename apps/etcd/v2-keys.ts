@@ -1,4 +1,4 @@
-/** Looks into the store of etcd's v2 API, which the v3 API does not show. */
+/** Lists the keys of etcd's v2 store, which the v3 API does not show. */
 import { once } from "node:events";
 import { get as httpGet, type IncomingMessage } from "node:http";
 import type { SecureClientSessionOptions } from "node:http2";

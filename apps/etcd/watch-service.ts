@@ -1,8 +1,8 @@
 /**
- * etcd's service `Watch`: one call carries several watches. Guarantees:
- * - The answer to a creation comes before the first change of the new watch.
- * - Answers have the order of the requests.
- * - The fragments of a large answer follow each other directly, as etcd's clients expect.
+ * etcd's `Watch` service: one call carries several watches. Guarantees:
+ * - The "created" response precedes the first event of the new watch.
+ * - Responses are in request order.
+ * - The fragments of a large response are contiguous, as etcd clients expect.
  */
 import Long from "long";
 import type { StreamCall } from "./calls.ts";
@@ -57,9 +57,9 @@ export interface WatchResponse {
 /** The values of the field `filters`, and of the field `type` of an event. */
 const FILTER = { NO_PUT: 0, NO_DELETE: 1 } as const;
 const EVENT = { PUT: 0, DELETE: 1 } as const;
-/** The id in answers that belong to no watch, or to all watches of the call. */
+/** The id in responses that belong to no watch, or to all watches of the call. */
 const NO_WATCH = Long.NEG_ONE;
-/** Larger answers are split, as in etcd. */
+/** Larger responses are split, as in etcd. */
 const ANSWER_BYTES = 1.5 * 1024 * 1024;
 
 /** Resolves when the client cancels the call or loses its connection. */
@@ -84,7 +84,7 @@ class Watches {
   readonly #store: Store;
   readonly #call: StreamCall<WatchResponse>;
   readonly #watchers = new Map<string, Watcher>();
-  /** The tail of the queue of answers. */
+  /** The tail of the response queue. */
   #turn: Promise<void> = Promise.resolve();
   #nextId = 0;
   #asksForProgress = false;
@@ -114,7 +114,7 @@ class Watches {
     this.#watchers.clear();
   }
 
-  /** Begins the work at once. The returned function sends the answer, when its turn has come. */
+  /** Starts the work immediately. The returned function sends the response, and is called in request order. */
   #answerTo({ create_request: create, cancel_request: cancel, progress_request: progress }: WatchRequest) {
     if (create) {
       const begin = this.#beginOf(create);
@@ -123,13 +123,13 @@ class Watches {
     }
     if (cancel) return () => this.#cancel(cancel.watch_id);
     return async () => {
-      // The other requests need not wait for this answer.
+      // The other requests need not wait for this response.
       if (progress) void this.#tellProgress().catch(this.#fail);
     };
   }
 
   async #beginOf(request: CreateRequest): Promise<Beginning> {
-    // An empty key stands for the first possible key.
+    // An empty key means the first possible key.
     const bounds = boundsOf(request.key.length > 0 ? request : { ...request, key: Uint8Array.of(0) });
     if (bounds.to && compareBytes(bounds.from, bounds.to) >= 0) throw new Error("mvcc: watcher range is empty");
     const start = numberOf(request.start_revision);
@@ -151,7 +151,7 @@ class Watches {
       watcher = this.#open(request, beginning);
     } catch (error) {
       const code = codeOf(error);
-      // Other errors of the cluster end the whole call, and the client tries again.
+      // Other cluster errors end the whole call, and the client retries.
       if (code !== undefined && code !== "NOT_PERMITTED") throw error;
       const cancel_reason = code ? etcdErrorOf(error).details : (error as Error).message;
       await this.#send({ watch_id: NO_WATCH, created: true, canceled: true, cancel_reason });
@@ -208,7 +208,7 @@ class Watches {
     await this.#end(watcher, await this.#store.compaction.firstRevision());
   }
 
-  /** Tells the client that the cluster has ended the watch. */
+  /** Notifies the client that the cluster has ended the watch. */
   async #end(watcher: Watcher, compact_revision: number, cancel_reason = compacted().details): Promise<void> {
     watcher.close();
     if (!this.#watchers.delete(watcher.id.toString())) return;
@@ -223,10 +223,7 @@ class Watches {
     await this.#send({ watch_id: id, canceled: true });
   }
 
-  /**
-   * Tells a revision up to which all watches of the call have sent their changes. Further such requests are ignored
-   * meanwhile.
-   */
+  /** Reports a revision up to which all watches of the call have sent their changes. Concurrent progress requests are ignored. */
   async #tellProgress(): Promise<void> {
     const [first] = this.#watchers.values();
     if (this.#asksForProgress || !first) return;
@@ -234,7 +231,7 @@ class Watches {
     try {
       const newest = (await this.#store.history()).revision;
       const watchers = [...this.#watchers.values()];
-      // A watch that begins at a future revision has no progress yet, so there is no answer.
+      // A watch that begins at a future revision has no progress yet, so there is no response.
       if (watchers.some(({ position }) => position > this.#store.revision)) return;
       await Promise.all(watchers.map((watcher) => (watcher.position < newest ? watcher.renew() : undefined)));
       if (this.#call.signal.aborted) return;
@@ -245,7 +242,7 @@ class Watches {
     }
   }
 
-  /** Splits large answers between revisions, and with `fragment` also within one. */
+  /** Splits large responses between revisions, and with `fragment` also within one. */
   async #tell(
     watch_id: Long,
     {
@@ -260,7 +257,7 @@ class Watches {
       const last = events[end - 1]?.kv.mod_revision ?? upTo;
       const continues = last === events[end]?.kv.mod_revision;
       const header = this.#store.header(end === events.length ? upTo : last);
-      // No await between the fragments of a revision, so that no other watch's answer comes between them.
+      // No await between the fragments of a revision, so that no other watch's response comes between them.
       ready = this.#send({ header, watch_id, events: events.slice(at, end), ...(continues ? { fragment: true } : {}) });
       if (!continues) await ready;
       at = end;
@@ -289,7 +286,7 @@ function endOfAnswer(events: readonly Event[], from: number, fragment: boolean):
   return events.length;
 }
 
-/** An estimate. */
+/** Estimates the encoded size. */
 function bytesOf(entry: KeyValue | undefined): number {
   return entry ? 32 + entry.key.length + (entry.value?.length ?? 0) : 0;
 }

@@ -39,7 +39,7 @@ export class Watcher {
   #subscription: Subscription;
   /** Callers of `renew` that wait for a new subscription. */
   #asking: (() => void)[] = [];
-  /** Callers of `renew` that wait for its first answer. */
+  /** Callers of `renew` that wait for the new subscription's first report. */
   #waiting: (() => void)[] = [];
   #closed = false;
 
@@ -99,7 +99,7 @@ export class Watcher {
   renew(): Promise<void> {
     return new Promise((resolve) => {
       this.#asking.push(resolve);
-      this.#subscription.feed.fail(new Error("the watch begins again"), { atOnce: true });
+      this.#subscription.feed.fail(new Error("the watch is restarting"), { atOnce: true });
     });
   }
 

@@ -1,4 +1,4 @@
-/** Asks the cluster for the entries, changes and heads of one prefix, as an ordinary client. */
+/** Fetches the entries, changes and heads of one prefix, as an ordinary client. */
 import type { Entry } from "../../client/base/kv-types.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { collectNote } from "../../client/proofs/collect.ts";
@@ -37,7 +37,7 @@ export function clusterSource(kv: Kv<Uint8Array>, prefix: Uint8Array): Source {
     async head(timeMs, signal) {
       const collected = await collectNote(kv.service, { kind: "tree", ranges, timeMs }, { signal });
       const { note, chain } = collected;
-      assert(note.kind === "tree", "a quorum answers the question that it was asked");
+      assert(note.kind === "tree", "a quorum returns the requested kind of note");
       const signed = utf8(signedNoteText(signedNoteOf(nodeCrypto, collected)));
       const { revision, view, root } = note;
       return { revision, timeMs: note.timeMs, view, root, signed, views: encodeChain(chain) };

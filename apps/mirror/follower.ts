@@ -2,8 +2,8 @@
  * Keeps the keys of a mirror at the newest head (protocol section 12, "Mirrors"). It starts a watch, loads the prefix,
  * and then fetches a head at each interval. Guarantees:
  * 1. Its requests depend on the clock and on the cluster, never on readers.
- * 2. The served head never goes back, and stays through every failure.
- * 3. If the watch ends, or the keys do not fit a head, the prefix is loaded again.
+ * 2. The served head never regresses, and is served through any failure.
+ * 3. If the watch ends, or the keys do not match a head, the prefix is reloaded.
  */
 import { pause } from "../../client/base/cancelling.ts";
 import type { Clock } from "../../client/base/ports.ts";
@@ -14,13 +14,13 @@ import type { Head, MirroredKeys } from "./mirrored-keys.ts";
 const SECOND_MS = 1_000;
 /** Replicas that merge their cuts still have the heads at multiples of this. */
 const COMMON_HEAD_MS = 8_000;
-/** After the beginning of an interval, so that the agreed time has passed it too. */
+/** Delay after an interval starts, so that the agreed time has reached it too. */
 const MARGIN_MS = 30;
-/** Between two heads, also if the agreed time stands still. */
+/** Minimum pause between two heads, even if the agreed time stalls. */
 const PAUSE_MS_MIN = 250;
 /** A watch that was silent for this time has probably delivered all changes of a head. */
 const QUIET_MS = 20;
-/** Every head that is fetched now has the changes that are older than this. */
+/** Any head fetched now includes all changes older than this. */
 const WAITING_MS_MAX = 30_000;
 
 export interface KeyChange {
@@ -37,12 +37,12 @@ export interface LoadedPage {
   readonly continuation: string | null;
 }
 
-/** What a mirror asks the cluster about its prefix. */
+/** The cluster operations that a mirror needs for its prefix. */
 export interface Source {
   now(signal: AbortSignal): Promise<{ readonly revision: number; readonly timeMs: number }>;
-  /** At the newest revision. */
+  /** Reads a page at the newest revision. */
   page(continuation: string | undefined, signal: AbortSignal): Promise<LoadedPage>;
-  /** A number says that all changes up to this revision were returned. */
+  /** A number means that all changes up to that revision have been yielded. */
   changes(after: number, signal: AbortSignal): AsyncIterable<KeyChange | number>;
   head(timeMs: number, signal: AbortSignal): Promise<Omit<Head, "madeAt">>;
 }
@@ -51,10 +51,10 @@ export interface FollowerOptions {
   readonly source: Source;
   readonly keys: MirroredKeys;
   readonly clock: Clock;
-  /** A multiple of a second. */
+  /** The interval between heads, a multiple of one second. */
   readonly everyMs: number;
   onHead(head: Head): void;
-  /** The follower tries again, unless this throws. */
+  /** Reports a problem. The follower retries unless this throws. */
   onProblem(problem: QuorateError): void;
 }
 
@@ -68,7 +68,7 @@ export async function follow(options: FollowerOptions, signal: AbortSignal): Pro
   }
 }
 
-/** One watch, with the load that belongs to it. */
+/** One watch and its initial load. */
 class Following {
   readonly #options: FollowerOptions;
   readonly #stop = new AbortController();
@@ -77,7 +77,7 @@ class Following {
   #received = 0;
   /** All changes up to this revision were received. */
   #watched = 0;
-  /** The keys have something of this revision, so no older head fits them. */
+  /** The keys include changes up to this revision, so no older head matches them. */
   #floor = 0;
   #loaded = false;
   #ended: QuorateError | null = null;
@@ -86,12 +86,12 @@ class Following {
     this.#options = options;
   }
 
-  /** Returns why it has ended. */
+  /** Returns the reason for stopping. */
   async run(asked: AbortSignal): Promise<QuorateError> {
-    const end = (): void => this.#end(new QuorateError("ABORTED", "the mirror ends"));
+    const end = (): void => this.#end(new QuorateError("ABORTED", "the mirror is stopping"));
     asked.addEventListener("abort", end);
     try {
-      // So that a prefix without heads is reported before a long load.
+      // Fetch a head first, to report a prefix without heads before a long load.
       await this.#again(() => this.#fetchHead());
       const { revision } = await this.#again(() => this.#options.source.now(this.#stop.signal));
       this.#watched = revision;
@@ -185,7 +185,7 @@ class Following {
     }
   }
 
-  /** `nowMs` is the agreed time at which it was asked for. */
+  /** `nowMs` is the agreed time of the request. */
   async #fetchHead(): Promise<{ head: Head; nowMs: number }> {
     const { source, clock, keys } = this.#options;
     const { signal } = this.#stop;
@@ -200,8 +200,8 @@ class Following {
   }
 
   /**
-   * False if the keys are beyond this head. The watch does not say when it has passed a revision that changed other keys,
-   * so the root decides. A failed attempt costs as much as the changes, so there is none while they still flow.
+   * Returns false if the keys are already past this head. The watch does not report revisions that changed only other keys, so the root
+   * decides. A failed attempt costs as much as the changes, so none is made while they still arrive.
    */
   async #reach(head: Head): Promise<boolean> {
     const { keys } = this.#options;
@@ -221,12 +221,12 @@ class Following {
 }
 
 function otherRoot({ revision }: Head): QuorateError {
-  const message = `the mirror's keys do not fit the head of revision ${revision}, so it loads them again`;
+  const message = `the mirror's keys do not match the head of revision ${revision}; reloading them`;
   return new QuorateError("REFUSED", message, { reason: "OTHER_ROOT" });
 }
 
 function wentBack(revision: number, served: Head): QuorateError {
   const what = `the cluster is at revision ${revision}, although it has signed revision ${served.revision}`;
-  const message = `${what}; save an answer of this mirror as evidence, and restart it if the loss is accepted`;
+  const message = `${what}; save a response from this mirror as evidence, and restart the mirror if you accept the data loss`;
   return new QuorateError("REFUSED", message, { reason: "WENT_BACK" });
 }

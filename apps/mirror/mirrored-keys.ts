@@ -15,7 +15,7 @@ export interface Head {
   readonly timeMs: number;
   readonly view: number;
   readonly root: Digest;
-  /** The note with its signatures, as receipts have it. */
+  /** The signed note, as it appears in receipts. */
   readonly signed: Uint8Array;
   /** The encoded chain of views, at least up to `view`. */
   readonly views: Uint8Array;
@@ -57,7 +57,7 @@ export class MirroredKeys {
     return writeProof(this.#tree, range, entryOf, limit);
   }
 
-  /** Before the first head nobody reads, so a change goes into the tree at once. */
+  /** Before the first head there are no readers, so a change goes straight into the tree. */
   stage(key: string, entry: LeafEntry | null): void {
     if (this.#head === null) this.#write(key, entry);
     else if (isSame(this.#entries.get(key) ?? null, entry)) this.#staged.delete(key);

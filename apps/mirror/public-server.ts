@@ -1,9 +1,8 @@
 /**
- * An HTTP server for readers whom nobody knows. Guarantees:
- * 1. Answers are made in short slices of time, in the order of the requests, so readers cannot starve the rest of the
- *    process.
- * 2. Answers that their readers have not taken yet need bounded memory: the oldest ones lose their connections.
- * 3. Connections, their idle time, and the size of a request are bounded.
+ * An HTTP server for anonymous readers. Guarantees:
+ * 1. Responses are built in short time slices, in request order, so readers cannot starve the rest of the process.
+ * 2. Memory for unsent responses is bounded: the connections with the oldest ones are closed.
+ * 3. Connections, their idle time, and the request size are bounded.
  */
 import { once } from "node:events";
 import { createServer, type IncomingMessage, type ServerResponse } from "node:http";
@@ -12,7 +11,7 @@ import type { AddressInfo, Socket } from "node:net";
 export interface Answer {
   readonly status: number;
   readonly type: string;
-  /** How long caches may keep it. With 0 they must not store it. */
+  /** How long caches may keep the response; 0 means no-store. */
   readonly keepSeconds: number;
   readonly body: Uint8Array;
 }
@@ -28,16 +27,16 @@ export interface PublicOptions {
   readonly port: number;
   /** `target` is the path with its query. */
   answer(target: string): Answer;
-  /** Learns what `answer` has thrown, and errors of the listening socket. */
+  /** Receives exceptions from `answer`, and errors of the listening socket. */
   onError(error: unknown): void;
   readonly unsentBytesMax?: number;
 }
 
 const CONNECTIONS_MAX = 10_000;
-/** Two keys of 4 KiB, with three characters for each byte, and the headers. */
+/** Fits two percent-encoded keys of 4 KiB, and the headers. */
 const REQUEST_BYTES_MAX = 32 * 1024;
 const REQUEST_MS_MAX = 10_000;
-/** Between two requests, and without progress in an answer. */
+/** Idle timeout between requests, and for a stalled response. */
 const IDLE_MS_MAX = 30_000;
 const PIPELINED_MAX = 32;
 const UNSENT_BYTES_MAX = 128 * 1024 * 1024;
@@ -69,12 +68,12 @@ export async function servePublic(options: PublicOptions): Promise<PublicServer>
   const pipelined = new WeakMap<Socket, number>();
 
   const answerTo = ({ method, url = "" }: IncomingMessage): Answer => {
-    if (method !== "GET" && method !== "HEAD") return refusal(405, `a mirror only reads: use ${METHODS}`);
+    if (method !== "GET" && method !== "HEAD") return refusal(405, `a mirror is read-only: use ${METHODS}`);
     try {
       return answer(url);
     } catch (error) {
       onError(error);
-      return refusal(500, "the mirror has a defect; its log says more");
+      return refusal(500, "internal error; see the mirror's log");
     }
   };
   const respond = (request: IncomingMessage, response: ServerResponse): void => {
@@ -100,7 +99,7 @@ export async function servePublic(options: PublicOptions): Promise<PublicServer>
   const server = createServer(limits, (request, response) => {
     const run = (): void => inTurn(() => respond(request, response));
     if (response.socket !== null) return run();
-    // A pipelined request waits until the answer before it is sent, so a connection holds one answer at a time.
+    // A pipelined request waits for the previous response, so a connection buffers only one at a time.
     const { socket } = request;
     const waiting = (pipelined.get(socket) ?? 0) + 1;
     if (waiting > PIPELINED_MAX) return void socket.destroy();
@@ -140,7 +139,7 @@ function slices(): (job: () => void) => void {
   };
 }
 
-/** Returns the function to call after each answer. */
+/** Bounds unsent bytes. Call the returned function after each response. */
 function unsentBound(bytesMax: number): (socket: Socket, response: ServerResponse) => void {
   const unsent = new Map<Socket, number>();
   let total = 0;

@@ -1,6 +1,5 @@
 /**
- * The answers of a mirror (docs/operating/mirrors.md). They come from its memory alone. Only the last part of a path
- * counts, so a proxy may put any base path before it.
+ * A mirror's HTTP routes (docs/operating/mirrors.md), served from memory only. Only the last path segment counts, so a proxy may add any base path.
  */
 import { NOT_MIRRORED_STATUS } from "../../client/proofs/download.ts";
 import { prefixEnd } from "../../protocol/base/bytes.ts";
@@ -12,7 +11,7 @@ import { covers, type KeyRange, rangeOfKey } from "../../protocol/store/key-rang
 import type { Head, MirroredKeys } from "./mirrored-keys.ts";
 import { type Answer, refusal, TEXT } from "./public-server.ts";
 
-/** A healthy mirror misses at most one head, and this covers a change of the leader. */
+/** Allowance for a leader change, on top of one missed head. */
 const LATE_MS_MAX = 10_000;
 const BYTES = "application/octet-stream";
 const ROUTES = "/get?key=K, /range?from=A&to=B&limit=N, /value?key=K, /views and /health";
@@ -22,7 +21,7 @@ export interface Served {
   /** As a latin1 string. */
   readonly prefix: string;
   readonly everyMs: number;
-  /** The code of what keeps the mirror from a new head. Messages name replicas, so they are only for the log. */
+  /** The code of the error that prevents a new head. Messages name replicas, so they are only logged. */
   problem: string | null;
 }
 
@@ -34,15 +33,15 @@ export function answerOf(served: Served, target: string): Answer {
   const route = path.slice(path.lastIndexOf("/") + 1);
   if (route === "health") return health(served);
   if (route !== "get" && route !== "range" && route !== "value" && route !== "views") {
-    return refusal(404, `this is a Quorate mirror of the prefix ${quotedKey(served.prefix)}; it has ${ROUTES}`);
+    return refusal(404, `this is a Quorate mirror of the prefix ${quotedKey(served.prefix)}; its routes are ${ROUTES}`);
   }
   const query = queryOf(mark < 0 ? "" : target.slice(mark + 1));
-  if (query === null) return refusal(400, "the query repeats a name, or has a % without two hexadecimal digits");
+  if (query === null) return refusal(400, "the query has a duplicate parameter or invalid percent-encoding");
   const { head } = served.keys;
   if (head === null) return refusal(503, "the mirror has no head yet; try again later");
   const min = numberIn(query, "min", 0);
-  if (min === null) return refusal(400, "min must be a whole number");
-  // No cache may keep an answer that is below `min`, or a later request could not reach a newer one.
+  if (min === null) return refusal(400, "min must be a non-negative integer");
+  // A response below `min` must not be cached, or later requests could not get a newer one.
   const keepSeconds = (route === "views" ? head.view : head.revision) < min ? 0 : secondsToNext(served, head);
   if (route === "views") return { status: 200, type: BYTES, keepSeconds, body: head.views };
 
@@ -59,7 +58,7 @@ export function answerOf(served: Served, target: string): Answer {
     return body ? { status: 200, type: BYTES, keepSeconds, body } : { ...refusal(404, "no such key"), keepSeconds };
   }
   const limit = numberIn(query, "limit", PAGE_ENTRIES_MAX);
-  if (!limit) return refusal(400, "limit must be a whole number from 1");
+  if (!limit) return refusal(400, "limit must be a positive integer");
   return { status: 200, type: TEXT, keepSeconds, body: receiptOf(head, served.keys.proof(range, limit)) };
 }
 
@@ -72,7 +71,7 @@ function receiptOf({ signed }: Head, proof: Uint8Array): Uint8Array {
   return body;
 }
 
-/** Caches keep an answer until the next head is due, so they add less than two seconds to its age. */
+/** Caches keep a response until the next head is due, so they add less than two seconds to its age. */
 function secondsToNext({ everyMs }: Served, { timeMs, madeAt }: Head): number {
   const leftMs = madeAt + everyMs - (timeMs % everyMs) - performance.now();
   return Math.max(1, Math.ceil(leftMs / 1_000));
@@ -111,16 +110,16 @@ function numberIn(query: Query, name: string, usual: number): number | null {
   return /^\d{1,16}$/.test(digits) ? Number(digits) : null;
 }
 
-/** A text says what is wrong. */
+/** Returns an error message if the key is invalid. */
 function keyIn(query: Query): KeyRange | string {
   const key = query.get("key") ?? "";
-  return key !== "" && key.length <= KEY_BYTES_MAX ? rangeOfKey(key) : `key must have 1 to ${KEY_BYTES_MAX} bytes`;
+  return key !== "" && key.length <= KEY_BYTES_MAX ? rangeOfKey(key) : `key must be 1 to ${KEY_BYTES_MAX} bytes long`;
 }
 
 function rangeIn(query: Query, prefix: string): KeyRange | string {
   const from = query.get("from") ?? prefix;
   const to = query.get("to") ?? null;
-  if (Math.max(from.length, to?.length ?? 0) > KEY_BYTES_MAX) return `from and to have at most ${KEY_BYTES_MAX} bytes`;
-  if (to !== null) return from < to ? { from, to } : "to must be above from";
+  if (Math.max(from.length, to?.length ?? 0) > KEY_BYTES_MAX) return `from and to must be at most ${KEY_BYTES_MAX} bytes`;
+  if (to !== null) return from < to ? { from, to } : "to must be greater than from";
   return from.startsWith(prefix) ? { from, to: prefixEnd(prefix) } : { from, to };
 }

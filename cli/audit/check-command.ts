@@ -1,4 +1,4 @@
-/** `kv audit check`: executes an archive again, names what is wrong with it, and judges receipts by it. */
+/** `kv audit check`: replays an archive, reports its problems, and checks receipts against it. */
 
 import {
   type Archive,
@@ -26,7 +26,7 @@ import { lineOn } from "../terminal/progress.ts";
 import { printableText, timeText } from "../terminal/text.ts";
 import { openArchive, visit } from "./opened.ts";
 
-/** A refutation by one stretch of the archive outweighs what the others say. */
+/** A refutation by one stretch of the archive overrides the verdicts of the others. */
 const WEIGHTS = { outside: 0, true: 1, false: 2, invalid: 3 } as const;
 
 const BOTH_OF_OLD_KEYS: Judgement = {
@@ -36,9 +36,9 @@ const BOTH_OF_OLD_KEYS: Judgement = {
 
 interface Judged {
   readonly file: string;
-  /** Null if the file is no valid receipt. */
+  /** Null if the file is not a valid receipt. */
   readonly note: Note | null;
-  /** Whether present keys have signed it. */
+  /** Whether it is signed by current keys. */
   readonly current: boolean;
   verdict: Judgement["verdict"] | "invalid";
   why: string;
@@ -80,7 +80,7 @@ async function readReceipt(io: Io, archive: Archive, file: string): Promise<Judg
     const { note, current } = withRepaired(saved, (text) => {
       const parts = parseReceipt(text);
       const opened = openNote({ crypto, genesis, chain: viewsOf(archive) }, parts);
-      // The note is judged, but a user reads the values beside it.
+      // Only the note is judged, so check that the values shown with it match.
       statementOf(crypto, opened.note, parts);
       return opened;
     });
@@ -146,12 +146,12 @@ const VERDICTS = { true: "true", false: "FALSE", outside: "outside the archive",
 function textOf(archive: Archive, report: Report): string {
   const { directory, tail, known } = archive;
   const { stretches, findings, remarks, receipts, changes, statements } = report;
-  const trust = known ? "as named with --cluster" : "named by the archive itself: compare it, or use --cluster";
+  const trust = known ? "from --cluster" : "taken from the archive: verify it, or use --cluster";
   const rows = [
     ["cluster", `${fingerprintOf(clusterOf(archive.crypto, tail.clusterFile))} (${trust})`],
-    ["view", `${viewsOf(archive).newest.id}, the newest that is known here`],
+    ["view", `${viewsOf(archive).newest.id} (the newest known locally)`],
     ...stretches.map((stretch) => ["executed", stretchText(stretch)]),
-    ["changes", `${changes} of keys, ${statements} by administrators`],
+    ["changes", `${changes} to keys, ${statements} by administrators`],
     ["end", `instance ${tail.last.instance}, history digest ${hex(tail.last.digest)}`],
     ...findings.map(({ type, text }) => [type, text]),
     ...remarks.map((text) => ["note", text]),

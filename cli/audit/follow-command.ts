@@ -1,4 +1,4 @@
-/** `kv audit follow`: joins the follower to the real cluster, the archive's folder and the terminal. */
+/** `kv audit follow`: connects the follower to the cluster, the archive directory and the terminal. */
 import { dirname, join } from "node:path";
 import { ArchiveWriter, charterIn, lackingFile, ORIGIN_FILE, rivalLink } from "../../apps/audit/index.ts";
 import { askerOf } from "../../client/admin/admin-port.ts";
@@ -62,7 +62,7 @@ export async function followCluster(io: Io, globals: Globals, request: FollowReq
     });
     if (once) await follower.catchUp(waitMs);
     else {
-      // Every write may be cut off, so a snapshot that is being saved need not be waited for.
+      // Interrupted writes are safe, so do not wait for a snapshot that is being saved.
       await interruptible(({ asked }) => {
         show({ type: "following", ...place() });
         return Promise.race([follower.follow(everyMs, asked), whenAsked(asked)]);
@@ -70,7 +70,7 @@ export async function followCluster(io: Io, globals: Globals, request: FollowReq
     }
     show({ type: "kept", ...place() });
   } finally {
-    // After a signal a write may be under way, so the lock stays until the process ends.
+    // After a signal a write may be in progress, so the lock is held until the process exits.
     if (!wasInterrupted()) await archive.close();
   }
 }
@@ -80,14 +80,14 @@ function lineOf(directory: string, shown: Shown): string {
   if (shown.type !== "snapshot") {
     return shown.type === "kept"
       ? `${directory} has the log up to instance ${shown.instance}, history digest ${shown.digest}`
-      : `following the cluster into ${directory} from instance ${shown.instance + 1} on; Ctrl-C stops`;
+      : `following the cluster into ${directory} from instance ${shown.instance + 1}; press Ctrl-C to stop`;
   }
   const { instance, lostFrom } = shown;
   if (lostFrom === null) return `the archive begins with a snapshot at instance ${instance}`;
   return `gap: the replicas have truncated their logs, so instances ${lostFrom} to ${instance} are lost; continuing from a snapshot`;
 }
 
-/** Copies what the cluster was founded from into a new archive. False if something is not at hand. */
+/** Copies the cluster's founding files into a new archive. Returns false if one is missing. */
 async function takeFirstState(
   io: Io,
   archive: ArchiveWriter,
@@ -109,17 +109,17 @@ async function takeFirstState(
   }
   const lacking = lackingFile(inside);
   if (origin !== null && lacking === CHARTER_FILE)
-    throw usageError(`--origin needs ${CHARTER_FILE} beside ${choice.path}`);
+    throw usageError(`--origin needs ${CHARTER_FILE} next to ${choice.path}`);
   if (lacking === null) return true;
   const needed =
-    lacking === CHARTER_FILE ? `${CHARTER_FILE} beside ${choice.path}` : "its founding snapshot (--origin FILE)";
-  warn(`to audit this cluster from instance 1 on, a new archive needs ${needed}; this one begins with a snapshot`);
+    lacking === CHARTER_FILE ? `${CHARTER_FILE} next to ${choice.path}` : "its founding snapshot (--origin FILE)";
+  warn(`to audit this cluster from instance 1, a new archive needs ${needed}; this one begins with a snapshot`);
   return false;
 }
 
 /**
- * The views and addresses beside the cluster file, or the archive's views if they reach further. New ones are also kept
- * in memory, because the follower may be unable to write there.
+ * The views and addresses stored with the cluster file, or the archive's views if they are newer. New ones are also kept in memory, because
+ * that directory may be read-only.
  */
 async function rememberedViews(choice: ClusterChoice, archived: ViewChain): Promise<ViewStore> {
   const files = viewStoreOf(choice);
@@ -161,7 +161,7 @@ async function followedCluster(parts: {
   let known = await load();
   const order = async (): Promise<boolean> => {
     const ordered = await orders({ ...globals, timeout: DEFAULT_TIMEOUT_MS }, io, choice, views);
-    // The attempt ends at once if many known members are gone, but one that is left can name the new ones.
+    // Ordering fails at once if many known members are gone, but any remaining one can supply the new view.
     if (!ordered) await followViews(globals, io, choice, views);
     known = await load();
     return ordered;

@@ -2,9 +2,9 @@
  * Fetches the certified log into an archive (protocol section 12, "Audit").
  *
  * Invariants:
- * 1. Only batches are kept that a certificate proves and that continue the archive's history digest.
- * 2. A member has one question open at most, and delays the others by a short time at most.
- * 3. A gap needs n-f members that say the log is gone, and no member that sends much of it.
+ * 1. A batch is kept only if a certificate proves it and it continues the archive's history digest.
+ * 2. Each member has at most one request in flight, and can delay the others only briefly.
+ * 3. A gap is recorded only if n-f members report the log truncated, and none sends much of it.
  * 4. Nothing is added after a proven contradiction.
  */
 import { setTimeout as pause } from "node:timers/promises";
@@ -22,22 +22,22 @@ import type { SnapshotSummary } from "../../server/snapshot/verify.ts";
 import type { AdminClient } from "../snapshot/admin-client.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 
-/** The least time that a member gets before the next one is asked. A later answer still counts. */
+/** Minimum wait for a member before the next one is asked. A late response still counts. */
 const PATIENCE_MS_MIN = 250;
-/** Only a later batch proves the newest one. */
+/** After this idle time a no-op is ordered, because only a later batch proves the newest one. */
 const QUIET_MS = 60_000;
-/** Between two requests that are ordered because something seems wrong. */
+/** Minimum interval between no-ops that are ordered because something seems wrong. */
 const ORDER_SPACING_MS = 2_000;
 const ONCE_PAUSE_MS = 100;
-/** A lasting problem is named this often. */
+/** Interval at which a persistent problem is reported again. */
 const REMIND_MS = 600_000;
 
 export interface FollowedCluster extends Pick<AdminClient, "offer" | "history"> {
-  /** The newest verified views, and where their members are. */
+  /** The newest verified views, and their members' addresses. */
   known(): { readonly chain: ViewChain; readonly members: readonly Member[] };
   /** Orders a request that changes no key, and learns new views and addresses. False if that fails. */
   order(): Promise<boolean>;
-  /** With everything that was decided before the call. */
+  /** Saves a snapshot that includes everything decided before the call. */
   saveSnapshot(path: string): Promise<SnapshotSummary>;
 }
 
@@ -52,13 +52,13 @@ export interface FollowerOptions {
   readonly cluster: FollowedCluster;
   /** False if the state before instance 1 is unknown, so that the archive must begin with a snapshot. */
   readonly hasFirstState: boolean;
-  /** How long members that might still have the log get before a gap is recorded. */
+  /** How long to wait for members that might still have the log before recording a gap. */
   readonly graceMs: number;
   readonly onEvent: (event: FollowEvent) => void;
   readonly onTrouble: (text: string) => void;
 }
 
-/** What a member said last. Nothing in it is proven. */
+/** A member's latest, unverified response. */
 interface Answer {
   readonly member: Member;
   readonly askedMs: number;
@@ -90,7 +90,7 @@ export class Follower {
 
   /**
    * Resolves when the archive has every write that was acknowledged before the call.
-   * @throws CommandExit OTHER_HISTORY; QuorateError QUORUM_UNAVAILABLE after `waitMs` without headway, NOT_PERMITTED, STORAGE_FAILED
+   * @throws CommandExit OTHER_HISTORY; QuorateError QUORUM_UNAVAILABLE after `waitMs` without progress, NOT_PERMITTED, STORAGE_FAILED
    */
   async catchUp(waitMs: number): Promise<void> {
     const { archive, cluster } = this.#options;
@@ -111,7 +111,7 @@ export class Follower {
     }
   }
 
-  /** Until `signal` aborts. It outlasts a full disk and a cluster that is down. @throws like `catchUp` otherwise */
+  /** Runs until `signal` aborts, and survives a full disk or an outage. @throws like `catchUp` otherwise */
   async follow(everyMs: number, signal: AbortSignal): Promise<void> {
     const { archive, cluster } = this.#options;
     await cluster.order();
@@ -135,7 +135,7 @@ export class Follower {
     }
   }
 
-  /** Asks each member once, so a liar that sends little cannot set the pace. True if much is probably left. */
+  /** Asks each member once, so that a slow, faulty one cannot set the pace. True if much of the log probably remains. */
   async #round(): Promise<boolean> {
     const { archive, cluster, hasFirstState } = this.#options;
     await this.#takeViews();
@@ -152,7 +152,7 @@ export class Follower {
     return this.#isGone() ? await this.#beginAnew() : more;
   }
 
-  /** Twice what most members take, so that a slow line does not fetch everything several times. */
+  /** Waits up to twice the typical response time, so that a slow link does not cause duplicate fetches. */
   async #patiently(answer: Promise<void>): Promise<void> {
     const took = this.#current().flatMap(({ offer, tookMs }) => (offer ? [tookMs] : []));
     const usualMs = took.sort((a, b) => b - a)[this.#options.archive.chain.newest.f] ?? 0;
@@ -184,7 +184,7 @@ export class Follower {
     });
   }
 
-  /** True if the archive has grown by much. */
+  /** Returns true if the archive grew substantially. */
   async #take({ history, compares, ...answer }: Arrival): Promise<boolean> {
     const { crypto, archive } = this.#options;
     const { id } = answer.member;
@@ -212,7 +212,7 @@ export class Follower {
     await archive.addHistory({ ...whole, from: kept + 1, previous: digest, batches }, last);
     const bytes = batches.reduce((sum, batch) => sum + batch.length, 0);
     const isMuch = batches.length >= HISTORY_BATCHES_MAX / 4 || bytes >= HISTORY_BYTES_MAX / 4;
-    // A liar that alone has the log could put off the snapshot for ever with one batch at a time.
+    // A faulty member with the only log could delay the snapshot forever by sending one batch at a time.
     if (isMuch) this.#goneSinceMs = null;
     return isMuch;
   }
@@ -224,7 +224,7 @@ export class Follower {
     if (chain === own) return;
     const { last } = archive;
     const digestOf = (link: Parameters<typeof decidedBy>[2]) => decidedBy(crypto, own.genesis.cluster, link);
-    // The archive cannot reach beyond the end of its newest view, unless the keys of that view have signed two histories.
+    // The archive cannot extend past the end of its newest view, unless the keys of that view have signed two histories.
     const next = chain.linkFrom(own.newest.id);
     const passed = next && next.instance <= last.instance && digestOf(next) !== last.digest;
     const rival = rivalLink(crypto, own, chain) ?? (passed ? next : null);
@@ -264,7 +264,7 @@ export class Follower {
     return true;
   }
 
-  /** The last answers of the present members. */
+  /** The latest responses of the current members. */
   #current(): Answer[] {
     return this.#options.cluster.known().members.flatMap(({ id }) => this.#answers.get(id) ?? []);
   }
@@ -273,7 +273,7 @@ export class Follower {
     return this.#current().flatMap(({ offer }) => offer ?? []);
   }
 
-  /** The others may be liars, so they cannot be waited for without end. */
+  /** Whether the needed log is gone. The remaining members may be faulty, so the wait for them is bounded. */
   #isGone(): boolean {
     const { archive, graceMs } = this.#options;
     const { n, f } = archive.chain.newest;
@@ -287,7 +287,7 @@ export class Follower {
 
   /**
    * Whether the cluster seems to have lost instances that the archive has. Offers that are merely older than the archive's
-   * end must not count: a comparison may read all files, and a liar could then cause one in each round.
+   * end must not count: a comparison may read all files, and a faulty member could then cause one in each round.
    */
   #isBehind(): boolean {
     const behind = this.#current().filter(({ offer, archived }) => offer !== null && offer.decided < archived);
@@ -300,7 +300,7 @@ export class Follower {
     return offers.length < quorum || offers.filter(({ view }) => view > id).length >= weakQuorum || this.#isBehind();
   }
 
-  /** At least all that a quorum had executed at `sinceMs`, because any Q answers include one of its correct members. */
+  /** An upper bound on what a quorum had executed at `sinceMs`: any Q responses include one of its correct members. */
   #decidedSince(sinceMs: number): number {
     const claims = this.#current().flatMap(({ askedMs, offer }) =>
       offer && askedMs >= sinceMs ? [offer.decided] : [],
@@ -312,7 +312,7 @@ export class Follower {
     const why = this.#isBehind()
       ? "the replicas have fewer instances than the archive, so they may have lost writes"
       : ordered
-        ? "the replicas provide no proof for the later ones"
+        ? "the replicas provide no proof for later instances"
         : "the cluster is not ordering this client's requests";
     const ends = `the archive ends at instance ${this.#options.archive.last.instance}`;
     return new QuorateError("QUORUM_UNAVAILABLE", `${ends}, and ${why}; see kv status`);
@@ -326,7 +326,7 @@ export class Follower {
 }
 
 export function otherHistory(why: string): CommandExit {
-  const todo = "keep the directory as evidence, and follow the cluster into a new one";
+  const todo = "keep the directory as evidence, and start a new archive";
   return new CommandExit(EXIT.REFUSED, `${why}; ${OTHER_HISTORY_FILE} has the proof; ${todo} [OTHER_HISTORY]`);
 }
 

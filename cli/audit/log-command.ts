@@ -13,10 +13,10 @@ import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { oneLine, printableText, timeText } from "../terminal/text.ts";
 import { openArchive, visit } from "./opened.ts";
 
-/** All bounds are included. */
+/** All bounds are inclusive. */
 export interface LogRequest {
   readonly directory: string;
-  /** Null for all keys, and for the statements too. */
+  /** The key filter. Null shows all keys, and statements too. */
   readonly keys: ((key: string) => boolean) | null;
   /** A name, a party, or the first digits of an id or key. */
   readonly writer: string | null;
@@ -28,7 +28,7 @@ export interface LogRequest {
   readonly format: "simple" | "json";
 }
 
-/** A small batch can print much, because a put can keep a large value. */
+/** Output buffer size. A small batch can print a lot, because a put can retain a large value. */
 const PENDING_LENGTH_MAX = 64 * 1024;
 
 interface Who {
@@ -42,7 +42,7 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
   const warn = (text: string): void => writeErr(io, `kv: ${oneLine(text)}\n`);
   let whole = true;
   let begun = false;
-  /** That of the last change. A statement is at this revision. */
+  /** The revision of the last change; statements are filtered by it. */
   let revision = 0;
   await visit(archive, {
     begin({ executor }) {

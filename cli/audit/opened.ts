@@ -1,4 +1,4 @@
-/** Opens an archive for a command that reads it, with the views beside the named cluster file. Asks no replica. */
+/** Opens an archive for reading, with the views stored next to the given cluster file. Works offline. */
 import { join } from "node:path";
 import { type Archive, logName, logNumbers, tailOf, type Visitor, walk } from "../../apps/audit/index.ts";
 import { systemCause } from "../../files/system-cause.ts";
@@ -27,7 +27,7 @@ export async function openArchive(globals: Globals, directory: string): Promise<
   const numbers = await logNumbers(directory).catch((cause: unknown) => {
     throw usageError(`${directory} cannot be read ${systemCause(cause)}; ${todo}`);
   });
-  if (numbers.length === 0) throw usageError(`${directory} has no file like ${logName(1)}; ${todo}`);
+  if (numbers.length === 0) throw usageError(`${directory} contains no log files such as ${logName(1)}; ${todo}`);
   const tail = await tailOf(crypto, directory, { numbers, expected: named?.file ?? null });
   if (!tail) {
     throw new CommandExit(

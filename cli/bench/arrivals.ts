@@ -1,5 +1,5 @@
 /**
- * Random arrivals at a mean rate, as of many independent users (a Poisson process). Each free client takes the next arrival. If none is
+ * Random arrivals at a mean rate, as from many independent users (a Poisson process). Each free client takes the next arrival. If none is
  * free, the arrival waits, and this wait counts as latency.
  */
 export class Arrivals {

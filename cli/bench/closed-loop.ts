@@ -1,6 +1,6 @@
 /**
  * One phase of a benchmark: a warm-up, then the measured time. Each client starts an operation when its previous one is
- * answered, or with a `rate` at the next arrival after that. An operation counts only if it ends in the measured time, and none outlives the phase.
+ * complete, or with a `rate` at the next arrival after that. An operation counts only if it ends in the measured time, and none outlives the phase.
  */
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 import { Arrivals } from "./arrivals.ts";
@@ -10,12 +10,12 @@ const LATENCY_US_MAX = 3_600_000_000;
 const ERROR_PAUSE_MS = 50;
 const TICK_MS = 100;
 
-/** In microseconds. */
+/** A histogram of latencies in microseconds. */
 export function latencyHistogram(): RecordableHistogram {
   return createHistogram({ lowest: 1, highest: LATENCY_US_MAX, figures: 3 });
 }
 
-/** Hears of the measured time only. */
+/** Receives events during the measured time only. */
 export interface PhaseObserver {
   begin(): void;
   end(): void;
@@ -28,7 +28,7 @@ export interface Phase {
   readonly operations: readonly Operation[];
   readonly warmupMs: number;
   readonly measureMs: number;
-  /** Random arrivals a second. */
+  /** Mean arrivals per second. */
   readonly rate?: number | undefined;
   readonly histogram: RecordableHistogram;
   readonly onMeasure?: { begin(): void; end(): void };

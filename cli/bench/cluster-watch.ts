@@ -1,6 +1,6 @@
 /**
- * Polls the replicas for the marks of `kv bench --timeline`: a replica stops answering or answers again, or a weak
- * quorum names a new leader. The replicas' reports are not proven.
+ * Polls the replicas for the marks of `kv bench --timeline`: a replica stops or resumes responding, or a weak quorum reports a new leader.
+ * The replicas' reports are not proven.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Asker } from "../../client/admin/network.ts";
@@ -28,7 +28,7 @@ export class ClusterNews {
     this.#answers.set(replica, answer);
     const lines: string[] = [];
     if (problem !== null && answeredBefore) lines.push(`replica ${replica}: ${problem}`);
-    if (problem === null && !answeredBefore) lines.push(`replica ${replica} answers again`);
+    if (problem === null && !answeredBefore) lines.push(`replica ${replica} is responding again`);
     const statuses = [...this.#answers.values()].flatMap(({ status }): ReportedStatus[] => (status ? [status] : []));
     const credible = statuses.sort((a, b) => b.regency - a.regency)[this.#weakQuorum - 1];
     if (credible === undefined || credible.regency <= (this.#regency ?? -1)) return lines;

@@ -127,7 +127,7 @@ export function reportText(report: BenchReport): string {
   if (limit) lines.push(`fan-out limit: ${limit.opsPerSecond} ops/s, ratio ${limit.ratio}`);
   if (timeline) {
     const { ms, fromMs } = timeline.longestGap;
-    lines.push(`longest time without an answer: ${Math.round(ms)} ms, from ${(fromMs / 1_000).toFixed(2)} s on`);
+    lines.push(`longest time without a response: ${Math.round(ms)} ms, starting at ${(fromMs / 1_000).toFixed(2)} s`);
     const byCode = Object.entries(timeline.errorsByCode).map(([code, count]) => `${code} ${count}`);
     if (byCode.length > 0) lines.push(`errors: ${byCode.join(", ")}`);
   }

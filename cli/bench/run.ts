@@ -23,7 +23,7 @@ import { type Mix, type Operation, operationOn, prefill, type Workload } from ".
 export interface BenchOptions {
   readonly clients: number;
   readonly connections?: number;
-  /** Random arrivals a second, instead of the closed loop. */
+  /** Mean arrivals per second; replaces the closed loop. */
   readonly rate?: number;
   readonly seconds: number;
   readonly warmup: number;

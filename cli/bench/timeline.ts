@@ -1,25 +1,25 @@
 /**
- * Answers, errors and latency for each interval of the measured time, with marks for events in the cluster. Intervals
- * adjoin, and every operation counts in exactly one.
+ * Responses, errors and latency for each interval of the measured time, with marks for events in the cluster. Intervals
+ * are contiguous, and every operation counts in exactly one.
  */
 import type { RecordableHistogram } from "node:perf_hooks";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { latencyHistogram, type PhaseObserver } from "./closed-loop.ts";
 
-/** Times count from the beginning of the measured time. */
+/** Times are relative to the start of the measurement. */
 export interface Interval {
   readonly fromMs: number;
   readonly toMs: number;
   readonly operations: number;
   readonly errors: number;
-  /** Null if nothing was answered. */
+  /** Null if no operation completed. */
   readonly p99Ms: number | null;
-  /** The longest time without an answer. It may have begun in an earlier interval, and may go on in the next. */
+  /** The longest time without a response. It may extend into adjacent intervals. */
   readonly gapMs: number;
   readonly marks: readonly string[];
 }
 
-/** A time without an answer. */
+/** A period without responses. */
 export interface Gap {
   readonly ms: number;
   readonly fromMs: number;
@@ -31,7 +31,7 @@ export interface TimelineOptions {
   readonly onInterval?: (interval: Interval) => void;
 }
 
-/** The measured time always overruns a little. An empty rest below this share of an interval is dropped. */
+/** The measured time always overruns a little. An empty remainder below this fraction of an interval is dropped. */
 const REST_SHARE_MIN = 0.1;
 
 export class Timeline implements PhaseObserver {

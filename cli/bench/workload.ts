@@ -19,7 +19,7 @@ export function parseMix(text: string): Mix {
     const match = /^(put|get)=(\d{1,6})$/.exec(part.trim());
     const name = match?.[1] as keyof Mix | undefined;
     if (!match || name === undefined || weights[name] !== undefined) {
-      throw new InvalidArgumentError("Write weights: put=1,get=0.");
+      throw new InvalidArgumentError("Expected weights such as put=1,get=0.");
     }
     weights[name] = Number(match[2]);
   }

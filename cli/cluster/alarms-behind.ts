@@ -1,6 +1,6 @@
 /**
  * Explains a failed command with causes that only the replicas know, such as a full disk or an edited cluster file. As
- * in `kv status`, each line is one replica's unproven word.
+ * in `kv status`, each line is an unverified report from one replica.
  */
 
 import { newestFile } from "../../client/files/known-cluster.ts";
@@ -19,7 +19,7 @@ const ASKED_AFTER: ReadonlySet<ErrorCode> = new Set([
 /** An edited cluster file can also cause these. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set(["CLUSTER_MISMATCH", "REFUSED", "NOT_ADMINISTRATOR"]);
 
-/** No lines for an error that neither an alarm nor an edit could explain. */
+/** Returns nothing for an error that neither an alarm nor an edited file could explain. */
 export async function alarmsBehind(error: unknown, globals: Globals): Promise<readonly string[]> {
   if (!(error instanceof QuorateError && (ASKED_AFTER.has(error.code) || REFUSALS.has(error.code)))) return [];
   try {

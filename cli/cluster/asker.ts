@@ -8,9 +8,9 @@ import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 
 /**
- * By the key file that the user named, else client.key or admin.key beside the cluster file. Null without one, because
- * many replicas answer unsigned requests.
- * @throws QuorateError KEY_FILE_* if the user named the file
+ * Uses the user's key file, else client.key or admin.key next to the cluster file. Returns null without a key, because many replicas accept
+ * unsigned requests.
+ * @throws QuorateError KEY_FILE_* if the user specified the file
  */
 export async function askerFor(
   { identity }: { readonly identity?: string | undefined },

@@ -1,4 +1,4 @@
-/** Reads entries together with their leases, which the entries of the SDK do not name. */
+/** Reads entries with their leases, which the SDK's entries omit. */
 import type { ScanOptions } from "../../client/base/kv-types.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

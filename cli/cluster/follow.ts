@@ -1,6 +1,6 @@
 /**
- * A short visit to the cluster before a command asks its members, because the stored views may be old. Any one replica
- * can send the view links, since each carries its proof. A visit can also show whether the cluster orders.
+ * Briefly connects to the cluster to refresh the stored views before a command contacts its members. Any replica can supply the view links,
+ * since each carries its proof. Can also check whether the cluster orders requests.
  */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -15,10 +15,10 @@ import type { Io } from "../terminal/io.ts";
 import { networkOf } from "./session.ts";
 
 const FOLLOW_MS = 2_000;
-/** Resolving this request is ordered, needs no right to any key, and never reaches the service. */
+/** A RESOLVE for this request is ordered, needs no rights, and never reaches the service. */
 const NEVER_SENT = { session: 1, sequence: Number.MAX_SAFE_INTEGER, index: 0 };
 
-/** Saves newer views beside the cluster file. If no replica answers, the next request reports the problem. */
+/** Saves newer views next to the cluster file. If no replica answers, the next request reports the problem. */
 export async function followViews(globals: Globals, io: Io, cluster: ClusterChoice, views?: ViewStore): Promise<void> {
   await visit(globals, io, cluster, false, views);
 }
@@ -62,7 +62,7 @@ async function visit(
   }
 }
 
-/** Calls `hopeless` when the channels to `most` members have ended without a frame. */
+/** Calls `hopeless` when the channels to `most` members have closed without receiving a frame. */
 function watched(transport: Transport, most: number, hopeless: () => void): Transport {
   const failed = new Set<number>();
   const heard = new Set<number>();

@@ -1,6 +1,6 @@
 /**
  * The connection of a long-running command. It waits for a cluster that starts later, unless the user has set a timeout,
- * and says on stderr when it has no quorum.
+ * and reports on stderr when it has no quorum.
  */
 import { setTimeout as pause } from "node:timers/promises";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
@@ -18,13 +18,13 @@ export function isNoAnswer(error: unknown): error is QuorateError {
 }
 
 export interface LastingOptions extends SessionOptions {
-  /** No attempt to reach the cluster begins after this time of `performance.now()`. */
+  /** The deadline for starting connection attempts, in `performance.now()` time. */
   readonly until?: number | undefined;
   /** The user's timeout limits each attempt to reach the cluster, but not their number. */
   readonly outlastsTimeout?: boolean;
 }
 
-/** Null after a signal (see `interruptible`). */
+/** Returns null if interrupted by a signal (see `interruptible`). */
 export function withLastingKv<T>(
   globals: Globals,
   io: Io,
@@ -44,7 +44,7 @@ export function withLastingKv<T>(
       let kv: BytesKv | undefined;
       try {
         kv = await openKv(globals, io, { ...options, signal });
-        // Replicas accept clients before their cluster can answer.
+        // Replicas accept connections before the cluster is available.
         await kv.level({ signal });
         return kv;
       } catch (error) {

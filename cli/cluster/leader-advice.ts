@@ -1,21 +1,18 @@
 /**
- * Which leader would be quickest, by the round trips that the replicas report (docs/operating/leader.md).
- *
- * The *estimate* for a leader follows one put through the protocol: request, PROPOSE, WRITE (not in crash mode), ACCEPT,
- * replies. A message takes half a round trip, and each step waits for the quickest quorum. One client is assumed beside
- * each replica, and the n-f best served ones count.
- *
- * A link counts with the longer time of its two ends, and a correct end never measures too little. So a liar
+ * Estimates which leader would be fastest, from the round-trip times that replicas report (docs/operating/leader.md).
+ * The estimate follows one put through the protocol: request, PROPOSE, WRITE (not in crash mode), ACCEPT, replies. A message takes half a
+ * round trip, and each step waits for the fastest quorum. One client is assumed next to each replica, and the n-f fastest count.
+ * A link's time is the larger of its two ends' reports, and a correct end never underestimates. So a faulty replica
  * 1. cannot lower its own estimate;
- * 2. cannot raise that of another member above what it would be if the liar were down;
- * 3. is advised only if it is no slower than the present leader would be with the liar's links at 0 ms. So it gains
- *    nothing from making the present leader look slow.
+ * 2. cannot raise another member's above what it would be if the faulty one were down;
+ * 3. is recommended only if it is no slower than the current leader would be with the faulty one's links at 0 ms, so it gains nothing by
+ *    making the leader look slow.
  */
 
 import type { StatusAnswer } from "../../client/admin/replica-status.ts";
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
 
-/** A move is advised if it saves this share of the time, and so many milliseconds, which load alone seldom causes. */
+/** A move must save at least this fraction and this many milliseconds, which load alone seldom explains. */
 const GAIN_SHARE_MIN = 0.1;
 const GAIN_MS_MIN = 5;
 
@@ -32,12 +29,12 @@ export interface Estimate {
 }
 
 export interface LeaderAdvice {
-  /** As a quorum reports it; null during a leader change. */
+  /** The leader that a quorum reports; null during a leader change. */
   readonly leader: ReplicaId | null;
   readonly quickest: ReplicaId;
-  /** Null unless a move is worth it, and no lie of this member can be the reason. */
+  /** The recommended leader; null unless the gain is large enough and cannot come from its own false reports. */
   readonly moveTo: ReplicaId | null;
-  /** For each member that could lead now, the quickest first. */
+  /** One for each member that could lead now, fastest first. */
   readonly estimates: readonly Estimate[];
 }
 
@@ -46,7 +43,7 @@ export type Distance = (from: ReplicaId, to: ReplicaId) => number;
 
 const ascending = (times: number[]): number[] => times.sort((a, b) => (a < b ? -1 : 1));
 
-/** The time of a put with this leader, by the place of its client. `ids` are the members that vote. */
+/** Put latency with this leader, as a function of the client's location. `ids` are the voting members. */
 export function putTimes(
   sizes: Sizes,
   ids: readonly ReplicaId[],
@@ -73,7 +70,7 @@ export function gainsEnough(presentMs: number, otherMs: number): boolean {
   return presentMs - otherMs >= Math.max(GAIN_MS_MIN, GAIN_SHARE_MIN * presentMs);
 }
 
-/** Null where leaders take turns, and if too few links have a figure. */
+/** Null with leader rotation, or if too few links are measured. */
 export function leaderAdvice(
   cluster: Sizes & { readonly rotation: number; readonly replicas: readonly StatusAnswer[] },
 ): LeaderAdvice | null {
@@ -83,7 +80,7 @@ export function leaderAdvice(
     reports.get(from)?.peers?.find(({ replica }) => replica === to)?.leastRoundTripMs ?? Number.POSITIVE_INFINITY;
   const distance: Distance = (one, other) => Math.max(said(one, other), said(other, one));
   const ids = [...reports].flatMap(([id, { votes }]) => (votes === false ? [] : [id]));
-  // A move would stop such a cluster.
+  // A leader change would stall such a cluster.
   if (ids.length < cluster.n - cluster.f) return null;
   const estimates = ids
     .map((leader) => ({ leader, milliseconds: estimateMs(cluster, ids, distance, leader) }))

@@ -1,5 +1,5 @@
 /**
- * Resolves a refused write before `kv` ends, since nobody can ask later. Even if a quorum refused it, the leader may
+ * Resolves a refused write before `kv` exits, since it cannot be resolved later. Even if a quorum refused it, the leader may
  * have accepted it, and then all replicas execute it (docs/reference/errors.md).
  */
 import { ASK_OUTCOME, type RequestId, UnknownOutcomeError } from "../../client/base/errors.ts";

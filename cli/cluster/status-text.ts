@@ -16,7 +16,7 @@ import { formatBytes, printableText, tableText } from "../terminal/text.ts";
 import { gainsEnough, leaderAdvice } from "./leader-advice.ts";
 
 interface Named {
-  /** From a quorum; null if the member has none, or no quorum answers. */
+  /** The name that a quorum confirms; null if there is none, or no quorum responds. */
   readonly name: string | null;
   /** In hexadecimal digits. */
   readonly signKey: string;
@@ -32,7 +32,7 @@ export interface ClusterStatus {
   readonly reachable: number;
   /** A change needs several administrators. Not in the JSON. */
   readonly needsProposals?: boolean;
-  /** The open ones, from a quorum; undefined if they could not be read. */
+  /** The open proposals, read from a quorum; undefined if the read failed. */
   readonly proposals?: readonly { id: string; title: string; approvals: number; needed: number }[] | undefined;
   readonly replicas: readonly (StatusAnswer & Partial<Named>)[];
 }
@@ -49,7 +49,7 @@ const COLUMNS = [
   "LAG",
   "STATE",
 ];
-/** Only with `-o table`. */
+/** Columns shown only with `-o table`. */
 const WIDE_COLUMNS = ["CHECKPOINT", "LOG", "DISK", "WATCHES"];
 const PROPOSALS_SHOWN = 5;
 
@@ -111,7 +111,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
 function leaderChangeLines({ n, f, quorum, replicas }: ClusterStatus): string[] {
   const voting = replicas.filter(({ status }) => status && isVoting(status)).length;
   if (voting < quorum || voting >= n - f) return [];
-  return [`warning: only ${voting} replicas report that they vote; a leader change needs ${n - f} (n-f)`];
+  return [`warning: only ${voting} replicas report that they are voting; a leader change needs ${n - f} (n-f)`];
 }
 
 function levelOf(cluster: ClusterStatus): number | null {
@@ -179,7 +179,7 @@ function mirroredLines({ replicas, quorum }: ClusterStatus): string[] {
       `mirrored ${quoted(prefix)}: ${listed(ids)}`,
       `${most("keys")} keys, ${formatBytes(most("bytes"))}`,
       ...(late.length > 0 ? [`heads are late at ${listed(late)}`] : []),
-      ...(ids.length < quorum ? [`no heads until ${quorum} running replicas have it in their setting mirrored`] : []),
+      ...(ids.length < quorum ? [`no heads until ${quorum} running replicas list it in their "mirrored" setting`] : []),
     ].join("; ");
   });
 }
@@ -197,7 +197,7 @@ function diskLines({ replicas, needsProposals }: ClusterStatus): string[] {
     const how = status.history && freeableBytes > 0 ? ` with kv compact${needsProposals ? " --propose" : ""}` : "";
     parts.push(`about ${formatBytes(freeableBytes)} can be freed${how}`);
   }
-  if (asideBytes > 0) parts.push(`${formatBytes(asideBytes)} are old stores in aside/, which you may delete`);
+  if (asideBytes > 0) parts.push(`${formatBytes(asideBytes)} in old stores under aside/, which you may delete`);
   return [parts.join("; ")];
 }
 
@@ -209,7 +209,7 @@ function roundTripLines({ replicas }: ClusterStatus): string[] {
   return [`round trips: ${range} (longest from replica ${longest.from} to replica ${longest.to})`];
 }
 
-/** A row has what one replica reports. */
+/** Each row shows one replica's measurements. */
 function roundTripTable({ replicas }: ClusterStatus): string[] {
   const trips = roundTripsIn(replicas);
   if (trips.length === 0) return [];
@@ -229,8 +229,8 @@ function leaderLines(cluster: ClusterStatus, wide: boolean): string[] {
   const times = new Map(estimates.map((each) => [each.leader, `${millisecondsText(each.milliseconds)} ms`]));
   const present = leader === quickest ? undefined : estimates.find((each) => each.leader === leader);
   const gains = present && estimates.some((each) => gainsEnough(present.milliseconds, each.milliseconds));
-  const others = present ? `, ${times.get(present.leader)} with the present leader, replica ${leader}` : "";
-  const stays = leader === quickest ? "; it leads" : present && !gains ? "; a move would gain little" : "";
+  const others = present ? `, ${times.get(present.leader)} with the current leader, replica ${leader}` : "";
+  const stays = leader === quickest ? "; it is already the leader" : present && !gains ? "; a move would gain little" : "";
   const first =
     (levelOf(cluster) ?? SINCE.leaderMove) < SINCE.leaderMove
       ? ` (after kv view upgrade${cluster.needsProposals ? " --propose" : ""})`
@@ -238,9 +238,9 @@ function leaderLines(cluster: ClusterStatus, wide: boolean): string[] {
   const doubt = moveTo === null ? `, if you trust replica ${quickest} not to fake slow links` : "";
   const command = `kv leader move ${moveTo ?? quickest}${cluster.needsProposals ? " --propose" : ""}`;
   return [
-    `quickest leader: replica ${quickest} (messages of a put: about ${times.get(quickest)}${others})${stays}`,
+    `quickest leader: replica ${quickest} (network time per put: about ${times.get(quickest)}${others})${stays}`,
     ...(wide ? [`with each leader: ${[...times].map(([id, time]) => `replica ${id} ${time}`).join(", ")}`] : []),
-    ...(gains ? [`for quicker writes${first}${doubt}: ${command}`] : []),
+    ...(gains ? [`for faster writes${first}${doubt}: ${command}`] : []),
   ];
 }
 

@@ -112,7 +112,7 @@ function logCommand(io: Io, end: (code: number) => void): Command {
     .option("--until <time>", "end time; a date without a time means 00:00 UTC", parseTimeMs)
     .option("--from-revision <revision>", "start revision", parseRevision)
     .option("--to-revision <revision>", "end revision", parseRevision)
-    .option("--keys-only", "without the values")
+    .option("--keys-only", "omit the values")
     .addOption(base64Option())
     .addHelpText(
       "after",
@@ -166,12 +166,12 @@ function parseWriter(text: string): string {
   throw new InvalidArgumentError("Expected a name like alice or alice/app, or 8 to 64 digits of an id.");
 }
 
-/** A time needs its zone, so that a command means the same on every machine. */
+/** A time must include its zone, so that a command means the same on every machine. */
 function parseTimeMs(text: string): number {
   const [, date = ""] =
     /^(\d{4}-\d\d-\d\d)(?:T\d\d:\d\d(?::\d\d(?:\.\d{1,3})?)?(?:Z|[+-]\d\d:\d\d))?$/.exec(text) ?? [];
   const timeMs = Date.parse(text);
-  // `Date` takes February 30 for a day in March.
+  // `Date` would roll February 30 over into March.
   if (!Number.isNaN(timeMs) && new Date(date).toJSON()?.startsWith(date)) return timeMs;
   throw new InvalidArgumentError(
     "Expected a date, or a time with its zone: 2030-01-31, 2030-01-31T12:00:00Z, 2030-01-31T13:00+01:00.",

@@ -73,9 +73,9 @@ export function benchCommand(io: Io): Command {
           "(default: 30s). --timeline shows for each interval: responses, errors, 99th percentile, and the longest time without a\n" +
           "response. It also shows when a replica stops responding, responds again, or reports a new leader.",
         json:
-          'a line per round, then as the last line {"opsPerSecond","latencyMs":{"mean","p50","p95","p99","max"},"errors",' +
+          'one line per round, then a summary line {"opsPerSecond","latencyMs":{"mean","p50","p95","p99","max"},"errors",' +
           '"cpuMicrosPerOp":{"client","replicas","byReplica"},"limit":{"opsPerSecond","ratio"} or null,' +
-          '"timeline":{"longestGap":{"ms","fromMs"},"errorsByCode":{"TIMEOUT":1}} or null}; with --timeline before it a line' +
+          '"timeline":{"longestGap":{"ms","fromMs"},"errorsByCode":{"TIMEOUT":1}} or null}; --timeline also prints one line' +
           ' per interval, {"round","interval":{"fromMs","toMs"},"operations","opsPerSecond","errors","p99Ms","gapMs","marks"}',
         examples: [
           "kv bench --clients 100 --seconds 10",

@@ -44,7 +44,7 @@ export function encryptionCommand(io: Io): Command {
     });
 }
 
-/** Names the clients that the cluster would refuse if they had to encrypt. */
+/** Lists the clients that would be refused if encryption were required. */
 async function concerned(io: Io, globals: Globals, cluster: ClusterChoice): Promise<string> {
   await followViews(globals, io, cluster);
   const view = reachedView(await knownAddresses(cluster));

@@ -26,7 +26,7 @@ export function listCommand(io: Io): Command {
           "Replicas whose release does not support level 6 require as many administrator keys as the threshold.",
         json:
           '{"open":false,"clients":[{"id","name" or null,"state":"founding"|"granted"|"expired"|"revoked","keys","read","write",' +
-          '"expires"}]}; prefixes as kv client grant prints them',
+          '"expires"}]}; prefixes have the same format as in kv client grant',
         examples: ["kv client list", "kv client list -o json"],
       }),
     )
@@ -48,7 +48,7 @@ async function listOf(invocation: Invocation, adminKey: readonly string[] | unde
   } catch (error) {
     const refused = error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED");
     if (!refused || adminKey === undefined) throw error;
-    // Older releases answer only a LIST. And if the key is no administrator's, this says so.
+    // Older releases support only LIST, which also reports a key that is not an administrator's.
     const list = await administered(invocation, adminKey, (administration) => administration.list());
     return { ...list, names: new Map() };
   }
@@ -69,12 +69,12 @@ function listJson({ open, clients, names }: NamedList): object {
   };
 }
 
-/** A prefix must not pass for two, or for the signs for all keys and for none. */
+/** Escapes spaces, and a lone "*" or "-", which mean all keys and none. */
 export function prefixCell(prefix: Uint8Array): string {
   return printable(prefix).replace(/ |^[*-]$/g, escaped) || "*";
 }
 
-/** Names come last, and only if there are any, so scripts find the other columns in their places. */
+/** Names come last, and only if there are any, so the other columns keep their positions for scripts. */
 function listTable({ clients, names }: NamedList): string {
   const shown = (list: ClientRights["read"]): string => (list.length === 0 ? "-" : list.map(prefixCell).join(" "));
   const named = clients.some(({ id }) => names.has(id));

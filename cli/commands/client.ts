@@ -177,7 +177,7 @@ function grantCommand(io: Io): Command {
 
 const idOf = (keys: Uint8Array): string => hex(clientIdOf(nodeCrypto, publicKeysFrom(keys)));
 
-/** The cluster is asked only for a name or `--add`, so that `--sign-only` works offline. @throws CommandExit (usage) */
+/** The cluster is contacted only for a name or `--add`, so that `--sign-only` works offline. @throws CommandExit (usage) */
 async function granteeOf(
   invocation: Invocation,
   options: GrantCommandOptions,

@@ -10,7 +10,7 @@ type Shell = (typeof SHELLS)[number];
 export function completionCommand(io: Io): Command {
   return new Command("completion")
     .description("print a shell completion script")
-    .addArgument(new Argument("<shell>", "which shell").choices(SHELLS))
+    .addArgument(new Argument("<shell>", "shell to generate the script for").choices(SHELLS))
     .addHelpText(
       "after",
       helpTail({
@@ -41,7 +41,7 @@ interface Place {
   readonly command: Command;
 }
 
-/** Without the hidden ones. */
+/** The visible subcommands. */
 function verbsOf(command: Command): Command[] {
   const visible = command.createHelp().visibleCommands(command);
   return command.commands.filter((verb) => visible.includes(verb));

@@ -49,7 +49,7 @@ export function devCommand(io: Io): Command {
         const missing = join(options.dir, `replica-${id}`, "node.yaml");
         await writeOut(
           io,
-          `replica ${id}  not started: ${missing} does not exist (it is at ${hostPort(host, clientPort)})\n`,
+          `replica ${id}  not started: ${missing} does not exist (its address is ${hostPort(host, clientPort)})\n`,
         );
       }
       await refuseTakenPorts(here, "start a new cluster with --dir DIR --base-port PORT");
@@ -96,7 +96,7 @@ function refuseOther(io: Io, view: View, { options, command }: { options: DevOpt
   }
   const { faultModel } = view;
   if (command.getOptionValueSource("faultModel") === "cli" && options.faultModel !== faultModel) {
-    const why = `${options.dir} holds a cluster of the ${faultModel} fault model`;
+    const why = `${options.dir} holds a cluster with the ${faultModel} fault model`;
     throw new QuorateError("DIRECTORY_EXISTS", `${why}; choose another directory with --dir`);
   }
 }
@@ -109,7 +109,7 @@ async function refuseUnmirrored({ dir, mirrored }: DevOptions, view: View): Prom
     const file = join(dir, `replica-${id}`, "node.yaml");
     const { node } = readSettings(file, { env: {} });
     if (mirrored.every((prefix) => node.mirrored.includes(prefix))) continue;
-    const todo = `write mirrored: ${JSON.stringify(mirrored)} into each node.yaml, or choose another directory with --dir`;
+    const todo = `set mirrored: ${JSON.stringify(mirrored)} in each node.yaml, or choose another directory with --dir`;
     throw new QuorateError("DIRECTORY_EXISTS", `${file} does not mirror these prefixes; ${todo}`);
   }
 }
@@ -125,11 +125,11 @@ async function refuseTakenPorts(
   if (code !== "EADDRINUSE") {
     throw new QuorateError(
       "CONFIG_INVALID",
-      `cannot listen on ${hostPort(host, port)} (${code}); kv dev runs every replica here`,
+      `cannot listen on ${hostPort(host, port)} (${code}); kv dev runs every replica on this machine`,
     );
   }
   const todo = `stop the process that uses it (another kv dev?), or ${otherwise}`;
-  throw new QuorateError("PORT_IN_USE", `port ${port} of ${host} is in use; ${todo}`, { host, port });
+  throw new QuorateError("PORT_IN_USE", `port ${port} on ${host} is in use; ${todo}`, { host, port });
 }
 
 async function runCluster(options: {
@@ -160,7 +160,7 @@ async function runCluster(options: {
       io.stdout.write(usageText(io, directory, view));
     }
     await Promise.race([asked.signal, replicas.allEnded]);
-    if (!asked.wasAsked()) throw new CommandExit(EXIT.UNAVAILABLE, "every replica ended");
+    if (!asked.wasAsked()) throw new CommandExit(EXIT.UNAVAILABLE, "all replicas have exited");
   } finally {
     if (replicas.running > 0) io.stdout.write("stopping\n");
     await Promise.all([replicas.stopAll(), control?.close()]);

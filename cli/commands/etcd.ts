@@ -1,6 +1,6 @@
 /**
- * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Other machines are let in only by an
- * option, because every program that reaches the API server has all rights of its key.
+ * `kv etcd`: serves etcd's v3 API on this machine (docs/guides/etcd-api.md). Remote access is opt-in, because every program that reaches
+ * the API server has all rights of its key.
  */
 import { Command, Option } from "commander";
 import type { ApiServerOptions, MoveLeader, ReplicaReport } from "../../apps/etcd/index.ts";
@@ -22,7 +22,7 @@ import { administered, administratorsOf } from "../view/administrators.ts";
 /** The default of `--timeout`. */
 const TIMEOUT_MS = 10_000;
 
-/** How long the API server waits for the report of a replica. */
+/** Timeout for a replica's status report. */
 const REPORT_MS = 1_000;
 
 type ListenOptions = Omit<ApiServerOptions, "connect" | "ask" | "warn" | "moveLeader">;
@@ -90,14 +90,14 @@ function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: Et
   return { ...listen, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
 }
 
-/** Reads the key files once now, so that an unreadable one stops the start. */
+/** Reads the key files once now, to fail at startup if one is unreadable. */
 async function moverOf(io: Io, globals: Globals, adminKey: readonly string[]): Promise<MoveLeader> {
   const cluster = chooseCluster(globals);
   await administratorsOf(cluster, adminKey);
   return (replica) => administered({ globals, io, cluster }, adminKey, (opened) => opened.moveLeader(replica));
 }
 
-/** Leaves out the replicas that do not answer soon. */
+/** Omits replicas that do not respond in time. */
 async function reportsOf(globals: Globals): Promise<readonly ReplicaReport[]> {
   const choice = chooseCluster(globals);
   const { askerFor } = await import("../cluster/asker.ts");
@@ -131,10 +131,10 @@ function listenError(error: unknown, { host, port }: Address): unknown {
   const { code = "", message } = error as NodeJS.ErrnoException;
   if (/^ERR_(OSSL|TLS|CRYPTO)/.test(code)) {
     const files =
-      "the files of --tls-cert, --tls-key and --tls-client-ca must be PEM, and the key must belong to the certificate";
+      "the files given to --tls-cert, --tls-key and --tls-client-ca must be PEM, and the key must belong to the certificate";
     return usageError(`TLS cannot start: ${files} (${message})`);
   }
   if (code !== "EADDRINUSE") return error;
   const todo = "is etcd running here? choose another address with --listen";
-  return new QuorateError("PORT_IN_USE", `port ${port} of ${host} is in use; ${todo}`, { host, port });
+  return new QuorateError("PORT_IN_USE", `port ${port} on ${host} is in use; ${todo}`, { host, port });
 }

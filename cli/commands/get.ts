@@ -1,4 +1,4 @@
-/** `kv get` and `kv delete`. Both end with exit code 1 when the key does not exist. */
+/** `kv get` and `kv delete`. Both exit with code 1 when the key does not exist. */
 
 import { Command, Option } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
@@ -57,7 +57,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
           `${MIRROR_NOTES}`,
         json:
           '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; from level 6 on also ${STAMP_FIELDS}`,
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; level 6 and later add ${STAMP_FIELDS}`,
         examples: [
           "kv get greeting",
           "kv get greeting --stamps",

@@ -38,7 +38,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
       ),
     )
     .addOption(new Option("--before <revision>", "only versions before this revision").argParser(parseRevision))
-    .option("--keys-only", "without the values")
+    .option("--keys-only", "omit the values")
     .addOption(stampsOption())
     .addOption(base64Option())
     .addOption(consistencyOption())
@@ -49,9 +49,9 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
           "Exit code 1 if no version is retained. -o simple prints the revision, put or delete, key and value, separated by tabs and with\n" +
           "control characters escaped. --stamps adds the time and writer after the revision.",
         json:
-          'a line per version, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
+          'one line per version, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
           '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8; ' +
-          `from level 6 on also ${STAMP_FIELDS}`,
+          `level 6 and later add ${STAMP_FIELDS}`,
         examples: ["kv history greeting", "kv history greeting --stamps", "kv history greeting --limit 10 -o table"],
       }),
     )

@@ -36,7 +36,7 @@ export function idCommand(io: Io): Command {
       "after",
       helpTail({
         notes: "-o raw prints only the id.",
-        json: '{"file","id","keys"}; kv client grant --key-file takes it',
+        json: '{"file","id","keys"}; this is the input for kv client grant --key-file',
         examples: ["kv id", "kv id alice.key -o json > alice.pub"],
       }),
     )
@@ -79,7 +79,7 @@ export function adminKeyCommand(io: Io): Command {
         notes:
           "The key becomes valid once the current administrators add it with kv view set-administrators, so send them the output.\n" +
           "Anyone who has the file can sign as this administrator. Store it offline, not on a replica.",
-        json: '{"file","signKey"}; kv view set-administrators takes it',
+        json: '{"file","signKey"}; this is the input for kv view set-administrators',
         examples: ["kv admin-key alice-admin.key -o json > alice.pub"],
       }),
     )

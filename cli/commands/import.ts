@@ -23,7 +23,7 @@ import { consistencyOption } from "./get.ts";
 import { writeLines } from "./range.ts";
 
 const IMPORT_TIMEOUT_MS = 15_000;
-const INCOMPLETE = "the import is incomplete: the source has keys that it could not see; read the warning\n";
+const INCOMPLETE = "the import is incomplete: some keys of the source were not visible to it; see the warning\n";
 
 interface ImportOptions extends EtcdOptions, Partial<ArrivalOptions> {
   readonly fromEtcd?: readonly string[];
@@ -66,7 +66,7 @@ export function importCommand(io: Io): Command {
           "Before writing etcd data, the import raises the cluster's revision above etcd's and deletes the cluster's history. A watch\n" +
           "that resumes from an etcd revision therefore fails with COMPACTED. This needs all rights and level 6.",
         json:
-          '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878,"leftOut":0}; with --from-etcd also ' +
+          '{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878,"leftOut":0}; --from-etcd adds ' +
           '"etcdRevision":"70211","leases":2,"equal":60000; "incomplete":true if the source has keys that the import could not see',
         examples: [
           "kv import users.jsonl",
@@ -102,7 +102,7 @@ async function fileCopy(file: string | undefined, options: ImportOptions, io: Io
   }
   if (leasedKeys === "lease")
     throw usageError("a file does not contain the TTLs of its leases; use --leased-keys skip or permanent");
-  // A file is opened first, so that a snapshot gets its advice even without a cluster. Stdin is read last, so that a
+  // A file is opened first, so that a snapshot file is diagnosed even without a cluster. Stdin is read last, so that a
   // wrong cluster file is reported at once.
   const opened = isStdin(file) ? null : await readerOf(openFile(file));
   return async (kv, arrival) => {
@@ -159,7 +159,7 @@ export function importText(format: Format, result: Imported & { elapsedMs: numbe
   const compared =
     more.equal === undefined
       ? ""
-      : `compared ${more.equal} keys with revision ${more.etcdRevision} of etcd: all are equal\n`;
+      : `compared ${more.equal} keys with revision ${more.etcdRevision} of etcd: all match\n`;
   return `imported ${imported} records in ${seconds} s (${recordsPerSecond} records/s)\n${compared}${more.incomplete ? INCOMPLETE : ""}`;
 }
 

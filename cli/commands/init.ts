@@ -37,7 +37,7 @@ export interface InitOptions {
   readonly basePort: number;
   readonly samePorts?: true;
   readonly clients: "open" | "listed";
-  /** The ids of clients that are listed besides the new one. */
+  /** The ids of clients to list in addition to the new one. */
   readonly keptClients?: readonly string[];
   readonly signedRequests?: true;
   readonly faultModel?: FaultModel;
@@ -184,7 +184,7 @@ export function initCommand(io: Io): Command {
           "were used before and ports used by another replica on this host, if it knows about them.\n" +
           "--rotate-key writes rotate.json (public) and replica.key.next next to the given node.yaml.",
         json:
-          '{"directory","mode":"bft","replicas":4,"f":1,"quorum":3,"cluster":"DIR/cluster.json"}, with --from-snapshot also ' +
+          '{"directory","mode":"bft","replicas":4,"f":1,"quorum":3,"cluster":"DIR/cluster.json"}; --from-snapshot adds ' +
           '"origin":{"clusterId","root","instance","snapshot","revisionOffset"}. With --join {"directory","replica","join"}, with ' +
           '--rotate-key {"replica","keyFile","rotation"}',
         examples: [

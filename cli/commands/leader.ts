@@ -53,7 +53,7 @@ function moveCommand(io: Io): Command {
     });
 }
 
-/** With `--sign-only`, `kv sign` checks this. */
+/** Asks for confirmation if the move could stall the cluster. With `--sign-only`, `kv sign` does this. */
 async function checkRunning(invocation: Invocation, options: ProposeOptions): Promise<void> {
   const { quorum, reachable } = await knownView(invocation.cluster);
   if (quorum >= reachable || options.signOnly !== undefined) return;

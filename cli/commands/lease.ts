@@ -100,14 +100,14 @@ function keepCommand(io: Io): Command {
     });
 }
 
-/** Within the time of a lease. */
+/** Renewals per TTL. */
 const RENEWALS = 3;
 const PAUSE_MS_MAX = 24 * 60 * 60 * 1000;
 const RETRY_MS = 1_000;
 
 /**
  * Renews a lease until the signal aborts.
- * @throws QuorateError if the lease is over, or no renewal was answered for its full time
+ * @throws QuorateError if the lease has ended, or no renewal succeeded for a full TTL
  */
 export async function keepOn(renew: () => Promise<number>, seconds: number, asked: AbortSignal): Promise<void> {
   const until = (ms: number) => pause(ms, undefined, { signal: asked }).catch(() => {});
@@ -162,7 +162,7 @@ function listCommand(io: Io): Command {
       "after",
       helpTail({
         notes: "-o simple prints the lease id, its TTL, the remaining seconds and the owner, separated by tabs.",
-        json: 'a line per lease, {"id":"00000000075bcd15","seconds":60,"leftMs":41200,"owner":"<id of the client>"}',
+        json: 'one line per lease, {"id":"00000000075bcd15","seconds":60,"leftMs":41200,"owner":"<client id>"}',
         examples: ["kv lease list", "kv lease list -o table"],
       }),
     )

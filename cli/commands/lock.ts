@@ -1,9 +1,9 @@
 /**
  * `kv lock`: runs a command while this client holds a lock. Guarantees:
  * - The command starts only when the lock is held.
- * - If the lock may be lost, the command is ended before another client can get the lock.
- * - What the command leaves running is ended before the lock is released. Only its daemons outlive a normal exit.
- * - If this process is killed or stopped, its guard ends the command.
+ * - If the lock may be lost, the command is terminated before another client can get the lock.
+ * - Its remaining processes are terminated before the lock is released. Only its daemons outlive a normal exit.
+ * - If this process is killed or stopped, its guard terminates the command.
  */
 import { Command, Option } from "commander";
 import { onAbort } from "../../client/base/cancelling.ts";
@@ -28,7 +28,7 @@ export interface LockTask {
   readonly name: string;
   readonly words: readonly string[];
   readonly globals: Pick<Globals, "cluster" | "identity">;
-  /** How long to wait for the lock, and when that time ends; no limit by default. */
+  /** How long to wait for the lock, and the resulting deadline; no limit by default. */
   readonly wait?: { readonly ms: number; readonly until: number } | undefined;
   readonly signals: Signals;
 }
@@ -141,10 +141,10 @@ async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): P
       void ended.then(resolve);
       onAbort(lock.signal, () => resolve(null));
     });
-    // If this process was stopped for long, the guard has ended the command, and the SDK may not know of the loss yet.
+    // If this process was suspended too long, the guard has killed the command, and the SDK may not know of the loss yet.
     const stopped = safeMs() <= 0 ? new QuorateError("LEASE_NOT_FOUND", "kv was stopped for too long") : undefined;
     const lost = (lock.signal.reason as QuorateError | undefined) ?? stopped;
-    // After Ctrl-C, a shell goes on with its loop or script unless the signal has ended the program.
+    // After Ctrl-C, a shell continues its loop or script unless the program died of the signal.
     if (child.signalCode === "SIGINT" && tree.group === null)
       process.once("exit", () => process.kill(process.pid, "SIGINT"));
     guard.tell();

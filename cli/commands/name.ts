@@ -19,7 +19,7 @@ import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
 
 interface Known {
   readonly key: string;
-  /** "none": the key has a name, but no part in the cluster any more, or not yet. */
+  /** "none": the key has a name, but currently no role in the cluster. */
   readonly role: "replica" | "administrator" | "client" | "none";
   readonly replica: number | null;
   readonly name: string | null;

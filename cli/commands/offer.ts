@@ -42,7 +42,7 @@ export function offerCommand(io: Io): Command {
         const json = { ...bytesField("key", key), party: party ?? null, revision: `${done.revision}` };
         const said = party
           ? `offered to ${party}, whose next put of the key makes it the owner`
-          : "the offer is deleted";
+          : "the offer was cancelled";
         await writeOut(io, `${format === "json" ? JSON.stringify(json) : said}\n`);
       },
     );

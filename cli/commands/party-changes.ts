@@ -95,11 +95,11 @@ async function changeParties(io: Io, command: Command, change: ProposedChange): 
   await submitChange(invocation, options, { kind: "reviewed", change: () => change });
 }
 
-/** Nothing tells whose they are, so the party that leaves may hold their keys. */
+/** Warns about unnamed clients: their owner is unknown, so the departing party may hold their keys. */
 async function unnamedClientsText(governance: Governance): Promise<string> {
   const { clientsOf, presentAccess } = await import("../proposal/summary.ts");
   const unnamed = clientsOf(await presentAccess(governance), null);
   if (unnamed.length === 0) return "";
-  const head = "warning: these clients have no name, and keep their rights; revoke those of the party that leaves:\n";
+  const head = "warning: these clients have no name, and keep their rights; revoke any that belong to the departing party:\n";
   return head + unnamed.map((id) => `  ${id}\n`).join("");
 }

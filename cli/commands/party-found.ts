@@ -79,8 +79,8 @@ export function foundCommand(io: Io): Command {
           "fault model and signed requests default to those of the old cluster. The command reports what the file proves.",
         json:
           '{"directory","cluster","fingerprint","clusterId","written":"founded"|"unchanged"|"replaced","replica",' +
-          '"parties":[{"replica","name","host","clientPort","peerPort","keys":{"replica","admin","client"}}],"settings","warnings"}, ' +
-          'with --from-snapshot also "snapshot" (as kv snapshot verify prints it), "keptClients":[{"id","name","read","write","expiresMs"}],' +
+          '"parties":[{"replica","name","host","clientPort","peerPort","keys":{"replica","admin","client"}}],"settings","warnings"}; ' +
+          '--from-snapshot adds "snapshot" (as kv snapshot verify prints it), "keptClients":[{"id","name","read","write","expiresMs"}],' +
           '"keptNames":[{"key","name"}]',
         examples: [
           "kv party found --dir q --quota 1GiB bob.party.json carol.party.json dave.party.json",

@@ -88,8 +88,8 @@ function partyInitCommand(io: Io): Command {
           "--join also writes cluster.json, node.yaml, join.json and data, so that kv-server can start immediately. Ids must increase: if\n" +
           "two parties are waiting to join, the second needs a higher --id.",
         json:
-          '{"directory","name","partyFile","keys":{"replica","admin","client"}} with the signing keys and the id of the client; ' +
-          'with --join also "replica" and "fingerprint"',
+          '{"directory","name","partyFile","keys":{"replica","admin","client"}} where keys has the signing keys and the client id; ' +
+          '--join adds "replica" and "fingerprint"',
         examples: [
           "kv party init alice --host q.alice.example --dir q",
           "kv party init erin --host q.erin.example --dir erin --join --cluster cluster.json",
@@ -137,13 +137,13 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
         `send ${partyFile} to one party, which runs one of:`,
         `  kv party add ${sent} --propose`,
         `  kv party replace NAME ${sent} --propose`,
-        "each party that approves must hear these from you, and find them in the proposal:",
+        "confirm these values with each approving party, which must find them in the proposal:",
         `  replica key  ${replica}`,
         `  admin key    ${admin}`,
         `  client id    ${client}`,
       ]
     : [
-        `send ${partyFile} to each other party; it has no secret. When you have their files:`,
+        `send ${partyFile} to each other party; it contains no secrets. When you have their files:`,
         `  ${kv} party found --dir ${shellPath(dir)} *${PARTY_FILE_SUFFIX}`,
       ];
   await writeOut(io, [`created ${dir}: party ${name} at ${hostPort(host, basePort)}`, ...steps, ""].join("\n"));

@@ -1,4 +1,4 @@
-/** `kv proposal`: the changes that wait for the administrators' approvals, and those that were made (protocol section 11). */
+/** `kv proposal`: administrative changes that await approval, and the log of executed ones (protocol section 11). */
 
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
 import { shellPath } from "../../protocol/config/shell-words.ts";
@@ -14,7 +14,7 @@ const PROPOSAL_JSON =
   '{"id","state":"pending"|"approved"|"partly-done"|"done"|"void"|"expired"|"superseded","reason","approvals":[{"key","name","castMs"}],' +
   '"rejections","needed":3,"steps":[{"state","reason"}],"review":{"title","note","number","notAfterMs","dropsOldClients",' +
   '"steps":[{"type","title","fields":[{"label","value"}],"notes","fault"}],"parties","refusals","risks","warnings"}}';
-const AS_SHOW = "as kv proposal show";
+const AS_SHOW = "the same as kv proposal show";
 
 export function proposalCommand(io: Io): Command {
   return new Command("proposal")
@@ -53,7 +53,7 @@ function listCommand(io: Io): Command {
     .addHelpText(
       "after",
       helpTail({
-        json: `{"proposals":[…]}, each ${AS_SHOW}`,
+        json: `{"proposals":[…]}; each item is ${AS_SHOW}`,
         examples: ["kv proposal list", "kv proposal list -o json"],
       }),
     )
@@ -135,7 +135,7 @@ function rejectCommand(io: Io): Command {
       const [first, ...others] = await administratorsOf(invocation.cluster, options.adminKey);
       let info = await governed(invocation, first, (governance) => governance.reject(id));
       for (const key of others) info = await governed(invocation, key, (governance) => governance.reject(info.id));
-      const next = "the others see your rejection in kv proposal list; it does not stop them, so tell them why";
+      const next = "the other administrators see your rejection in kv proposal list; it does not block them, so tell them your reasons";
       await writeOut(
         io,
         linesText(invocation.format === "json" ? [JSON.stringify(info)] : [...standingLines(info), next]),

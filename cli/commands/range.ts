@@ -39,7 +39,7 @@ export function rangeCommand(io: Io): Command {
       ),
     )
     .option("--reverse", "list in descending key order")
-    .option("--keys-only", "without the values")
+    .option("--keys-only", "omit the values")
     .addOption(stampsOption())
     .addOption(base64Option())
     .addOption(consistencyOption())
@@ -53,8 +53,8 @@ export function rangeCommand(io: Io): Command {
           "tab and with control characters escaped. --stamps adds the time and writer after the key.\n" +
           `${MIRROR_NOTES} The keys must be under the mirrored prefix, and later pages of a long list may have a newer revision.`,
         json:
-          'a line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; with --stamps also ${STAMP_FIELDS}`,
+          'one line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; --stamps adds ${STAMP_FIELDS}`,
         examples: [
           "kv range --prefix user/",
           "kv range --from a --to b --limit 10 -o table",
@@ -109,7 +109,7 @@ async function* scanMirror(
   }
 }
 
-/** Holds all entries in memory, for the widths of the columns. */
+/** Buffers all entries to compute the column widths. */
 async function writeTable(io: Io, entries: AsyncIterable<ShownEntry>, stamps: boolean): Promise<void> {
   const collected: ShownEntry[] = [];
   for await (const entry of entries) collected.push(entry);
@@ -121,7 +121,7 @@ function simpleLine(entry: ShownEntry, stamps: boolean): string {
   return entry.value === null ? start : `${start}\t${printable(entry.value)}`;
 }
 
-/** Buffered, and with backpressure. Returns the number of lines. */
+/** Writes one line per entry, buffered and with backpressure. Returns the number of lines. */
 export async function writeLines<T>(io: Io, entries: AsyncIterable<T>, line: (entry: T) => string): Promise<number> {
   let pending = "";
   let count = 0;

@@ -101,7 +101,7 @@ function setCommand(io: Io): Command {
     });
 }
 
-/** An administrator need not be a client: a quorum of equal reports of replicas also proves the limits. */
+/** Reads the current limits. An administrator need not be a client, so matching status reports of a quorum also count. */
 async function limitsInForce(
   globals: Globals,
   io: Io,

@@ -38,8 +38,8 @@ export function signCommand(io: Io): Command {
           "it works offline and needs only cluster.json and admin.key; submit the approval with kv proposal import. A --sign-only file is\n" +
           "passed from one administrator to the next, and the last signature applies the change.",
         json:
-          '{"done":true}, for a list of addresses with "file"; {"file","signatures":1,"needed":2} while more must sign, and for a ' +
-          'proposal always, with "id"',
+          '{"done":true}, plus "file" for an address list; {"file","signatures":1,"needed":2} if more signatures are needed. A ' +
+          'proposal always gives the second form, plus "id"',
         examples: ["kv sign p.json", "kv sign change.json --admin-key bob-admin.key"],
       }),
     )
@@ -59,7 +59,7 @@ export function signCommand(io: Io): Command {
     });
 }
 
-/** Needs no quorum, since such a list is for the time when there is none. */
+/** Needs no quorum, because an address list is used when there is none. */
 async function signAddresses(
   io: Io,
   of: { path: string; cluster: ClusterChoice; options: ProposeOptions; globals: Globals; list: SignedAddressList },

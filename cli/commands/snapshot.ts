@@ -31,7 +31,7 @@ const JSON_FORM =
   '"checkpoint":1100,"signedBy":[{"replica":0,"instance":1100}],"contradictedBy":[],"standing":"current","view":0,' +
   '"signers":[{"replica":0,"signKey","present":true,"name":null}],"known":{"view":0,"sinceMs":null}}';
 const JSON_NOTES =
-  "standing is current, former or unproven; known is the newest view that is known without the file, or null without --cluster";
+  "standing is current, former or unproven; known is the newest locally known view, or null without --cluster";
 
 export function snapshotCommand(io: Io): Command {
   return new Command("snapshot")
@@ -171,7 +171,7 @@ function salvageCommand(io: Io): Command {
           "in it. The command needs free space next to the file, up to three times the size of the data directory.",
         json:
           'the fields of kv snapshot verify, and {"replica":3,"base":1100,"leftOut":1,"remarks":[]}; base is the last instance of ' +
-          "the base, or null if none was used; leftOut counts the instances of the log that the file lacks",
+          "the base, or null if none was used; leftOut is the number of log instances that are not in the file",
         examples: [
           "kv snapshot salvage replica-3/node.yaml proven.qsnap --base backup.qsnap",
           "kv snapshot salvage replica-3/node.yaml unproven.qsnap",

@@ -25,7 +25,7 @@ const NO_QUOTA =
   "kv: there is no default quota, so one party can fill every replica; set one with: kv rule quota '*' SIZE --propose\n";
 const INTERVAL_MS = 1_000;
 const INTERVAL_MS_MIN = 100;
-/** Home, then erase below: unlike clearing the screen, this does not flicker. */
+/** Cursor home, then erase down: unlike clearing the screen, this does not flicker. */
 const REDRAW = "\x1b[H\x1b[J";
 
 interface StatusOptions {
@@ -73,10 +73,10 @@ export function statusCommand(io: Io, end: (code: ExitCode) => void): Command {
           '{"mode":"bft","n":4,"f":1,"quorum":3,"rotation":0,"reachable":4,"replicas":[{"replica":0,"name":"alice" or null,"signKey","reachable":true,"view":0,"regency":0,' +
           '"leader":0,"decided":12,"executed":12,"revision":"40","lag":0,"level":2,"levelNewest":2,"state":"voting","historyDigest":"…",' +
           '"version":"0.2.0","commit":"1a2b3c4d","roundTrips":[{"to":1,"milliseconds":12.4}],' +
-          '"recovery":null,"alarms":[],"checkpoints":{},"log":{},"disk":{},"history":null,"watches":0,"mirrored":[]}]}, the last eight as in /status where the replica\n' +
-          'has them; for a replica that does not answer {"replica":1,"name","signKey","reachable":false,"state":"not running"}. If the round\n' +
-          'trips allow it, also "leaderAdvice":{"leader":3 or null,"quickest":0,"moveTo":0 or null,"estimates":[{"leader":0,"milliseconds":4.9}]}.\n' +
-          'If they can be read, also "proposals":[{"id","title","approvals":1,"needed":3}]. With --watch a line each time',
+          '"recovery":null,"alarms":[],"checkpoints":{},"log":{},"disk":{},"history":null,"watches":0,"mirrored":[]}]}; the last eight fields are copied from /status,\n' +
+          'if present. An unreachable replica is {"replica":1,"name","signKey","reachable":false,"state":"not running"}. Measured round\n' +
+          'trips add "leaderAdvice":{"leader":3 or null,"quickest":0,"moveTo":0 or null,"estimates":[{"leader":0,"milliseconds":4.9}]}.\n' +
+          'Readable proposals add "proposals":[{"id","title","approvals":1,"needed":3}]. --watch prints one line per report',
         examples: [
           "kv status",
           "kv status -o table",
@@ -134,7 +134,7 @@ async function openProposals(invocation: Invocation, timeoutMs: number): Promise
   return open?.map((p) => ({ id: p.id, title: p.review.title, approvals: p.approvals.length, needed: p.needed }));
 }
 
-/** The members may have changed if a replica names a newer view, or does not answer at its address. */
+/** The members may have changed if a replica reports a newer view, or does not respond at its address. */
 async function isOutdated({ replicas }: ClusterStatus, choice: ClusterChoice): Promise<boolean> {
   const { id } = await knownView(choice);
   return replicas.some(({ status }) => status === null || status.view > id);
@@ -158,12 +158,12 @@ async function look(file: ClusterFile, { timeoutMs, asker, namesIn, needsProposa
   return { ...sizesOf(file), reachable, replicas, needsProposals: await needsProposals() };
 }
 
-/** Reports can be missing or a moment old. So if they show no quorum, the cluster itself has the last word. */
+/** Reports can be missing or stale, so if they show no quorum, a real request decides. */
 async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<boolean>): Promise<ExitCode> {
   const { replicas, reachable, quorum, n } = cluster;
   const missing = missingQuorum(replicas, cluster);
   if (missing === null) return EXIT.OK;
-  const answer = `only ${reachable} of ${n} replicas report`;
+  const answer = `only ${reachable} of ${n} replicas report their status`;
   if (await serves()) {
     if (reachable < quorum) writeErr(io, `kv: the cluster is serving requests, but ${answer}\n`);
     return EXIT.OK;

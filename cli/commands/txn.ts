@@ -46,7 +46,7 @@ Fields that end in Base64, such as keyBase64, are for bytes that are not UTF-8.
 With --propose, a transaction can contain only conditions, puts and deletes, and is limited to 64 KiB.
 A receipt shows the changes. If there are none, it shows the keys that the transaction names.
 ${RECEIPT_NOTE}`,
-        json: '{"succeeded":true,"revision":"12","results":[…]}, with what put, get, delete and count print with -o json, and {"entries":[…],"more":false} for a range',
+        json: '{"succeeded":true,"revision":"12","results":[…]}; each result is the JSON output of put, get, delete or count, or {"entries":[…],"more":false} for a range',
         examples: [
           "echo 'put greeting hello' | kv txn",
           "printf 'if greeting exists\\nput greeting bye\\nelse\\nput greeting hello\\n' | kv txn -o json",
@@ -83,7 +83,7 @@ ${RECEIPT_NOTE}`,
     });
 }
 
-/** @throws CommandExit (usage), which names the place of the mistake */
+/** @throws CommandExit (usage), with the location of the error */
 export function readTxn(input: Uint8Array): NestedTxn<Uint8Array> {
   const compressed = compressedText(input);
   if (compressed !== null) throw usageError(`the transaction ${compressed}`);

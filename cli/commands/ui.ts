@@ -1,6 +1,4 @@
-/**
- * `kv ui`: serves the console until Ctrl-C. It comes from the user's own machine, because a replica's page could lie.
- */
+/** `kv ui`: serves the console until Ctrl-C. It is served locally, because a page from a replica could not be trusted. */
 import { rmSync } from "node:fs";
 import { homedir, tmpdir } from "node:os";
 import { Command, Option } from "commander";
@@ -53,7 +51,7 @@ async function serveConsole(io: Io, globals: Globals, { port, open }: UiOptions)
   try {
     await interruptible(async ({ asked }) => {
       await writeOut(io, `console  ${server.url}\n`);
-      writeErr(io, "kv: Ctrl-C stops it. The address contains a secret token: do not share it.\n");
+      writeErr(io, "kv: press Ctrl-C to stop. The address contains a secret token: do not share it.\n");
       const ended = whenAsked(asked);
       // Not awaited: on some systems the opener runs as long as the browser.
       if (open) void show(io, server.url, ended);
@@ -64,7 +62,7 @@ async function serveConsole(io: Io, globals: Globals, { port, open }: UiOptions)
   }
 }
 
-/** In the home folder if possible, because browsers from snap packages cannot read the temporary one. */
+/** Prefers the home directory, because snap-packaged browsers cannot read the temporary one. */
 function newFolder(): string {
   try {
     return newScratchFolder(homedir(), { visible: true });

@@ -22,8 +22,8 @@ export function verifyCommand(io: Io): Command {
           '"revision":"3","timeMs","after":null,"ranges":[{"from":{"text","hex"},"to"}],"entries":[{"type":"put","key","revision",' +
           '"timeMs","writer","writerName","value","valueHash","createRevision","version"}],"view":0,"newestView":0,"signers":' +
           '[{"replica":0,"signKey","current":true,"name"}]}],"contradictions":[{"between":[0,1],"why","current","culprits":[],' +
-          '"dissenters":[]}]}; a file that is not valid has "reason" and "message"; one of the type "contradiction" has "contradictions"; ' +
-          'one of the type "votes" has "culprit", "view", "regency", "instance" and "keyKnown"',
+          '"dissenters":[]}]}; an invalid file has "reason" and "message"; type "contradiction" has "contradictions"; ' +
+          'type "votes" has "culprit", "view", "regency", "instance" and "keyKnown"',
         examples: [
           "kv verify greeting.receipt --cluster cluster.json",
           "kv verify greeting.receipt --current -o json",

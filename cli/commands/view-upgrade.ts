@@ -1,6 +1,6 @@
 /**
  * `kv view upgrade`: raises the cluster, one level at a time, by default to the newest level of this release. It first checks that
- * every member knows that level, because a level cannot be lowered.
+ * every member supports that level, because a level cannot be lowered.
  */
 
 import { setTimeout as pause } from "node:timers/promises";
@@ -93,7 +93,7 @@ export function upgradeCommand(io: Io): Command {
         question: `raise the level from ${before} to ${to}, which cannot be undone`,
         async outcome(administration) {
           for (let level = before + 1; level <= to; level++) {
-            // A failed request may still have taken effect; the members' reports tell.
+            // A failed request may still have taken effect; check the members' reports.
             await administration.upgrade(level).catch(async (error: unknown) => {
               if (!(error instanceof QuorateError) || !(await reached(network, view, { level, timeoutMs })))
                 throw error;

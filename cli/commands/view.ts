@@ -85,7 +85,7 @@ function showCommand(io: Io): Command {
           '{"view":0,"mode":"bft","n":4,"f":1,"quorum":3,"level":1,"digest","administrators":{"keys":[],"threshold":1,"names":[]},' +
           '"members":[{"id":0,"name","host","clientPort","peerPort","adminPort","signKey","boxKey","connected":true,"encrypted":true,"levelNewest":3}],' +
           '"plainClients":{"refused":false,"count":1,"newest":[{"client","last"}]}}; ' +
-          "levelNewest is the newest level that a member supports, or null if it does not report one; level is null if too few members answer; a name is null if there is none; " +
+          "levelNewest is the newest level that a member supports, or null if it does not report one; level is null if too few members respond; a name is null if there is none; " +
           'with --verifier-keys: {"view":0,"quorum":3,"verifierKeys":[]}',
         examples: ["kv view show", "kv view show -o json", "kv view show --verifier-keys"],
       }),
@@ -115,7 +115,7 @@ function showCommand(io: Io): Command {
     });
 }
 
-/** The read of `kv view show` only serves to learn the current view, which a quorum's refusal does too. */
+/** `kv view show` reads only to learn the current view, which a quorum's refusal also reveals. */
 function unlessRefused(error: unknown): void {
   const refused = error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED");
   if (!refused) throw error;
@@ -147,7 +147,7 @@ function proposable(name: string, description: string, examples: readonly string
         json:
           '{"change":"add replica 4 at …","applied":true,"before":{"view":0,"n":4,"f":1,"quorum":3,"mayStop":1},' +
           '"after":{…}}, and "warnings":[{"code","text"}] if members are absent; with --dry-run "applied":false; with --sign-only {"file","signatures":1,"needed":2}; ' +
-          "with --propose as kv proposal show",
+          "with --propose, the same as kv proposal show",
         examples,
       }),
     );
@@ -166,7 +166,7 @@ function submit(io: Io, command: Command, change: (view: View) => MembershipChan
 /** @throws CommandExit (usage) unless there is one name for each key, or none */
 function namesOf(keys: readonly Uint8Array[], names: readonly string[] = []): KeyName[] {
   if (names.length > 0 && names.length !== keys.length) {
-    throw usageError(`--name has ${names.length} names for ${keys.length} keys; give one for each key, in their order`);
+    throw usageError(`--name has ${names.length} names for ${keys.length} keys; give one for each key, in the same order`);
   }
   return names.map((name, index) => ({ key: hex(keys[index] as Uint8Array), name }));
 }
@@ -284,7 +284,7 @@ function readMemberFile<T extends { readonly cluster: Digest }>(
   const { id } = clusterOf(nodeCrypto, chooseCluster(globalsOf(command)).file);
   const file = parse(readJson(path), path);
   if (file.cluster === id) return file;
-  throw new QuorateError("CLUSTER_MISMATCH", `${path} was made for another cluster; specify a file of this cluster`, {
+  throw new QuorateError("CLUSTER_MISMATCH", `${path} belongs to another cluster; specify a file that was created for this one`, {
     path,
   });
 }

@@ -65,9 +65,9 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
           "KV_WRITER_NAME, where available. The next change waits until COMMAND has exited. If COMMAND fails, the watch exits with the\n" +
           "same code. To resume, pass the revision of that change to --from-revision.",
         json:
-          'a line per change, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
+          'one line per change, {"type":"put","key","value","revision":"15","createRevision":"12","version":3} or ' +
           '{"type":"delete","key","revision":"16"}, with "lease" if there was one; keyBase64 and valueBase64 for bytes that are not UTF-8; ' +
-          `from level 6 on also ${STAMP_FIELDS}`,
+          `level 6 and later add ${STAMP_FIELDS}`,
         examples: [
           "kv watch --prefix user/",
           "kv watch greeting --from-revision 12 -o json",
@@ -93,7 +93,7 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
       const code = await withLastingKv(globals, io, (kv, { asked }) => {
         const watcher: Watcher = stamps ? { watch: (how) => named(kv, kv.watch({ ...how, stamps }), asked) } : kv;
         const handled = handleChanges(watcher, { io, wanted, handle, asked });
-        // The output may wait for a reader that reads nothing.
+        // Do not wait for the output, which may be blocked by a stalled reader.
         return words ? handled : Promise.race([handled, whenAsked(asked).then(() => EXIT.OK)]);
       });
       end(code ?? EXIT.OK);
@@ -156,11 +156,11 @@ export async function runFor(change: ShownChange, { words, io, globals, asked }:
   let ending: Promise<unknown> | undefined;
   const forget = onAbort(asked, () => {
     process.on("exit", kill);
-    // After Ctrl-C the command may take its time. In a terminal it got that signal itself.
+    // After Ctrl-C, let the command exit by itself. In a terminal it has received that signal directly.
     if (asked?.reason !== "SIGINT") ending = endTree(tree);
     else if (tree.group !== null) send([-tree.group], "SIGINT");
   });
-  // The command may end without reading the value.
+  // The command may exit without reading the value.
   child.stdin?.on("error", () => {});
   child.stdin?.end((isPut && change.value) || EMPTY);
   await Promise.all([escaped(child.stdout, stdout), escaped(child.stderr, stderr)]);

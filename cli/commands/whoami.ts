@@ -19,7 +19,7 @@ export function whoamiCommand(io: Io): Command {
       helpTail({
         json:
           '{"id","name","party","isMain","parent","read","write","expiresMs","usage","rules","hasPolicy","parties","clients"}; ' +
-          "prefixes, usage and rules as kv rule list prints them",
+          "prefixes, usage and rules have the same format as in kv rule list",
         examples: ["kv whoami", "kv whoami --identity shop.key"],
       }),
     )

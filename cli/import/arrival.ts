@@ -1,6 +1,6 @@
 /**
- * What all imports share: the cluster begins above etcd's revision, no key with a lease becomes permanent unless the
- * user says so, and a warning comes before the first value is replaced by an empty one.
+ * Steps that all imports share: raise the cluster's revision above etcd's, make leased keys permanent only on request, and warn before the
+ * first value is overwritten with an empty one.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -23,8 +23,8 @@ export interface ArrivalOptions {
 }
 
 /**
- * The cluster begins at a multiple of this, at least half a step above etcd. So it is also above what etcd reaches
- * after the copy, and a repeated import changes nothing.
+ * The revision is raised to a multiple of this, at least half a step above etcd's. That also exceeds what etcd reaches after the copy, and
+ * makes a repeated import a no-op.
  */
 const REVISION_STEP = 1_000_000_000;
 const READS_IN_FLIGHT_MAX = 64;
@@ -68,7 +68,7 @@ export class Arrival {
   };
 
   /**
-   * Call it before writing. The warning comes first, because raising the revision deletes the history.
+   * Call before writing. The warning comes first, because raising the revision deletes the history.
    * @throws QuorateError, CommandExit
    */
   async prepareFor(records: readonly KeyValue[]): Promise<void> {
@@ -102,10 +102,10 @@ export class Arrival {
       await this.#kv.raiseRevision(BigInt(begin));
     } catch (error) {
       if (!(error instanceof QuorateError) || !["NOT_PERMITTED", "LEVEL_TOO_LOW"].includes(error.code)) throw error;
-      const other = "or import with --keep-revision, and restart the programs that have watched etcd";
+      const other = "or import with --keep-revision, and restart the programs that were watching etcd";
       throw new QuorateError(
         error.code,
-        `the cluster cannot begin above etcd's revision: ${error.message}; ${other}`,
+        `cannot raise the cluster's revision above etcd's: ${error.message}; ${other}`,
         error.detail,
       );
     }
@@ -139,14 +139,14 @@ export class Arrival {
   }
 
   tellLeftOut(): void {
-    const what = `${this.#hasPolicy ? "left out" : "found"} ${this.#reserved} of rules, quotas or offers`;
+    const what = `${this.#hasPolicy ? "skipped" : "found"} ${this.#reserved} holding rules, quotas or offers`;
     if (this.#reserved.count > 0)
-      this.note(`${what}; imported rules and quotas do not count, so set them with kv rule set and kv rule quota`);
+      this.note(`${what}; imported rules and quotas have no effect, so set them with kv rule set and kv rule quota`);
     if (this.leftOut.count === 0) return;
     const why =
       this.leasedKeys === "lease"
         ? "whose lease has ended in etcd"
         : "with a lease; --leased-keys permanent imports such keys without their lease";
-    this.note(`left out ${this.leftOut} ${why}`);
+    this.note(`skipped ${this.leftOut} ${why}`);
   }
 }

@@ -1,4 +1,4 @@
-/** Reads from the first endpoint of etcd that works, and continues at the next one if it fails. */
+/** Reads from the first working etcd endpoint, and fails over to the next. */
 import type { Bounds, EtcdEntry } from "../../apps/etcd/index.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 import { explained } from "./etcd-options.ts";

@@ -1,4 +1,4 @@
-/** How `kv import --from-etcd` reaches etcd, and what it says when it cannot. Options and variables follow etcdctl. */
+/** Connection options and error advice for `kv import --from-etcd`. Options and variables follow etcdctl. */
 import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import type { EtcdClientOptions } from "../../apps/etcd/index.ts";
@@ -69,13 +69,13 @@ const ADVICE: readonly (readonly [RegExp, string])[] = [
   [/self.signed|unable to (verify|get)/, "specify its CA certificate with --etcd-cacert"],
   [/alert/, "specify a client certificate that it accepts, with --etcd-cert and --etcd-key"],
   [
-    /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UNREACH|no answer|no leader|timed out/,
+    /ECONNREFUSED|ENOTFOUND|EAI_AGAIN|UNREACH|no response|no leader|timed out/,
     "is etcd running there, and is it healthy?",
   ],
   [/./, "is this etcd's client port, does it need https:// or http://, and does it need --etcd-cert?"],
 ];
 
-/** Other errors than etcd's pass unchanged. `instanceof` would fail, because the class is in another bundle. */
+/** Adds advice to etcd errors; others pass through. `instanceof` would fail, because the class is in another bundle. */
 export function explained(error: unknown, url: string): unknown {
   if ((error as Error).name !== "EtcdError") return error;
   const { code, details } = error as EtcdError;

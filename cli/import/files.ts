@@ -37,7 +37,7 @@ type Fields = Readonly<Record<string, unknown>>;
 export type Reader = (events: FileEvents) => AsyncIterable<RecordGroup>;
 
 const HEAD_BYTES = 64;
-/** Files that users may bring but that cannot be imported: an offset, the magic bytes there, and advice. */
+/** File types that cannot be imported: an offset, the magic bytes there, and advice. */
 const SNAPSHOTS = [
   [
     16,
@@ -60,7 +60,7 @@ function compressionAdvice(begin: Uint8Array): string | null {
   return `this file is compressed with ${format.name}; use: ${format.unpack} FILE | kv import -${format.name === "gzip" ? consul : ""}`;
 }
 
-/** Finds the format of a file from its beginning. @throws CommandExit (usage) for a snapshot */
+/** Detects a file's format from its first bytes. @throws CommandExit (usage) for a snapshot */
 export async function readerOf({ stream, bytesTotal }: ImportFile): Promise<Reader> {
   const pieces = stream[Symbol.asyncIterator]();
   let head = Buffer.alloc(0);
@@ -120,7 +120,7 @@ async function* lineRecords(file: ImportFile, { note }: FileEvents): AsyncGenera
   }
 }
 
-/** Yields the records before the first wrong one, and then throws its error. */
+/** Yields the records before the first invalid one, and then throws its error. */
 function* groupOf(texts: readonly Uint8Array[], share: number | null, parse: (text: Uint8Array) => KeyValue | null) {
   const records: KeyValue[] = [];
   try {
@@ -156,7 +156,7 @@ async function* objectRecords(
   try {
     if (objects.pendingBytes === 0) return JSON.parse(`[${objects.around.replace(/(?<=[}\]])\s*(?=[{[])/g, ",")}]`);
   } catch {
-    // The error below says more.
+    // The error below is more helpful.
   }
   throw new LineError("the file is truncated, or is not JSON outside of its records");
 }
@@ -176,7 +176,7 @@ async function* etcdRecords(file: ImportFile, { onEtcdRevision, note, omit }: Fi
   let [count, withValue] = [0, 0];
   const groups = objectRecords(file, objects, (fields) => {
     const { key, value = "", lease = 0 } = fields;
-    // etcd leaves out an empty value, so a misspelled field would pass for one.
+    // etcd omits empty values, so a misspelled field would look like one.
     const unknown = value === "" && Object.keys(fields).find((name) => name !== "value" && !ETCD_FIELDS.test(name));
     if (unknown) throw new LineError(`unknown field ${JSON.stringify(unknown)}; ${UNCHANGED_ETCD}`);
     count++;
@@ -207,7 +207,7 @@ async function* etcdRecords(file: ImportFile, { onEtcdRevision, note, omit }: Fi
   }
 }
 
-/** What `JsonObjects` leaves of one output of etcdctl: `kvs` has a 0 for each record. */
+/** One etcdctl response after `JsonObjects` has extracted its records: `kvs` has a 0 for each. */
 interface EtcdAnswer {
   readonly header?: { readonly revision?: unknown };
   readonly kvs?: readonly unknown[] | null;
@@ -223,7 +223,7 @@ function hasOnlyRecords(list: unknown): boolean {
   return Array.isArray(list) && list.every((each) => each === 0);
 }
 
-/** An answer that counts exactly the keys that the previous one lacks is its next page. */
+/** Counts the keys that the file omits. A response whose count equals the previous one's remainder is its next page. */
 function missingIn(answers: readonly EtcdAnswer[]): number {
   let [missing, lacking] = [0, 0];
   for (const { count = 0, kvs, more } of answers) {
@@ -247,7 +247,7 @@ const CONSUL_LOCKS: readonly unknown[] = [Number(0x2ddc_cbc0_58a5_0c18n), Number
 /** Only the user knows whether a value that looks like base64 is meant as such. */
 function listAdvice(fields: Fields): string {
   if ("Key" in fields) {
-    return "convert an answer of Consul's HTTP API with: jq 'map({key: .Key, flags: (.Flags // 0), value: .Value})'";
+    return "convert a response from Consul's HTTP API with: jq 'map({key: .Key, flags: (.Flags // 0), value: .Value})'";
   }
   if ("mod_revision" in fields) return `these keys and values are base64, so ${UNCHANGED_ETCD}`;
   const lines = "put each record on its own line: jq -c '.[]'";

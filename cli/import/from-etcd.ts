@@ -2,7 +2,7 @@
  * Copies the keys of a running etcd (docs/guides/coming-from-etcd.md). Guarantees:
  * - All keys come from one revision of etcd.
  * - The keys of a lock's holder and waiters are created in etcd's order, so the lock keeps its holder.
- * - The copy succeeds only if a second reading of both sides finds each copied key equal.
+ * - The copy succeeds only if a second read of both sides finds each copied key equal.
  */
 
 import type { Bounds, EtcdClient, EtcdEntry } from "../../apps/etcd/index.ts";
@@ -74,7 +74,7 @@ export async function copyEtcd(move: Move): Promise<EtcdCopy> {
         `${copied} of etcd's leases were copied; they expire unless their clients renew them through kv etcd`,
       );
     if (renamed > 0)
-      arrival.note(`${renamed} of them got a new id because theirs is taken, so their clients cannot renew them`);
+      arrival.note(`${renamed} of them got a new id because the original is in use, so their clients cannot renew them`);
     return { ...imported, etcdRevision: String(revision), leases: copied, equal };
   } finally {
     leases.close();
@@ -102,7 +102,7 @@ async function* recordsOf(begun: Begun): AsyncGenerator<RecordGroup> {
   const queued: (ImportRecord & { readonly createRevision: number })[] = [];
   let read = 0;
   for await (const page of etcd.pages(bounds, revision)) {
-    // Nothing is written to a cluster that cannot begin above etcd's revision, not even a lease.
+    // Raise the revision first: if that fails, nothing is written, not even a lease.
     await arrival.prepareFor(page.filter((entry) => entry.lease === undefined || arrival.leasedKeys !== "skip"));
     if (arrival.leasedKeys === "lease") await leases.copy(page.flatMap(({ lease }) => lease ?? []));
     const records: ImportRecord[] = [];
@@ -147,7 +147,7 @@ function requireFit(record: KeyValue): void {
   }
 }
 
-/** The prefix of a lock or election, whose libraries name each key by that prefix and the id of its lease. */
+/** The prefix of a lock or election key. Lock libraries name each key with that prefix and its lease id. */
 function queueOf({ key, lease }: EtcdEntry): string | undefined {
   if (lease === undefined) return undefined;
   const name = latin1(key);

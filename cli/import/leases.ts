@@ -1,6 +1,6 @@
 /**
- * Gives each lease of etcd a lease in the cluster, with the same time and, if possible, the same id, so that its
- * program can go on renewing it through `kv etcd`. The import renews the leases while it runs.
+ * Copies each etcd lease with the same TTL and, if possible, the same id, so that its owner can keep renewing it through `kv etcd`. The
+ * import renews the leases while it runs.
  */
 import { systemClock } from "../../client/base/clock.ts";
 import { refusal } from "../../client/base/results.ts";
@@ -22,7 +22,7 @@ interface Copy {
 export class CopiedLeases {
   readonly #commands: Commands;
   readonly #secondsOf: (id: string) => Promise<number | null>;
-  /** By the id in etcd. Null if the lease has ended there. */
+  /** Copies by etcd lease id; null if the lease has ended in etcd. */
   readonly #copies = new Map<string, Copy | null>();
   readonly #timer = setInterval(() => void this.#renew(1 / 3).catch(() => undefined), LOOK_MS);
 
@@ -35,7 +35,7 @@ export class CopiedLeases {
     this.#secondsOf = secondsOf;
   }
 
-  /** `renamed` counts those that got another id. */
+  /** `renamed` counts the leases that got a different id. */
   get counts(): { readonly copied: number; readonly renamed: number } {
     const copies = [...this.#copies].filter(([, copy]) => copy !== null);
     return { copied: copies.length, renamed: copies.filter(([id, copy]) => copy?.id !== id).length };
@@ -53,7 +53,7 @@ export class CopiedLeases {
     }
   }
 
-  /** Gives each lease its full time once more. */
+  /** Resets each lease to its full TTL. */
   renewAll(): Promise<void> {
     return this.#renew(0);
   }
@@ -70,7 +70,7 @@ export class CopiedLeases {
     const id = fromHex(etcdId);
     let result = await this.#commands.write({}, () => ({ type: "grantLease", id, seconds }), same);
     if (result.type === "refused" && result.code === "LEASE_EXISTS") {
-      // An earlier import may have made it. Otherwise the id is another client's, or one that only replicas choose.
+      // An earlier import may have created it. Otherwise the id belongs to another client, or is reserved for replicas.
       const kept = await this.#repeat({ type: "keepLeases", ids: [id] });
       if (kept.type === "leasesKept" && kept.seconds[0] === seconds) return { id: etcdId, seconds, renewedMs };
       result = await this.#commands.write({}, () => ({ type: "grantLease", id: null, seconds }), same);
@@ -79,7 +79,7 @@ export class CopiedLeases {
     return { id: hex(result.id), seconds, renewedMs };
   }
 
-  /** Renews the leases that have used up this share of their time. */
+  /** Renews the leases that have used up this fraction of their TTL. */
   async #renew(share: number): Promise<void> {
     const nowMs = performance.now();
     const isDue = ({ seconds, renewedMs }: Copy): boolean => nowMs - renewedMs >= share * seconds * 1_000;

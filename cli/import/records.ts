@@ -3,8 +3,8 @@
  * - A put starts only while fewer than `RECORDS_IN_FLIGHT_MAX` records and `BYTES_IN_FLIGHT_MAX` bytes are in flight.
  * - Of two records with the same key, the later one wins.
  * - A put with an unknown outcome is resolved (protocol section 3, RESOLVE) and repeated only if it was cancelled. If
- *   the cluster cannot tell, the import ends.
- * - If a record is wrong, all records before it are imported, and none after it.
+ *   the cluster cannot tell, the import fails.
+ * - If a record is invalid, all records before it are imported, and none after it.
  */
 import { UnknownOutcomeError } from "../../client/base/errors.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
@@ -37,7 +37,7 @@ export interface ImportCount {
   readonly repeated: number;
 }
 
-/** @throws CommandExit for a wrong record, QuorateError for the first failure; both say how many were imported */
+/** @throws CommandExit for an invalid record, QuorateError for the first failure; both say how many were imported */
 export async function importRecords(
   target: ImportTarget,
   groups: AsyncIterable<RecordGroup>,
@@ -116,7 +116,7 @@ class PutWindow {
       });
   }
 
-  /** Resolves when the next put ends. */
+  /** Resolves when the next put completes. */
   change(): Promise<void> {
     return new Promise((resolve) => {
       this.#wake = resolve;
@@ -139,7 +139,7 @@ class PutWindow {
         await this.#target.put(record.key, record.value, { lease: record.lease });
         return;
       } catch (error) {
-        // This passes within minutes, and an import that started over would only fill the history again.
+        // HISTORY_FULL clears within minutes, and a restarted import would only fill the history again.
         if (error instanceof QuorateError && error.code === "HISTORY_FULL") {
           await new Promise((resolve) => setTimeout(resolve, HISTORY_PAUSE_MS));
           attempt--;
@@ -149,7 +149,7 @@ class PutWindow {
     }
   }
 
-  /** False means never. The cluster is asked once for each request, however many puts it carried. */
+  /** False means that it never will be executed. Each request is resolved once, however many puts it carried. */
   #wasExecuted(unknown: UnknownOutcomeError): Promise<boolean> {
     if (unknown.outcome === "executed") return Promise.resolve(true);
     const { session, sequence } = unknown.requestId;

@@ -11,7 +11,7 @@ import { printable } from "../terminal/text.ts";
 
 const LOST = "\ufffd";
 const BYTES = 0xdc00;
-/** Stands for a replaced byte where the system does not show the original arguments. */
+/** Placeholder for a replaced byte if the OS does not expose the original arguments. */
 const UNKNOWN = String.fromCharCode(BYTES);
 const NOT_UTF8 = /\p{Surrogate}/u;
 

@@ -22,7 +22,7 @@ export interface Globals {
   readonly cluster?: string;
   readonly identity?: string;
   readonly output: Format;
-  /** `output` comes from the environment, so a command without that form uses its default instead of failing. */
+  /** `output` comes from the environment, so a command without that format uses its default instead of failing. */
   readonly outputIsHabit?: boolean;
   /** In milliseconds. Undefined unless given, because some commands have a longer default. */
   readonly timeout?: number;
@@ -51,7 +51,7 @@ function variableOf(option: Option): string {
 }
 
 function flagIn(text: string): boolean {
-  if (!/^(1|true|0|false)$/i.test(text)) throw new InvalidArgumentError("Write 1 or 0.");
+  if (!/^(1|true|0|false)$/i.test(text)) throw new InvalidArgumentError("Expected 1 or 0.");
   return /^(1|true)$/i.test(text);
 }
 
@@ -77,14 +77,14 @@ export function globalsOf(command: Command): Globals {
   return { ...command.optsWithGlobals<Globals>(), outputIsHabit };
 }
 
-/** @throws CommandExit (usage) if the command lacks the chosen form of output */
+/** @throws CommandExit (usage) if the command does not support the chosen output format */
 export function requireFormat<F extends Format>(globals: Globals, formats: readonly F[]): F {
   const format = formats.find((known) => known === globals.output) ?? (globals.outputIsHabit ? formats[0] : undefined);
   if (!format) throw usageError(`-o ${globals.output} is not supported by this command; use ${formats.join(", ")}`);
   return format;
 }
 
-/** Null unless the user named one. For commands that can do without: the default file may be another cluster's. */
+/** The cluster that the user specified, or null. Where it is optional, the default file might be another cluster's. */
 export function namedCluster(globals: Globals): ClusterChoice | null {
   return globals.cluster === undefined ? null : chooseCluster(globals);
 }

@@ -19,7 +19,7 @@ export interface Address {
   readonly port: number;
 }
 
-/** For `HOST:PORT`. The message about a wrong one shows `example`. */
+/** Parses `HOST:PORT`; the error message shows `example`. */
 export function addressParser(example: string): (text: string) => Address {
   return (text) => {
     const [, host = "", digits = ""] = /^(.*):(\d{1,5})$/.exec(text) ?? [];

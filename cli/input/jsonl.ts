@@ -1,6 +1,6 @@
 /**
  * JSON lines, the format of `kv import` and `kv export`: `{"key":…,"value":…}`, with `keyBase64` and `valueBase64` for
- * bytes that are not UTF-8. Every byte survives. A line with anything else is refused whole, with the reason.
+ * bytes that are not UTF-8. It is lossless. Any other line is rejected, with the reason.
  */
 import { bytesField, utf8 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -76,9 +76,9 @@ export function parseRecordLine(line: Uint8Array): KeyValue {
 /** Merely removing the fields of etcd or Consul would store their base64 as text. */
 function fieldAdvice(fields: Readonly<Record<string, unknown>>): string {
   const advice = "a record must have a key and a value";
-  if ("mod_revision" in fields) return `${advice}; those of etcd are base64, so ${UNCHANGED_ETCD}`;
+  if ("mod_revision" in fields) return `${advice}; etcd's keys and values are base64, so ${UNCHANGED_ETCD}`;
   if (!("flags" in fields || "Flags" in fields)) return advice;
-  return `${advice}; values of Consul are base64, so import the records as one list: jq -s .`;
+  return `${advice}; Consul's values are base64, so import the records as one list: jq -s .`;
 }
 
 /** Drops the line number, which counts within the record and not within the file. */

@@ -5,7 +5,7 @@ import { systemCause } from "../../files/system-cause.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 
-/** As `readLimited`. */
+/** Like `readLimited`, but also reads stdin. */
 export function readInput(path: string, bytesMax?: number): Buffer {
   return readLimited(isStdin(path) ? 0 : path, bytesMax);
 }
@@ -15,7 +15,7 @@ export function isStdin(path: string): boolean {
   return path === "-" || path === "/dev/stdin";
 }
 
-/** Whether the input can be read only once. False if it cannot be examined, which reading it will explain. */
+/** Whether the input can be read only once. False if it cannot be examined, so that the read reports the error. */
 export function isPipe(path: string): boolean {
   try {
     return isStdin(path) || statSync(path).isFIFO();
@@ -28,7 +28,7 @@ export function isStdout(path: string): boolean {
   return path === "-" || path === "/dev/stdout";
 }
 
-/** The name of an output in messages. The user knows where stdout went. */
+/** The name of an output in messages; a placeholder for stdout, whose destination is unknown. */
 export function outputName(path: string): string {
   return isStdout(path) ? "FILE" : path;
 }

@@ -10,7 +10,7 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { usageError } from "../terminal/exit.ts";
 import { readInput } from "./piped-files.ts";
 
-/** What gets a name: a client's id, or an administrator's key. @throws as `signKeyIn` */
+/** The key that a name refers to: a client id or an administrator's key. @throws like `signKeyIn` */
 export function namedKeyIn(path: string): string {
   const json = readJson(path);
   const { keys } = (JSON.parse(json) ?? {}) as { keys?: unknown };

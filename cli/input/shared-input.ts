@@ -1,5 +1,5 @@
 /**
- * Detects that stdin is a file of which another program has read a part, as in `while read k v; do kv put "$k" $v; done
+ * Detects that stdin is a file that another program has partly read, as in `while read k v; do kv put "$k" $v; done
  * <list`. A pipe never counts: a loop that reads from one looks like a script that passes it on. Only Linux shows the
  * position in a file.
  */

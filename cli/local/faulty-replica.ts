@@ -1,6 +1,6 @@
 /**
  * A replica that misbehaves, for `kv dev`: the real server with some parts replaced. `kv-server` does not contain
- * this code. The data on disk stays right, so kv-server can continue with it.
+ * this code. The data on disk stays correct, so kv-server can continue with it.
  *
  *   faulty-replica --config FILE --way "cut off"   has no links to other replicas, but still answers clients
  *   faulty-replica --config FILE --way lying       gives clients wrong answers to reads, and votes for batches that do not exist
@@ -34,7 +34,7 @@ function cutLinks(port: number): ListeningLinks {
   };
 }
 
-/** Its votes name a batch that nobody proposed, and its proposals are random bytes. */
+/** Links that vote for batches that were never proposed, and propose random bytes. */
 function lyingLinks(inner: ListeningLinks, { identity, cluster }: ServerConfig): ListeningLinks {
   const sign = nodeCrypto.signer(identity.signSeed);
   const lie = (message: Message): Message => {
@@ -72,7 +72,7 @@ function lyingLinks(inner: ListeningLinks, { identity, cluster }: ServerConfig):
 const INVENTED = new TextEncoder().encode("invented by a lying replica");
 
 /**
- * Answers reads with a value that nobody wrote; writes work as usual. The class itself is patched, because a cluster
+ * Answers reads with a made-up value; writes work as usual. The class itself is patched, because a cluster
  * that began with a snapshot accepts no service but `kvService`.
  */
 function lieToReaders(): void {

@@ -11,14 +11,14 @@ import { isExit, type ReplicaExit, type ReplicaProcess, siblingProgram, startRep
 
 export interface LocalReplicasEvents {
   onReady(replica: number, process: ReplicaProcess, readyLine: string): void;
-  /** A replica ended by itself. `retired`: it is not a member any more. */
+  /** A replica exited on its own. `retired`: it is no longer a member. */
   onEnded(replica: number, exit: ReplicaExit, end: { readonly retired: boolean; readonly log: string }): void;
 }
 
 interface Place {
   readonly home: string;
   process: ReplicaProcess | null;
-  /** It ended by itself. */
+  /** The process exited on its own. */
   ended: boolean;
   condition: Condition;
   /** The tail of the queue of changes, which run one at a time. */
@@ -31,7 +31,7 @@ export class LocalReplicas implements Changeable {
   readonly #events: LocalReplicasEvents;
   #stopping = false;
   #onAllEnded: () => void = () => {};
-  /** Resolves when every replica has ended by itself. */
+  /** Resolves when every replica has exited on its own. */
   readonly allEnded = new Promise<void>((resolve) => {
     this.#onAllEnded = resolve;
   });

@@ -24,6 +24,6 @@ export function placeIn(view: View, { id = view.idsBelow, address, replaces }: W
   const inTheWay = view.members.find((member) => member.id !== replaces && addressUsed([member], address));
   if (!inTheWay) return id;
   const { host, clientPort, peerPort, adminPort } = inTheWay;
-  const why = `replica ${inTheWay.id} listens at ${host} on ${clientPort}, ${peerPort}, ${adminPort}`;
+  const why = `replica ${inTheWay.id} listens on ${host}, ports ${clientPort}, ${peerPort}, ${adminPort}`;
   throw usageError(`${why}; choose other ports with --base-port, or use --replaces ${inTheWay.id} to replace it`);
 }

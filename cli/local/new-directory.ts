@@ -1,5 +1,5 @@
 /**
- * Creates a directory with all its files or not at all, also after a signal, and never overwrites a file. An existing
+ * Creates a directory with all its files or none, even if interrupted, and never overwrites a file. An existing
  * empty directory, such as a container's volume, is filled in place.
  */
 import { existsSync, mkdirSync, readdirSync, renameSync, rmdirSync, statSync } from "node:fs";
@@ -7,7 +7,7 @@ import { dirname, join, resolve } from "node:path";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { inScratchFolder, isScratchName } from "./scratch-folder.ts";
 
-/** A new file system may have this folder, and still counts as empty. */
+/** A new file system may contain this directory, and still counts as empty. */
 const FROM_THE_START = "lost+found";
 
 export function isFree(path: string): boolean {

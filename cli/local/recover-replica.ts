@@ -1,4 +1,4 @@
-/** The work of `kv recover`. Loaded on demand, because it needs the code for a replica's configuration and storage. */
+/** Implements `kv recover`. Loaded on demand, because it needs the code for a replica's configuration and storage. */
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { createInterface } from "node:readline/promises";
@@ -78,7 +78,7 @@ function startCommand(io: Io, file: string): string {
   return `${programWord("kv-server", io)}${file === "" ? "" : ` --config ${shellPath(file)}`}`;
 }
 
-/** The newer of the two verified chains of views: beside the replica's cluster file, and beside the named one. */
+/** The newer of two verified view chains: those stored with the replica's cluster file and with the specified one. */
 async function newestChain(
   globals: Globals,
   io: Io,
@@ -99,7 +99,7 @@ function adminOf(config: ServerConfig, chain: ViewChain): AdminAddress {
   return { id: config.replica, host: ownHost(adminHost), adminPort, boxKey, direct: true };
 }
 
-/** Questions are signed with the replica's key, so that the others answer them. */
+/** Requests are signed with the replica's key, so that its peers accept them. */
 function asking({ clusterFile: { clusterId }, identity }: ServerConfig) {
   return { clusterId, timeoutMs: STATUS_TIMEOUT_MS, asker: askerOf(clusterId, identity) };
 }
@@ -120,14 +120,14 @@ async function refuseRunning(config: ServerConfig, admin: AdminAddress): Promise
 interface Shortage {
   readonly text: string;
   /**
-   * They certainly are too few, or they are in a view that `kv` does not know. A member that gives no status may still
-   * vote: an older release reports only at its admin port, which may be closed to others.
+   * True if they are certainly too few, or in a view that `kv` does not know. A member without a status may still vote: an older release
+   * reports only on its admin port, which may be firewalled.
    */
   readonly certain: boolean;
   readonly remedy: string;
 }
 
-/** Null if enough of the other members say that they vote. */
+/** Null if enough of the other members report that they are voting. */
 async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<Shortage | null> {
   const { id: view, quorum, reachable } = chain.newest;
   const members = reachedMembers({ chain, list: config.addresses?.list ?? null });
@@ -142,7 +142,7 @@ async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<
   const voting = answers.length - idle.length;
   if (voting >= reachable) return null;
   if (voting >= quorum) {
-    const text = `without replica ${config.replica}, ${voting} replicas vote and a leader change needs ${reachable}, so writes stop if the leader is absent`;
+    const text = `without replica ${config.replica}, ${voting} replicas are voting and a leader change needs ${reachable}, so writes stall if the leader fails`;
     return { text, certain: false, remedy: "start them first" };
   }
   const unheard = idle.filter(({ status }) => status === null).length;
@@ -154,11 +154,11 @@ async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<
     ({ replica, status, problem }) => `replica ${replica}: ${status?.state ?? problem ?? "running"}`,
   );
   const list = said.length === 0 ? "" : ` (${printableText(said.join(", "))})`;
-  const text = `${claim} without replica ${config.replica}: ${voting} of ${others.length} vote, ${quorum} are needed${list}`;
+  const text = `${claim} without replica ${config.replica}: ${voting} of ${others.length} are voting, ${quorum} are needed${list}`;
   return { text, certain, remedy: "start them first" };
 }
 
-/** With --yes nobody reads a warning in time, so a certain shortage then needs --force. @throws CommandExit */
+/** With --yes a warning would come too late, so a certain shortage needs --force. @throws CommandExit */
 function warnOrRefuse(io: Io, { text, certain, remedy }: Shortage, { yes, force }: RecoverOptions): void {
   if (certain && yes && !force) throw new CommandExit(EXIT.UNAVAILABLE, `${text}; ${remedy}, or add --force`);
   writeErr(io, `kv: warning: ${text}\n`);
@@ -185,7 +185,7 @@ function asideText(io: Io, { replica, file }: ServerConfig, { path, moved }: Set
     `replica ${replica}: ${moved.join(", ")} moved to ${path}`,
     "start it now; it fetches everything from the others (kv status --watch shows its progress):",
     `  ${startCommand(io, file)}`,
-    "when it votes again, and you do not need the old data any more:",
+    "once it is voting again and you no longer need the old data:",
     `  rm -r ${shellPath(path)}`,
     "",
   ].join("\n");
@@ -212,7 +212,7 @@ async function untilVoting(
   } finally {
     line.erase();
   }
-  writeErr(io, `kv: replica ${admin.id} votes again\n`);
+  writeErr(io, `kv: replica ${admin.id} is voting again\n`);
 }
 
 function progressOf(status: ReportedStatus): string {

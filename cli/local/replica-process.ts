@@ -1,7 +1,7 @@
 /**
  * Runs one kv-server as a child process. Guarantees:
- * - The child stops when this process ends: with `QUORATE_STOP_ON_STDIN_END` it watches the pipe on its stdin.
- * - `stop()` ends the child, with SIGKILL if necessary.
+ * - The child stops when this process exits: with `QUORATE_STOP_ON_STDIN_END` it watches the pipe on its stdin.
+ * - `stop()` terminates the child, with SIGKILL if necessary.
  * - Its stderr is appended to a log file.
  */
 import { type ChildProcess, spawn } from "node:child_process";
@@ -23,7 +23,7 @@ export function programCommand(program: URL): readonly [file: string, ...args: s
 
 /**
  * The compiled kv-server begins with shell lines that set the heap size (server/launch.sh), so it is started as a shell
- * script. The program of another release is started by its own first line.
+ * script. Another release's program is started through its own shebang.
  */
 function replicaCommand(program: URL | undefined): readonly [file: string, ...args: string[]] {
   const path = fileURLToPath(program ?? siblingProgram("../../server/main"));
@@ -44,10 +44,10 @@ export interface ReplicaExit {
 
 export interface ReplicaProcess {
   readonly pid: number;
-  /** The ready line, or the exit if the process ended first. */
+  /** The ready line, or the exit if the process exited first. */
   readonly ready: Promise<string | ReplicaExit>;
   readonly exited: Promise<ReplicaExit>;
-  /** Resolves at the latest with the exit: true if the replica reported that it is not a member any more. */
+  /** Resolves by the time of the exit: true if the replica reported that it is no longer a member. */
   readonly retired: Promise<boolean>;
   kill(signal: NodeJS.Signals): void;
   stop(): Promise<ReplicaExit>;
@@ -73,11 +73,11 @@ export function startReplica(options: {
         ...process.env,
         // Each replica must keep its own id, key and data.
         ...Object.fromEntries(OWN_VARIABLES.map((name) => [name, undefined])),
-        // The replica runs on the same node as this process.
+        // The replica runs on the same Node.js binary as this process.
         PATH: `${dirname(process.execPath)}${delimiter}${process.env.PATH ?? ""}`,
         QUORATE_STOP_ON_STDIN_END: "1",
       },
-      // In its own process group, Ctrl-C reaches only this process, which then calls `stop()`.
+      // The child gets its own process group, so Ctrl-C reaches only this process, which then calls `stop()`.
       detached: true,
       windowsHide: true,
     });

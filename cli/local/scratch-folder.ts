@@ -8,9 +8,9 @@ import { hostname } from "node:os";
 import { join } from "node:path";
 
 const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP"] as const;
-/** With the tag of the machine and the id of the process. */
+/** The name contains the machine tag and the process id. */
 const NAME = /^\.?quorate-tmp-([0-9a-f]{8})-([1-9]\d*)-[0-9A-Za-z]{6}$/;
-/** A process of another machine or container cannot be looked up, so it shows that it lives by touching its folder. */
+/** A process on another machine or container cannot be looked up, so it touches its directory as a heartbeat. */
 const TOUCH_MS = 60_000;
 const ABANDONED_MS = 60 * TOUCH_MS;
 
@@ -58,14 +58,14 @@ function removeAbandoned(parent: string): void {
   for (const name of attempt(() => readdirSync(parent)) ?? []) {
     const [, tag, pid] = NAME.exec(name) ?? [];
     const stat = tag === undefined ? null : attempt(() => lstatSync(join(parent, name)));
-    // Another user could replace parts of the folder by links while it is deleted.
+    // Skip other users' directories: they could swap in symlinks during the deletion.
     if (!stat?.isDirectory() || stat.uid !== (process.getuid?.() ?? stat.uid)) continue;
     const isAbandoned = tag === machineTag() ? !isRunning(Number(pid)) : Date.now() - stat.mtimeMs > ABANDONED_MS;
     if (isAbandoned) attempt(() => removeFolder(join(parent, name)));
   }
 }
 
-/** Equal for processes that can see each other's ids. */
+/** The same for all processes that share a host and a PID namespace. */
 function machineTag(): string {
   const namespace = attempt(() => readlinkSync("/proc/self/ns/pid"));
   return createHash("sha256").update(`${hostname()} ${namespace}`).digest("hex").slice(0, 8);

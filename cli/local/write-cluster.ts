@@ -32,7 +32,7 @@ export interface NewCluster {
   /** One host for all replicas, or one for each. */
   readonly hosts: readonly string[];
   readonly basePort: number;
-  /** By default each replica has other ports. */
+  /** By default each replica gets different ports. */
   readonly samePorts?: boolean;
   /** "open" accepts every client, for development; "listed" only the new client.key. */
   readonly clients: "open" | "listed";
@@ -43,9 +43,9 @@ export interface NewCluster {
   readonly faultModel?: FaultModel;
   /** Instances in a leader's turn, in the malicious fault model. */
   readonly rotation?: number;
-  /** A verified snapshot that gives the cluster its first state. */
+  /** A verified snapshot that gives the cluster its initial state. */
   readonly origin?: NewOrigin | null;
-  /** The newest by default. */
+  /** The newest level by default. */
   readonly level?: number | undefined;
   /** The setting `mirrored` of every replica. */
   readonly mirrored?: readonly string[] | undefined;
@@ -93,7 +93,7 @@ function checkSizes(options: NewCluster): void {
   const last = firstPortOf(options, replicas - 1) + 2;
   if (last > PORT_MAX) {
     const highest = PORT_MAX - (last - basePort);
-    throw wrong(`--base-port ${basePort} would need port ${last}; for ${replicas} replicas it is at most ${highest}`);
+    throw wrong(`--base-port ${basePort} would need port ${last}; for ${replicas} replicas the maximum is ${highest}`);
   }
 }
 

@@ -1,6 +1,6 @@
 /**
  * Writes the files of a replica that will join, and the next keys of a member (protocol section 7). Secret keys have
- * mode 0600 in a 0700 directory and never leave it; a public file beside them has what administrators need. Existing
+ * mode 0600 in a 0700 directory and never leave it; a public file next to them has what administrators need. Existing
  * keys are never overwritten.
  */
 
@@ -23,7 +23,7 @@ import { giveToOwnerOf } from "./owner.ts";
 
 /** The public file of a replica that will join. */
 export const JOIN_FILE = "join.json";
-/** The public file with a member's next keys, beside node.yaml. */
+/** The public file with a member's next keys, next to node.yaml. */
 export const ROTATION_FILE = "rotate.json";
 
 export interface NewMember {
@@ -53,7 +53,7 @@ export async function writeMember(options: NewMember): Promise<Member> {
   });
 }
 
-/** All that a replica needs to join, but its key. */
+/** Writes everything that a replica needs to join, except its key. */
 export async function writeJoiningFiles(directory: string, files: JoiningFiles): Promise<void> {
   const { clusterFile, member } = files;
   const { id: cluster } = clusterOf(nodeCrypto, clusterFile);
@@ -87,7 +87,7 @@ export interface NextKeys {
 }
 
 /**
- * Must run on the replica's machine. Without a node.yaml, the public file goes beside the key.
+ * Must run on the replica's machine. Without a node.yaml, the public file goes next to the key.
  * @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, INVALID_ARGUMENT (the keys exist already)
  */
 export function writeNextKeys(nodeFile: string | null, env: Environment): NextKeys {

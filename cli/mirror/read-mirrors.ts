@@ -1,6 +1,6 @@
 /**
- * Reads from mirrors for a command. It needs the cluster file alone, and keeps the views that it has verified beside it,
- * so that later commands refuse the keys of ended views.
+ * Reads from mirrors for a command, using only the cluster file. Verified views are stored next to that file, so that later commands reject
+ * the keys of earlier views.
  */
 import { bytes } from "../../client/base/codecs.ts";
 import { viewStoreOf } from "../../client/files/known-cluster.ts";

@@ -15,7 +15,7 @@ export const MIRROR_NOTES =
   "With --mirror the command needs only the cluster file, and verifies the mirror's proof. Exit code 4 if the response is\n" +
   "invalid, 3 if it is stale or missing.";
 
-/** `others` are the names of the options that mirrors do not have. */
+/** `others` are the options that conflict with --mirror. */
 export function addMirrorOptions(command: Command, others: string[]): Command {
   return command
     .addOption(

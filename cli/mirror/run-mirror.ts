@@ -1,6 +1,6 @@
 /**
- * Runs a mirror until a signal. Before its first head, a problem that needs an operator ends it. After that nothing
- * does: it keeps serving, and reports each new kind of problem once.
+ * Runs a mirror until a signal. Before its first head, a problem that needs an operator is fatal. Afterwards the mirror keeps serving, and
+ * reports each new kind of problem once.
  */
 
 import {
@@ -27,7 +27,7 @@ import type { Signals } from "../terminal/interrupt.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { oneLine, printable } from "../terminal/text.ts";
 
-/** Codes and reasons of problems that can end without an operator. */
+/** Codes and reasons of transient problems. */
 const PASSING: ReadonlySet<string> = new Set(["COMPACTED", "HEAD_GONE", "TIME_AHEAD", "OTHER_ROOT"]);
 
 export interface MirrorSettings {
@@ -61,7 +61,7 @@ async function listening(address: Address, served: Served, io: Io): Promise<Publ
     return await servePublic({ ...address, answer: (target) => answerOf(served, target), onError });
   } catch (cause) {
     const inUse = (cause as NodeJS.ErrnoException).code === "EADDRINUSE";
-    const why = `port ${address.port} of ${address.host} ${inUse ? "is in use" : `cannot be used ${systemCause(cause)}`}`;
+    const why = `port ${address.port} on ${address.host} ${inUse ? "is in use" : `cannot be used ${systemCause(cause)}`}`;
     const message = `${why}; choose another address with --listen`;
     throw new QuorateError(inUse ? "PORT_IN_USE" : "CONFIG_INVALID", message, { ...address }, cause);
   }
@@ -97,7 +97,7 @@ export function reporter(
   };
 }
 
-/** The SDK's messages speak of receipts and calls. */
+/** Replaces the SDK's messages, which refer to receipts and calls. */
 function explained(kind: string, prefix: string): QuorateError | null {
   switch (kind) {
     case "NOT_PERMITTED": {
@@ -108,14 +108,14 @@ function explained(kind: string, prefix: string): QuorateError | null {
       );
     }
     case "NOT_MIRRORED": {
-      const todo = 'add exactly this prefix to "mirrored" in node.yaml of a quorum, and restart them one at a time';
+      const todo = 'add exactly this prefix to "mirrored" in node.yaml on a quorum of replicas, and restart them one at a time';
       const why = `too few replicas maintain a tree for the prefix "${prefix}" (kv status shows which do)`;
       return new QuorateError(kind, `${why}; ${todo}`);
     }
     case "COMPACTED":
       return new QuorateError(
         kind,
-        "the history has lost changes that the mirror needs, so the mirror is reloading the prefix",
+        "changes that the mirror needs were compacted, so it is reloading the prefix",
       );
     default:
       return null;

@@ -1,4 +1,4 @@
-/** The work of `kv party found`. Everything is checked before the first file is written. */
+/** Implements `kv party found`. Everything is checked before the first file is written. */
 import { join } from "node:path";
 import { hex } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -58,7 +58,7 @@ async function foundFrom(io: Io, globals: Globals, files: readonly string[], opt
   const warnings = [...(old ? refoundingWarnings(old, parties) : []), ...settingsWarnings(parties.length, settings)];
   const quota = settings.quotaBytes ?? old?.contents.rules?.quotas.find(({ party }) => party === EVERY_PARTY)?.bytes;
   if (quota === undefined && settings.level >= SINCE.rules && settings.clients !== "open")
-    warnings.push("there is no default quota, so one party can fill the disks and memory of all; add --quota SIZE");
+    warnings.push("there is no default quota, so one party can fill every replica's disk and memory; add --quota SIZE");
   if (format === "json") {
     const founded = { directory, cluster: join(directory, "cluster.json"), fingerprint, clusterId: file.clusterId };
     const about = { written, replica, parties: rows, settings, warnings, ...(old && refoundingJson(old)) };
@@ -106,8 +106,8 @@ async function refoundingFor(
 
 const HEADINGS: Readonly<Record<Written, string>> = {
   founded: "founded a cluster in",
-  unchanged: "this cluster is founded already in",
-  replaced: "replaced the earlier founding, which had another fingerprint, in",
+  unchanged: "this cluster was already founded in",
+  replaced: "replaced the earlier founding, which had a different fingerprint, in",
 };
 
 const CLIENTS: Readonly<Record<CharterSettings["clients"], string>> = {
@@ -147,7 +147,7 @@ function nextSteps(io: Io, directory: string, old: Refounding | null): string[] 
   const { before = [], after = [] } = old ? refoundingSteps(old, kv) : {};
   return [
     ...before,
-    "compare the whole fingerprint with each other party, in a call or in person. Only if all have the same:",
+    "compare the whole fingerprint with every other party, by phone or in person. Only if they all match, run:",
     `  ${programWord("kv-server", io)} --config ${shellPath(join(directory, "node.yaml"))}`,
     "then:",
     `  ${kv} --cluster ${shellPath(join(directory, "cluster.json"))} status`,

@@ -1,4 +1,4 @@
-/** Revokes a client of the user's own party, which takes no administrators. */
+/** Revokes a client of the user's own party, which needs no administrators. */
 import { knownView } from "../../client/files/known-cluster.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
@@ -13,7 +13,7 @@ import { administratorFiles } from "../view/administrators.ts";
 
 const NO_MAIN_CLIENT = ["KEY_FILE_UNREADABLE", "REFUSED", "NOT_PERMITTED", "LEVEL_TOO_LOW"];
 
-/** Returns the client's id, or null if this is a matter for administrators. With enough of their keys it always is. */
+/** Returns the client's id, or null if administrators must revoke it, as they do whenever enough of their keys are present. */
 export async function revokeOwnClient(
   invocation: Invocation,
   options: ProposeOptions,
@@ -31,12 +31,12 @@ export async function revokeOwnClient(
   const id = keyMeant(word, { keys: [...names.keys()], names, what: "client of this party" });
   if (id === me.id && !options.yes) {
     const effect = "the clients that it added lose their rights, and only administrators can grant a new main client";
-    await ask(io, [`this revokes the main client of ${me.party} for good: ${effect}`]);
+    await ask(io, [`this permanently revokes the main client of ${me.party}: ${effect}`]);
   }
   await withKv(globals, io, async (kv) => {
     if (id !== me.id) await kv.revokeClient(id);
     for (const key of await offeredBy(kv, id))
-      writeErr(io, `warning: its offer of ${key} stays; to delete it, run kv offer KEY --cancel\n`);
+      writeErr(io, `warning: its offer of ${key} remains open; to delete it, run kv offer KEY --cancel\n`);
     if (id === me.id) await kv.revokeClient(id);
   });
   return id;

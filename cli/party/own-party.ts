@@ -1,6 +1,6 @@
 /**
- * Gathers the parties of a founding. The own party is recognised by the secret key in its folder, never by a file
- * name, because whoever carries the files may have exchanged any of them.
+ * Collects the parties of a founding. The user's own party is identified by the secret key in its directory, never by a file name, because
+ * the files may have been swapped in transit.
  */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
@@ -17,7 +17,7 @@ export interface Gathered {
 }
 
 /**
- * A file that is named twice counts once. If the own file is not among `files`, it is taken from the folder.
+ * A file given twice counts once. If the user's own file is not among `files`, it is read from the directory.
  * @throws QuorateError CONFIG_*, KEY_FILE_*; CommandExit (usage)
  */
 export function gatherParties(directory: string, files: readonly string[]): Gathered {

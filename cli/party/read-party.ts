@@ -1,4 +1,4 @@
-/** Reads a party file from disk. It never reads much more than such a file can have. */
+/** Reads a party file from disk, with a size limit. */
 
 import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

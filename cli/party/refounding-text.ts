@@ -1,4 +1,4 @@
-/** Tells the parties what their snapshot proves and what it does not, and which clients keep their rights. */
+/** Explains what a snapshot proves and what it does not, and which clients keep their rights. */
 import { clientRightsOf } from "../../client/admin/administration.ts";
 import { historyText, quotedBytes } from "../../client/base/text.ts";
 import { hex, latin1 } from "../../protocol/base/bytes.ts";
@@ -23,7 +23,7 @@ export function refoundingLines(refounding: Refounding): string[] {
     "not proven   that the newest writes and revocations are in it, or that the old cluster has stopped",
     ...inheritanceLines(refounding),
   ];
-  const lost = "sessions, leases and their keys, the history, the record, and waiting proposals";
+  const lost = "sessions, leases and their keys, the history, the record, and pending proposals";
   const unkept = inCharter.formerNames ? "grants and limits" : "grants, names and limits";
   if (!keptClients || !inCharter.kept) return [...lines, `lost         ${lost}; without --keep also ${unkept}`];
   const { history, clientsMustEncrypt } = inCharter.kept;
@@ -42,7 +42,7 @@ export function refoundingLines(refounding: Refounding): string[] {
   ];
 }
 
-/** Nothing proves that a name still stands for the same organisation. */
+/** Nothing proves that a name still refers to the same organisation. */
 function inheritanceLines({ inCharter: { formerNames, kept }, contents }: Refounding): string[] {
   const owners = [...new Set((formerNames ?? kept?.names)?.map(({ name }) => partyOf(name)))].sort().join(", ");
   if (!formerNames && !contents.rules?.rules.length) return [];
@@ -52,7 +52,7 @@ function inheritanceLines({ inCharter: { formerNames, kept }, contents }: Refoun
   ];
 }
 
-/** Those of an open cluster, whose clients have no grants. */
+/** The names of clients without a grant, as in an open cluster. */
 function otherNames({ inCharter, keptClients }: Refounding): readonly { key: string; name: string }[] {
   const withRights = new Set(keptClients?.map(({ id }) => hex(id)));
   return inCharter.kept?.names.filter(({ key }) => !withRights.has(key)) ?? [];
@@ -67,13 +67,13 @@ function proofLines({ summary: { standing, signedBy, chain, view } }: Refounding
   if (standing === "current") {
     return [
       "proven       the old cluster had this data and these grants at that time",
-      `${INDENT}by keys of view ${chain.newest.id}, the newest that is known here:`,
+      `${INDENT}by keys of view ${chain.newest.id} (the newest known locally):`,
       ...listed,
     ];
   }
   if (standing === "former") {
     return [
-      "proven       ONLY BY KEYS THAT WERE REPLACED since; whoever kept them could have forged all of it:",
+      "proven       ONLY BY KEYS THAT WERE REPLACED since; anyone who kept them could have forged all of it:",
       ...listed,
     ];
   }
@@ -129,18 +129,18 @@ export function refoundingWarnings(refounding: Refounding, parties: readonly Par
   ].filter((warning) => warning !== null);
 }
 
-/** Whoever supplies the file can choose one from before a change that it dislikes. */
+/** The file's supplier could choose a snapshot from before a change that it dislikes. */
 function outdatedText({ file, summary: { view, chain } }: Refounding): string | null {
   const { id, administratorThreshold } = chain.newest;
   if (view.id === id) return null;
   const threshold =
     administratorThreshold === view.administratorThreshold
       ? ""
-      : `, also the change of the threshold from ${view.administratorThreshold} to ${administratorThreshold}`;
-  return `${file} is of view ${view.id}, but the cluster went on to view ${id}: all that happened later is missing${threshold}`;
+      : `, including the threshold change from ${view.administratorThreshold} to ${administratorThreshold}`;
+  return `${file} is from view ${view.id}, but the cluster has reached view ${id}: all later changes are missing${threshold}`;
 }
 
-/** What comes before the fingerprints are compared, and what after. */
+/** The instructions shown before and after the fingerprint comparison. */
 export function refoundingSteps({ file }: Refounding, kv: string): { before: string[]; after: string[] } {
   return {
     before: [

@@ -23,7 +23,7 @@ export interface Refounding extends Foundable {
   readonly file: string;
   readonly inherited: InheritedSettings;
   readonly inCharter: Pick<Charter, "snapshot" | "formerNames" | "kept">;
-  /** The clients whose rights go on; null without --keep. */
+  /** The clients whose rights are kept; null without --keep. */
   readonly keptClients: readonly (ListedClient & { readonly name?: string })[] | null;
 }
 
@@ -88,8 +88,8 @@ export function refoundingOf(
 const some = <T>(list: T[]): T[] | undefined => (list.length > 0 ? list : undefined);
 
 /**
- * First the party's new main client, with the rights of the old ones that last longest. Then the added clients, with the
- * rights that were in force. The new main client is their parent, so an old one can be dropped.
+ * Returns the party's new main client, with the rights of the longest-lasting old ones, and then its added clients, with their current
+ * rights. The new main client becomes their parent, so an old one can be dropped.
  */
 function handedOver(old: Foundable, { name, client }: Party) {
   const { grants, names, rules } = old.contents;
@@ -112,7 +112,7 @@ function handedOver(old: Foundable, { name, client }: Party) {
   return [{ type: "granted" as const, id, keys, read, write, ...until(endMs), name, parent: undefined }, ...added];
 }
 
-/** A party file of the first founding may still lie in the folder, and its keys may be lost or stolen. */
+/** A party file from the first founding may still be in the directory, and its keys may be lost or stolen. */
 function refuseOldKeys(
   { summary: { chain }, contents: { names, grants } }: Foundable,
   parties: readonly Party[],
@@ -120,16 +120,16 @@ function refuseOldKeys(
   const oldKeys = signingKeysIn(chain);
   const stale = parties.find(({ name, file, replica, admin, client }) => {
     const id = clientIdOf(nodeCrypto, client);
-    // A stolen client key would bring along all that it owns.
+    // A stolen client key would inherit everything that it owns.
     const isForeign = file.level >= SINCE.rules && (grants.isFinal(id) || partyOf(names.get(id) ?? name) !== name);
     return isForeign || [replica, admin].some(({ signKey }) => oldKeys.has(latin1(signKey)));
   });
   if (!stale) return;
-  const todo = "leave it out, or use the one that the party has made with a new kv party init";
+  const todo = "omit it, or have that party create a new one with kv party init";
   throw usageError(`the party file of ${stale.name} has keys of the old cluster; ${todo}`);
 }
 
-/** Of the members and administrators of all views. */
+/** The signing keys of the members and administrators of all views. */
 function signingKeysIn(chain: ViewChain): Set<string> {
   const views = Array.from({ length: chain.newest.id + 1 }, (_, id) => chain.of(id) as View);
   const keys = views.flatMap(({ members, administrators }) => [
@@ -139,7 +139,7 @@ function signingKeysIn(chain: ViewChain): Set<string> {
   return new Set(keys.map(latin1));
 }
 
-/** In latin1. @throws CommandExit (usage) */
+/** The ids as latin1 strings. @throws CommandExit (usage) */
 function droppedIds({ contents }: Foundable, ids: readonly string[]): Set<string> {
   const known = new Set([...contents.clients.map(({ id }) => hex(id)), ...[...contents.names.keys()].map(hex)]);
   const unknown = ids.find((id) => !known.has(id));
@@ -147,7 +147,7 @@ function droppedIds({ contents }: Foundable, ids: readonly string[]): Set<string
   throw usageError(`--drop-client ${unknown}: the snapshot has no such client; kv snapshot dump shows the full ids`);
 }
 
-/** At the time of the snapshot. */
+/** The clients that had rights at the time of the snapshot. */
 function clientsWithRights({ summary, contents }: Foundable): ListedClient[] {
   return contents.clients.filter((client) => {
     if (client.type !== "granted") return client.type === "founding";
@@ -159,7 +159,7 @@ function grantText({ keys, expiresMs, read, write }: Extract<ListedClient, { typ
   return hex(encodeGrant({ keys, expiresMs, read: read.map(latin1), write: write.map(latin1) }));
 }
 
-/** With a null `kept`, all names stay but those of members and administrators. */
+/** If `kept` is null, all names are kept except those of members and administrators. */
 function namesToKeep({ summary, contents }: Foundable, kept: readonly ListedClient[] | null, dropped: Set<string>) {
   const leaving = signingKeysIn(summary.chain.upTo(summary.view.id));
   const staying = new Set(kept?.map(({ id }) => latin1(id)));

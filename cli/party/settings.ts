@@ -1,4 +1,4 @@
-/** The settings of a charter: what the options say, else what a snapshot's cluster had, else the defaults. */
+/** Resolves a charter's settings: from the options, else from the snapshot's cluster, else the defaults. */
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { CLIENTS_DEFAULT } from "../../protocol/base/limits.ts";
 import type { CharterSettings } from "../../protocol/governance/charter.ts";
@@ -74,13 +74,13 @@ export function settingsWarnings(n: number, { mode, f, threshold, clients }: Cha
   if (mode === "cft") warnings.push("in cft mode, one party whose replica lies can falsify everything");
   if (n > 1 && threshold <= Math.max(f, 1)) {
     const who = threshold === 1 ? "each party" : `${threshold} faulty parties`;
-    warnings.push(`with the threshold ${threshold}, ${who} can change the cluster alone; choose a higher --threshold`);
+    warnings.push(`with a threshold of ${threshold}, ${who} can change the cluster alone; choose a higher --threshold`);
   }
   if (threshold > n - f) {
     warnings.push(
-      `with the threshold ${threshold}, no change is possible once ${n - threshold + 1} of ${n} parties refuse or lose their key; choose a lower --threshold`,
+      `with a threshold of ${threshold}, no change is possible once ${n - threshold + 1} of ${n} parties refuse or lose their key; choose a lower --threshold`,
     );
   }
-  if (clients === "open") warnings.push("the cluster is open: whoever reaches it may read and write everything");
+  if (clients === "open") warnings.push("the cluster is open: anyone who can reach it may read and write everything");
   return warnings;
 }

@@ -1,11 +1,11 @@
 /**
- * Writes a founding into a party's folder: charter.json, cluster.json, node.yaml and the data directory.
+ * Writes a new cluster's files into a party's directory: charter.json, cluster.json, node.yaml and the data directory.
  *
  * Invariants:
  * 1. A data directory that allows a first start is made only once for a charter. A replica that got a second one after
  *    it lost its disk would vote as if it had never voted.
  * 2. Another charter replaces the first only while the data directory shows that the replica has never started.
- * 3. The public files appear last, so a command that was cut off can be run again.
+ * 3. The public files appear last, so a command that was interrupted can be run again.
  */
 import { existsSync, mkdirSync, readdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join, resolve } from "node:path";
@@ -34,7 +34,7 @@ import { PARTY_LISTEN } from "./write-party.ts";
 
 const CLUSTER_FILE = "cluster.json";
 const NODE_FILE = "node.yaml";
-/** A new file system, mounted as the data directory, may have the last one. */
+/** Entries of a data directory that was never used. A freshly mounted file system may have lost+found. */
 const BEFORE_FIRST_START = [FOUNDING_MARKER, SNAPSHOT_FILE, "lost+found"];
 
 export interface Founding {
@@ -43,11 +43,11 @@ export interface Founding {
   readonly replica: ReplicaId;
   /** The path of the snapshot that the charter names. */
   readonly snapshot: string | null;
-  /** For node.yaml. It is no part of the charter. */
+  /** Written to node.yaml; not part of the charter. */
   readonly mirrored?: readonly string[] | undefined;
 }
 
-/** "unchanged": the folder had this founding already. "replaced": it had another, which never ran. */
+/** "unchanged": the directory already had this cluster. "replaced": it had another one, which never ran. */
 export type Written = "founded" | "unchanged" | "replaced";
 
 /** @throws QuorateError DIRECTORY_EXISTS, CONFIG_INVALID (node.yaml) */
@@ -84,7 +84,7 @@ export async function writeFounding({ directory, charter, replica, snapshot, mir
   return written;
 }
 
-/** `owner` is a folder whose owner gets the files. */
+/** The files get the same owner as the directory `owner`. */
 async function moveFiles(
   names: readonly string[],
   folders: { from: string; to: string; owner: string },
@@ -116,7 +116,7 @@ function writtenOver(folders: { directory: string; data: string }, charter: Char
   throw new QuorateError("DIRECTORY_EXISTS", `${why}; ${todo}`, { directory });
 }
 
-/** An existing file keeps all else that its operator has set. @throws QuorateError CONFIG_INVALID */
+/** An existing file keeps its other settings. @throws QuorateError CONFIG_INVALID */
 function nodeFileText(path: string, replica: ReplicaId, mirrored: Founding["mirrored"]): string {
   const existing = textIn(path);
   if (existing !== null) {

@@ -29,7 +29,7 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { writeDirectory } from "../local/new-directory.ts";
 import { writeJoiningFiles } from "../local/write-member.ts";
 
-/** Other parties need only the ports for clients and replicas. */
+/** Other parties need only the client and peer ports. */
 export const PARTY_LISTEN = { adminHost: "127.0.0.1" } as const;
 
 const ANY_HOST = /^[0.:]+$/;
@@ -46,7 +46,7 @@ export interface NewPartyFolder {
 
 /** @throws QuorateError DIRECTORY_EXISTS, INVALID_ARGUMENT */
 export async function writeParty({ directory, name, address, joins, mirrored }: NewPartyFolder): Promise<Party> {
-  if (!isPartyName(name)) throw new QuorateError("INVALID_ARGUMENT", `the name of a party ${PARTY_NAME_RULE}`);
+  if (!isPartyName(name)) throw new QuorateError("INVALID_ARGUMENT", `a party name ${PARTY_NAME_RULE}`);
   if (!isAddress(address))
     throw new QuorateError("INVALID_ARGUMENT", `"${address.host}" is not a host name or address`);
   if (ANY_HOST.test(address.host)) {
@@ -70,7 +70,7 @@ export async function writeParty({ directory, name, address, joins, mirrored }: 
   return party;
 }
 
-/** The party's `kv` needs them if the first members have gone or moved, and to tell former keys in a snapshot. */
+/** Stores the known views and addresses, needed to find moved members and to recognize replaced keys in a snapshot. */
 function writeKnown(clusterPath: string, { chain, list }: KnownAddresses): void {
   if (chain.newest.id > 0) writeFileSync(viewsBeside(clusterPath), encodeChain(chain), { mode: 0o644 });
   if (list) writeFileSync(addressesBeside(clusterPath), encodeAddressFile(chain, list), { mode: 0o644 });

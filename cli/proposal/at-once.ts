@@ -1,6 +1,6 @@
 /**
- * Makes a change of several steps without a proposal, because enough administrators' keys are at hand. They sign the
- * READY of a joining replica too, so clients of every release can follow.
+ * Applies a multi-step change without a proposal, because enough administrator keys are available. They also sign a joining replica's
+ * READY, so clients of every release can follow.
  */
 
 import { requireAdministrators } from "../../client/admin/statements.ts";
@@ -45,7 +45,7 @@ export async function reviewAndApply(
   await withSigning(invocation, options, async (signing) => {
     for (const [index, step] of steps.entries()) {
       await applyStep(signing, step).catch((error: unknown) => {
-        if (index > 1) writeErr(io, `kv: the steps before step ${index + 1} are done\n`);
+        if (index > 1) writeErr(io, `kv: the steps before step ${index + 1} were applied\n`);
         throw error;
       });
     }
@@ -54,7 +54,7 @@ export async function reviewAndApply(
     io,
     format === "json"
       ? `${JSON.stringify({ applied: true, ...json })}\n`
-      : `the change is made; see: ${ownCommand(invocation, "proposal log")}\n`,
+      : `the change was applied; see: ${ownCommand(invocation, "proposal log")}\n`,
   );
 }
 

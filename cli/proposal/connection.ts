@@ -1,4 +1,4 @@
-/** A command's connection for proposals, names and the record, with the key that the party's folder offers. */
+/** A command's connection for proposals, names and the record, using a key from the party's directory. */
 
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -45,10 +45,7 @@ export async function governed<T>(
   }
 }
 
-/**
- * For what needs no signature. A client that may read everything will do, so admin.key can stay offline, or be that of
- * a former administrator.
- */
+/** Connects for operations that need no signature. A client that may read everything is enough, so admin.key can be offline or outdated. */
 export async function reading<T>(
   invocation: Invocation,
   { adminKey }: { readonly adminKey?: readonly string[] | undefined },

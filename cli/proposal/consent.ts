@@ -1,6 +1,6 @@
 /**
- * The question before a change that may alter the view. If the change would stop the cluster, a user at a terminal is
- * asked even with `--yes`. Without a terminal the warning is all that happens, so scripts keep working.
+ * The confirmation prompt before a change that may alter the view. If the change would stop the cluster, a user at a terminal is
+ * asked even with `--yes`. Without a terminal there is only a warning, so scripts keep working.
  */
 import { STOPS_CLUSTER } from "../../client/governance/absence.ts";
 import type { Finding } from "../../client/governance/review.ts";
@@ -16,7 +16,7 @@ const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the warning above";
 const warned = new WeakSet<Invocation>();
 
 interface Question {
-  /** They are printed already. */
+  /** Warnings that were already printed. */
   readonly warnings: readonly Finding[];
   readonly summary: () => readonly string[] | Promise<readonly string[]>;
   /** False if the change normally needs no confirmation. */
@@ -35,13 +35,13 @@ export async function requireConsent(
 ): Promise<void> {
   const { io } = invocation;
   const isGrave = stops(warnings);
-  // With a redirected stderr, nobody would see the question.
+  // With stderr redirected, the prompt would be invisible.
   const insists = isGrave && io.stdin.isTTY && io.stderr.isTTY && !(yes && force);
   if (insists || (asks && !yes)) await ask(io, [...(await summary()), ...(isGrave ? [STOPS] : [])], words);
   if (isGrave) warned.add(invocation);
 }
 
-/** For a second check directly before the change is sent, because a member may have stopped during a wait. */
+/** Checks again just before the change is sent, because a member may have stopped in the meantime. */
 export async function requireConsentToStop(
   invocation: Invocation,
   options: ProposeOptions,

@@ -1,4 +1,4 @@
-/** The file of `kv proposal export` on disk, and `kv sign` for it. Signing needs no connection. */
+/** Reads and signs the file that `kv proposal export` writes. Signing works offline. */
 
 import { statSync } from "node:fs";
 import { knownChain } from "../../client/files/known-cluster.ts";
@@ -26,7 +26,7 @@ import type { ProposeOptions } from "./options.ts";
 import { summaryLines } from "./summary.ts";
 import { linesText, printReview, reviewText } from "./text.ts";
 
-/** Stops reading above the size that a file with signatures may have. @throws QuorateError CONFIG_MISSING */
+/** Reads at most the maximum size of a proposal file. @throws QuorateError CONFIG_MISSING */
 export function signedFileBytes(path: string): Uint8Array {
   try {
     return readInput(path, PROPOSAL_FILE_BYTES_MAX);
@@ -36,7 +36,7 @@ export function signedFileBytes(path: string): Uint8Array {
   }
 }
 
-/** A slip of the hand must not overwrite a key. @throws CommandExit (usage) */
+/** A mistyped path must not overwrite a key. @throws CommandExit (usage) */
 export function requireReplaceable(path: string): void {
   const stats = isStdout(path) ? null : statSync(path, { throwIfNoEntry: false });
   if (!stats?.isFile() || stats.size === 0 || isProposalFile(signedFileBytes(path))) return;
@@ -87,7 +87,7 @@ export async function signProposalFile(
   const [signatures, needed] = [file.approvers.length, file.chain.newest.administratorThreshold];
   const lines = [
     `${outputName(path)} has ${signatures} of ${needed} approvals`,
-    `take it to a machine with a connection, and run: kv proposal import ${shellPath(outputName(path))}`,
+    `take it to a machine that can reach the cluster, and run: kv proposal import ${shellPath(outputName(path))}`,
   ];
   await writeVerbatim(
     io,

@@ -1,4 +1,4 @@
-/** The options with which a command that changes keys makes a joint write instead. */
+/** The options that turn a write command into a joint write. */
 import { type Command, Option } from "commander";
 import type { JointChange } from "../../client/governance/joint-steps.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -18,7 +18,7 @@ export function withJointOptions(command: Command, { compares = true } = {}): Co
   return compares ? command.addOption(noCompare) : command;
 }
 
-/** For a command that writes as a client unless it gets `--propose`. @throws CommandExit (usage) */
+/** Whether the command should propose a joint write instead of writing as a client. @throws CommandExit (usage) */
 export function proposes(options: JointOptions & { readonly receipt?: string }): boolean {
   const { propose, receipt, adminKey, validFor, compare } = options;
   if (propose && receipt !== undefined)

@@ -1,4 +1,4 @@
-/** Finds the key, client or member that a user means by an id, a name, or by the digits that are shown beside a name. */
+/** Resolves an id, a name or an id prefix that a user typed to a key, client or member. */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isName, shownName } from "../../protocol/governance/names.ts";

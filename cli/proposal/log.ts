@@ -1,4 +1,4 @@
-/** `kv proposal log`: the record and the view links, in the words that approvers see. */
+/** `kv proposal log`: the record and the view links, described as in a proposal's review. */
 
 import { descriptionLines } from "../../client/governance/describe.ts";
 import type { Description } from "../../client/governance/description.ts";
@@ -21,8 +21,8 @@ interface Entry extends Pick<Description, "type" | "title" | "fields"> {
 }
 
 const MISSING = {
-  cut: "the oldest changes were dropped from the record, except those of the view",
-  "before-level-6": "below level 6, only changes of the view are recorded",
+  cut: "the oldest changes were dropped from the record, except membership changes",
+  "before-level-6": "below level 6, only membership changes are recorded",
 } as const;
 
 export interface Log {
@@ -46,7 +46,7 @@ export function logText(log: Log, format: Format): string {
   if (format === "json") return `${JSON.stringify(log)}\n`;
   const { entries, missing } = log;
   const end = missing === null ? "" : `note: ${MISSING[missing]}\n`;
-  if (entries.length === 0) return `no change is recorded\n${end}`;
+  if (entries.length === 0) return `no changes are recorded\n${end}`;
   const signed = ({ signers }: Entry): string => signers.map(({ name, key }) => shownName(name, key)).join(", ");
   const what = ({ title, refusal }: Entry): string => (refusal === null ? title : `refused (${refusal}): ${title}`);
   if (format === "table") {

@@ -1,4 +1,4 @@
-/** A change of the view without a proposal: shows the plan, asks, waits until the replica is ready, and signs. */
+/** A membership change without a proposal: shows the plan, asks, waits until the replica is ready, and signs. */
 
 import { type Plan, planOf } from "../../client/governance/plan.ts";
 import type { Finding } from "../../client/governance/review.ts";
@@ -65,7 +65,7 @@ export async function changeMembership(signing: Signing, wanted: (view: View) =>
   await writeOut(io, format === "json" ? planJson(plan, true, warnings) : appliedText(next, format));
 }
 
-/** They are ordered first, so that nothing changes if the level has no names. A new key gets the name of the old one. */
+/** The name steps are ordered first, so that nothing changes if the level lacks names. A new key inherits the old one's name. */
 async function nameSteps({ invocation, options, administration }: Signing, change: MembershipChange): Promise<Step[]> {
   const context = change.type === "rotateKey" ? await contextIfTold(invocation, options) : null;
   const steps = stepsOf(nodeCrypto, change, {
@@ -76,7 +76,7 @@ async function nameSteps({ invocation, options, administration }: Signing, chang
   return steps.filter(({ type }) => type === "name");
 }
 
-/** Asks once. */
+/** Checks once, without waiting. */
 async function isReady(signing: Signing, change: Change, replan: () => Promise<void>): Promise<boolean> {
   try {
     await awaitReady(signing, change, { replan, invitation: null, waitMs: 0 });

@@ -1,4 +1,4 @@
-/** The options with which a command of an administrator makes a proposal instead of the change. */
+/** The options that turn an administrative command into a proposal. */
 
 import { Command, InvalidArgumentError, Option } from "commander";
 import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
@@ -24,7 +24,7 @@ export interface ProposeOptions {
 }
 
 /** For the help of every such command. */
-export const PROPOSED_JSON = "with --propose as kv proposal show";
+export const PROPOSED_JSON = "with --propose, the same as kv proposal show";
 
 export function withPropose(command: Command): Command {
   const has = (flag: string): boolean => command.options.some(({ long }) => long === flag);

@@ -1,4 +1,4 @@
-/** A connection that signs statements with the keys at hand, and waits for a joining replica's READY. */
+/** A connection that signs statements with the available keys, and waits for a joining replica's READY. */
 
 import { askerOf } from "../../client/admin/admin-port.ts";
 import { askingOver } from "../../client/admin/member-ports.ts";
@@ -29,7 +29,7 @@ import { knownMember } from "./keys.ts";
 import type { ProposeOptions } from "./options.ts";
 
 const VALID_MS = 10 * 60_000;
-/** Time limit for asking the members for the current view, while `kv` waits for a replica. */
+/** Timeout for fetching the current view while `kv` waits for a replica. */
 const FOLLOW_MS = 2_000;
 
 export interface Signing {
@@ -95,7 +95,7 @@ export async function signToFile(
 interface Waiting {
   /** Checks the plan against the current view. @throws QuorateError REFUSED if the change has become impossible */
   readonly replan?: () => Promise<void>;
-  /** Null to send none. With one that others have signed too, any READY will do, because the change is signed later. */
+  /** The invitation; null sends none. With a jointly signed one, any READY is accepted, because the change is signed later. */
   readonly invitation?: SignedStatement | null;
   readonly waitMs?: number;
 }

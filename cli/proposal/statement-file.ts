@@ -54,7 +54,7 @@ export async function signStatementFile(
 }
 
 /**
- * Such a file has one statement, so an invitation stands alone. Risks are only warnings, because programs call `kv sign`
+ * Such a file has one statement, so a lone invitation is allowed. Risks are only warnings, because programs call `kv sign`
  * without `--force`. @throws QuorateError REFUSED
  */
 async function reviewed(
@@ -86,7 +86,7 @@ async function reviewed(
   const { expected, change } = decodeReconfiguration(statement.body);
   if (expected !== chain.newest.digest) throw outdated(path);
   if (!awaitsReady(change)) return { ...review, warnings: [...review.warnings, ...(await absence(change))] };
-  const message = `${path} has a step of a proposal, which cannot be signed alone; ask for the proposal`;
+  const message = `${path} contains a step of a proposal, which cannot be signed alone; ask for the proposal`;
   throw new QuorateError("REFUSED", message, { reason: "FORM" });
 }
 

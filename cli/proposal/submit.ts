@@ -31,7 +31,7 @@ export interface Outcome {
 interface SettingSubmission {
   readonly kind: "setting";
   readonly change: () => ProposedChange | Promise<ProposedChange>;
-  /** A function applies the change itself, if that takes more than ordering its steps. */
+  /** Pass a function to apply the change itself, if ordering its steps is not enough. */
   readonly outcome: Outcome | ((administration: Administration) => Promise<Outcome>);
   /** The level in force, if the steps depend on it. */
   readonly level?: number;
@@ -96,7 +96,7 @@ async function submitSetting(
     return await signToFile(invocation, options, options.signOnly, step);
   }
   if (typeof outcome === "function") return await print(await administered(invocation, options.adminKey, outcome));
-  // Names come first, so that nothing changes if the level has none.
+  // Names come first, so that nothing changes if the level does not support them.
   const namesFirst = (a: Step, b: Step): number => Number(b.type === "name") - Number(a.type === "name");
   await orderSteps(invocation, options.adminKey, (await steps()).sort(namesFirst));
   await print(outcome);

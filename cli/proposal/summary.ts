@@ -1,6 +1,6 @@
 /**
- * The effect of a proposal, for the lines directly above the question. A proposer can make the review as long as it likes,
- * but not the summary, which counts whatever it leaves out.
+ * Summarizes a proposal's effect, directly above the prompt. A proposer can make the review arbitrarily long, but the summary is bounded,
+ * and counts what it omits.
  */
 import type { ClientList, ClientRights } from "../../client/admin/administration.ts";
 import { rightsWords } from "../../client/governance/describe.ts";
@@ -11,7 +11,7 @@ import type { Review } from "../../client/governance/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 
 const STEPS_MAX = 3;
-/** In characters, for the prefixes of one right. */
+/** Maximum characters shown for the prefixes of one right. */
 const PREFIXES_LENGTH_MAX = 60;
 
 export interface PresentAccess extends ClientList {
@@ -25,7 +25,7 @@ export async function presentAccess(governance: Governance): Promise<PresentAcce
   return { ...list, names };
 }
 
-/** The present rights are not signed, so an approval does not depend on reading them. */
+/** The current rights are not signed, so a failure to read them does not block an approval. */
 export async function summaryOf(review: Review, read: () => Promise<PresentAccess>): Promise<string[]> {
   const unknown = (error: unknown): null => {
     if (error instanceof QuorateError) return null;
@@ -50,7 +50,7 @@ export function summaryLines({ title, steps, warnings, risks }: Review, present:
         `  before: ${rightsBefore(step.access, present)}`,
         `  after:  ${rightsAfter(step.access, present)}`,
       ]),
-    ...(hidden > 0 ? [`  NOT SHOWN: ${hidden} more of the steps that change rights; read them above`] : []),
+    ...(hidden > 0 ? [`  NOT SHOWN: ${hidden} more of the steps that change rights; review them above`] : []),
     ...(findings > 0 ? [`  read the ${findings === 1 ? "warning" : `${findings} warnings`} above`] : []),
   ];
 }
@@ -59,13 +59,13 @@ function hasRights({ state }: ClientRights): boolean {
   return state === "granted" || state === "founding";
 }
 
-/** The ids of the party's clients that have rights. Null stands for the clients without a name. */
+/** The ids of the party's clients that have rights. A null party selects the unnamed clients. */
 export function clientsOf({ clients, names }: PresentAccess, party: string | null): string[] {
   return clients.filter((client) => hasRights(client) && partyOfKey(names, client.id) === party).map(({ id }) => id);
 }
 
 function rightsBefore(access: Access, present: PresentAccess | null): string {
-  if (present === null) return "not known here";
+  if (present === null) return "unknown";
   if (present.open) return "all rights, like every client of an open cluster";
   if ("party" in access) {
     const { length } = clientsOf(present, access.party).filter((id) => id !== access.except);

@@ -1,4 +1,4 @@
-/** Proposals for people, and what the user or the other parties do next. */
+/** Formats proposals, and the next steps for the user or the other parties. */
 
 import { isOpen } from "../../client/governance/progress.ts";
 import type { ProposalInfo, Voter } from "../../client/governance/proposal-info.ts";
@@ -28,7 +28,7 @@ export function ownCommand({ io, globals }: Invocation, words: string): string {
   return `${programWord("kv", io)} ${words}${sameCluster(globals)}`;
 }
 
-/** Whole if another proposal begins with the same digits. */
+/** Returns the full id if another proposal has the same prefix. */
 export function shortId(id: string, others: readonly string[] = []): string {
   const short = id.slice(0, SHORT_ID_DIGITS);
   return others.some((other) => other !== id && other.startsWith(short)) ? id : short;
@@ -52,18 +52,18 @@ export function standingLines({ id, state, reason, approvals, rejections, needed
 export function nextLines(invocation: Invocation, info: ProposalInfo): string[] {
   const { state, approvals, needed, review } = info;
   const id = shortId(info.id);
-  if (state === "done") return [`the change is made; see: ${ownCommand(invocation, "proposal log")}`];
+  if (state === "done") return [`the change was applied; see: ${ownCommand(invocation, "proposal log")}`];
   if (state === "superseded") return ["check whether the change is in effect; if it is not, propose it again"];
   if (!isOpen(info)) return ["it can no longer be finished; if the change is still wanted, propose it again"];
   const missing = needed - approvals.length;
-  if (missing <= 0) return [`to send its steps, any party runs: ${ownCommand(invocation, `proposal finish ${id}`)}`];
+  if (missing <= 0) return [`to submit its steps, any party can run: ${ownCommand(invocation, `proposal finish ${id}`)}`];
   if (review.refusals.length > 0)
-    return [`to tell the others, run: ${ownCommand(invocation, `proposal reject ${id}`)}`];
-  const who = missing === 1 ? "1 more administrator runs" : `${missing} more administrators run`;
+    return [`to warn the others, run: ${ownCommand(invocation, `proposal reject ${id}`)}`];
+  const who = missing === 1 ? "1 more administrator must run" : `${missing} more administrators must run`;
   const force = review.risks.length > 0 ? " --force" : "";
   return [
     `by ${timeText(review.notAfterMs)}, ${who}: kv proposal approve ${id}${force}`,
-    `with a key that stays offline: kv proposal export ${id} FILE, then kv sign FILE${force}, then kv proposal import FILE`,
+    `with an offline key: kv proposal export ${id} FILE, then kv sign FILE${force}, then kv proposal import FILE`,
   ];
 }
 
@@ -74,10 +74,10 @@ export async function printStanding(invocation: Invocation, info: ProposalInfo):
   await writeVerbatim(io, linesText(nextLines(invocation, info)));
 }
 
-/** `all` has every known proposal, for short ids that are different. */
+/** `all` has every known proposal, to keep the short ids unique. */
 export function listText(invocation: Invocation, shown: readonly ProposalInfo[], all: readonly ProposalInfo[]): string {
   if (shown.length === 0)
-    return `no proposal waits; for executed changes, see: ${ownCommand(invocation, "proposal log")}\n`;
+    return `no proposals are pending; for executed changes, see: ${ownCommand(invocation, "proposal log")}\n`;
   const ids = all.map(({ id }) => id);
   const rows = shown.map(({ id, state, approvals, rejections, needed, review }) => [
     shortId(id, ids),

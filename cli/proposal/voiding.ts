@@ -1,4 +1,4 @@
-/** For changes that are made without a proposal: what the cluster knows of names and pending proposals. */
+/** Reviews changes that are made without a proposal against the cluster's names and pending proposals. */
 
 import { knownView } from "../../client/files/known-cluster.ts";
 import type { Review, ReviewContext } from "../../client/governance/review.ts";
@@ -10,10 +10,10 @@ import { writeErr } from "../terminal/io.ts";
 import { type Invocation, reading } from "./connection.ts";
 import type { ProposeOptions } from "./options.ts";
 
-/** For steps that are built without asking the cluster. Those of the founding level are valid at every level. */
+/** The context for steps that are built offline. Steps for the founding level are valid at every level. */
 export const NO_CONTEXT = { level: FOUNDING_LEVEL, names: new Map(), clients: { open: false, clients: [] } };
 
-/** Null if the cluster does not tell, as released replicas do not. The change itself will report a real problem. */
+/** Null if the cluster does not provide it, as with older releases. The change itself will report any real problem. */
 export async function contextIfTold(invocation: Invocation, options: ProposeOptions): Promise<ReviewContext | null> {
   try {
     return await reading(invocation, options, (governance) => governance.reviewContext());
@@ -36,7 +36,7 @@ export async function reviewOfSteps(
   return reviewOf({ ...times, note: "", dropsOldClients: false, steps }, { ...context, chartered: true });
 }
 
-/** With a threshold of 1, proposals do not wait, so the cluster is not asked. */
+/** Warns if the change affects pending proposals. With a threshold of 1 there are none, so the cluster is not contacted. */
 export async function warnOfVoiding(
   invocation: Invocation,
   options: ProposeOptions,

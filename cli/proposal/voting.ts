@@ -35,10 +35,10 @@ export interface Voting {
   readonly options: ProposeOptions;
 }
 
-/** Ends a proposal of `--dry-run` before it is signed. */
+/** Aborts a `--dry-run` proposal before it is signed. */
 class OnlyShown extends Error {}
 
-/** Typing the change is consent, so without a terminal there is no question, unless the change is made at once. */
+/** Typing the change counts as consent, so without a terminal it needs confirmation only if it takes effect at once. */
 export async function propose(
   invocation: Invocation,
   options: ProposeOptions,
@@ -90,7 +90,7 @@ export async function approved(invocation: Invocation, id: string, options: Prop
     writeReport(io, "stderr", reviewText(found.review));
     requireApprovable(found.review, options);
     await requireReleases(voting, found.review);
-    // Not in `confirm`, which the SDK skips if the first key has approved already.
+    // This is not done in `confirm`, which the SDK skips if the first key has approved already.
     await requireConsent(invocation, options, {
       warnings: found.review.warnings,
       summary: () => summaryOf(found.review, () => presentAccess(governance)),
@@ -102,7 +102,7 @@ export async function approved(invocation: Invocation, id: string, options: Prop
   });
 }
 
-/** Further keys of the same user, who has seen the review. */
+/** Approves with the user's other keys; the review was already shown. */
 async function approvedBy(keys: readonly Identity[], voting: Voting, first: ProposalInfo): Promise<ProposalInfo> {
   const { force } = voting.options;
   let info = first;
@@ -116,7 +116,7 @@ async function approvedBy(keys: readonly Identity[], voting: Voting, first: Prop
 export async function concluded(voting: Voting, info: ProposalInfo): Promise<void> {
   const { approvals, needed } = info;
   if (!isOpen(info) || approvals.length < needed) return await printStanding(voting.invocation, info);
-  writeErr(voting.invocation.io, `kv: ${approvals.length} of ${needed} approvals; sending the steps\n`);
+  writeErr(voting.invocation.io, `kv: ${approvals.length} of ${needed} approvals; submitting the steps\n`);
   await finished(voting, info.id);
 }
 
@@ -139,7 +139,7 @@ export async function finished({ invocation, governance, options }: Voting, id: 
   await printStanding(invocation, info);
 }
 
-/** Days may have passed since the proposer looked. @throws the errors of `requireEverybody` */
+/** Rechecks the members' releases, since the proposal may be days old. @throws the errors of `requireEverybody` */
 export async function requireReleases(voting: Voting, { raisesLevelTo: level }: Review): Promise<void> {
   if (level === null) return;
   const { invocation, governance, identity, options } = voting;

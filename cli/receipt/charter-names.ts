@@ -1,4 +1,4 @@
-/** The names that a verifier knows without a connection: those of the charter beside the cluster file. */
+/** The names that a verifier knows offline, from the charter next to the cluster file. */
 
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import type { Names } from "../../client/proofs/verdict-text.ts";
@@ -11,7 +11,7 @@ import { partyNamedKeys, verifiedParty } from "../../protocol/governance/party-f
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { readCharter } from "../../server/snapshot/charter-state.ts";
 
-/** Empty without a charter whose hash is in the cluster file. They are the names at the founding. */
+/** The names at the founding. Empty unless there is a charter whose hash is in the cluster file. */
 export function charterNames({ path, file }: ClusterChoice, warn: (text: string) => void): Names {
   const charter = readCharter(nodeCrypto, {
     cluster: clusterOf(nodeCrypto, file),

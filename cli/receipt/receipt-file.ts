@@ -1,4 +1,4 @@
-/** Where a receipt goes. A file gets a whole receipt or nothing, and only an earlier receipt is ever replaced. */
+/** Writes receipt files. The write is atomic, and only an earlier receipt is ever replaced. */
 import {
   accessSync,
   closeSync,
@@ -23,15 +23,15 @@ import { CommandExit, usageError } from "../terminal/exit.ts";
 const SYSTEM_FOLDERS = /^\/(?:dev\/(?!shm\/)|proc\/)/;
 
 export interface ReceiptFile {
-  /** As the user wrote it. */
+  /** The path as the user typed it. */
   readonly name: string;
-  /** Without symbolic links. Null for a pipe or a device. */
+  /** The resolved path; null for a pipe or a device. */
   readonly path: string | null;
 }
 
 /** Checks that the file can be written, and changes nothing. @throws CommandExit (usage) */
 export function receiptFileAt(name: string): ReceiptFile {
-  // stdout has the result of the command, with which a receipt would not verify.
+  // stdout also carries the command's result, which would corrupt the receipt.
   if (name === "" || isStdout(name)) throw usageError(`the receipt needs a file name, not "${name}"`);
   try {
     const stat = statSync(name, { throwIfNoEntry: false });
@@ -63,7 +63,7 @@ function isReceipt(path: string): boolean {
   return start.toString("latin1") === RECEIPT_FIRST_LINE;
 }
 
-/** Syncs the file, because the history may be gone when its loss is noticed. @throws CommandExit (usage) */
+/** Syncs the file, because a lost receipt cannot be reissued after compaction. @throws CommandExit (usage) */
 export async function saveText({ name, path }: ReceiptFile, text: string): Promise<void> {
   try {
     if (path === null) return await writeFile(name, text, { flag: "a" });
@@ -79,7 +79,7 @@ export async function saveText({ name, path }: ReceiptFile, text: string): Promi
   }
 }
 
-/** Beside the receipt, or else in the current folder. Earlier evidence is never replaced. */
+/** A new file next to the receipt, or else in the current directory. Earlier evidence is never replaced. */
 export function evidenceFileOf(receipt: ReceiptFile | null): ReceiptFile {
   const base = receipt?.path ? receipt.name : "receipt";
   let name = `${base}.evidence`;

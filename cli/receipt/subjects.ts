@@ -1,5 +1,5 @@
 /**
- * Says what the receipt of a write is about. A put shows its key. Any other write shows the changes of its revision, or, if it
+ * Chooses what the receipt of a write covers. A put shows its key. Any other write shows the changes of its revision, or, if it
  * changed nothing, the keys that it named: its revision is then that of another client's write.
  */
 
@@ -80,8 +80,8 @@ function namedIn(txn: NestedTxn<Uint8Array>, committed: Committed | undefined): 
 }
 
 /**
- * Adds gaps between the ranges until a note has room for them. A gap shows nothing, because a revision has only the changes of one
- * transaction. It does need the right to read, so neighbours with the longest common prefix come first.
+ * Merges ranges across gaps until they fit into a note. A gap reveals nothing, because a revision has only one transaction's changes. It
+ * does need read access, so neighbours with the longest common prefix are merged first.
  */
 function bridged(written: readonly Keys[]): Keys[] {
   const scope = new Scope(utf8);

@@ -1,4 +1,4 @@
-/** Takes a receipt for `kv receipt` or for a write, and saves it together with any evidence against a member. */
+/** Fetches a receipt for `kv receipt` or for a write, and saves it together with any evidence against a member. */
 
 import { levelTooLow } from "../../client/base/results.ts";
 import { declinedError } from "../../client/proofs/declines.ts";
@@ -13,7 +13,7 @@ import { type Done, subjectOf } from "./subjects.ts";
 
 export { receiptFileAt };
 
-/** For the members that answer after a quorum has: a false note among them is evidence. */
+/** How long to wait for further members after a quorum; a false note from one of them is evidence. */
 const GRACE_MS = 250;
 
 export interface Taken {
@@ -46,14 +46,14 @@ async function saved(io: Io, receipt: Receipt, file: ReceiptFile | null): Promis
 
 export interface ReceiptedWrite<T> {
   write(kv: BytesKv): Promise<T>;
-  /** Prints the result. That comes before the receipt, which may fail. */
+  /** Prints the result. Called before the receipt is fetched, which may fail. */
   report(result: T): Promise<void>;
   done(result: T): Done;
 }
 
 /**
  * Writes nothing if it is clear beforehand that there will be no receipt. A receipt that fails afterwards has exit code 3, because
- * a script takes 2 and 4 for a write that was not made.
+ * scripts take 2 and 4 to mean that nothing was written.
  */
 export async function writeAndTake<T>(globals: Globals, io: Io, name: string, steps: ReceiptedWrite<T>): Promise<void> {
   const file = await beforeWrite(() => receiptFileAt(name));
@@ -80,7 +80,7 @@ export async function writeAndTake<T>(globals: Globals, io: Io, name: string, st
       const again = changed ? ` (later: kv receipt KEY${after} --revision ${asked.revision})` : "";
       throw new CommandExit(
         EXIT.UNAVAILABLE,
-        `${state}; but no receipt for it was saved to ${name}${again}: ${causeOf(error)}`,
+        `${state}; however, no receipt for it was saved to ${name}${again}: ${causeOf(error)}`,
       );
     }
   });

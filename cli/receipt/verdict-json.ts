@@ -1,4 +1,4 @@
-/** What `kv verify -o json` says about a file. It keeps every byte of keys and values. */
+/** The output of `kv verify -o json` for one file. It preserves every byte of keys and values. */
 import { type Contradicted, isVerdictCurrent, type Signer, type Verdict } from "../../client/proofs/judge-files.ts";
 import type { Names } from "../../client/proofs/verdict-text.ts";
 import type { ReceiptEntry } from "../../client/proofs/verified-receipt.ts";
@@ -8,7 +8,7 @@ import { prefixJson } from "../terminal/text.ts";
 
 /**
  * The text of `JSON.stringify(value)`, in pieces. Each entry repeats a value that the receipt has only once, so the whole
- * text can be thousands of times larger than the file. An object with `toJSON` is one piece, and is built in its turn.
+ * text can be thousands of times larger than the file. An object with `toJSON` is one piece, and is built lazily.
  */
 export function* jsonPieces(value: unknown): Generator<string> {
   if (typeof value !== "object" || value === null || "toJSON" in value) return yield JSON.stringify(value);

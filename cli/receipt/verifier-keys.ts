@@ -1,4 +1,4 @@
-/** `kv view show --verifier-keys`: the keys of a view, as other programs for signed notes read them. */
+/** `kv view show --verifier-keys`: the keys of a view, in the format of other signed-note tools. */
 
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";
 import { knownChain } from "../../client/files/known-cluster.ts";
@@ -9,7 +9,7 @@ import { verifierKey } from "../../protocol/proofs/receipt.ts";
 import { refuseCrashMode } from "../../protocol/proofs/verify.ts";
 import { usageError } from "../terminal/exit.ts";
 
-/** One key in each line. A number stands for that one of the known views. */
+/** One key per line. `which` is a view, or the number of a known view. */
 export async function verifierKeysText(cluster: ClusterChoice, which: View | number, json: boolean): Promise<string> {
   const view = typeof which === "number" ? await viewNumbered(cluster, which) : which;
   refuseCrashMode(view);
@@ -22,5 +22,5 @@ async function viewNumbered(cluster: ClusterChoice, id: number): Promise<View> {
   const chain = await knownChain(cluster);
   const view = chain.of(id);
   if (view) return view;
-  throw usageError(`the known views end at view ${chain.newest.id}; to learn of later ones, run: kv view show`);
+  throw usageError(`the known views end at view ${chain.newest.id}; to fetch later ones, run: kv view show`);
 }

@@ -1,4 +1,4 @@
-/** The work of `kv verify`: reads the files, has them judged, and reports. It asks no replica, and needs no identity. */
+/** Implements `kv verify`: reads, checks and reports on the files. It works offline, and needs no identity. */
 
 import { createReadStream } from "node:fs";
 import { writeFile } from "node:fs/promises";
@@ -29,7 +29,7 @@ export interface Verifying {
   readonly evidence?: string;
 }
 
-const FORMER_KEYS = "it relies on keys that the cluster has retired, and whoever kept them could have forged it";
+const FORMER_KEYS = "it relies on keys that the cluster has retired, so anyone who kept them could have forged it";
 
 /** @throws CommandExit (refused) if a file is not valid, or receipts contradict each other */
 export async function verifyFiles(io: Io, { paths, cluster, format, current, evidence }: Verifying): Promise<void> {
@@ -98,7 +98,7 @@ function failureOf(paths: readonly string[], { verdicts, contradictions }: Outco
     : `${refused.length} of ${paths.length} files are not valid`;
 }
 
-/** A file that is too large is not read to its end. Zeros stand for it, which the judge refuses for their size. */
+/** An oversized file is not read fully. Zeros are returned instead, which the verifier rejects for their size. */
 export async function contentOf(io: Io, path: string): Promise<Uint8Array> {
   try {
     const stream = isStdin(path) ? io.stdin : createReadStream(path);

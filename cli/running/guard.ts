@@ -1,13 +1,13 @@
 /**
- * A watchdog process that ends the COMMAND of `kv lock` if `kv` cannot: because it was killed, or is stopped until the
- * lock may be lost. Its stdin has one line of JSON for each `Order`, and ends when `kv` does.
+ * A watchdog process that terminates the COMMAND of `kv lock` if `kv` is killed, or is suspended until the lock may be lost. Its stdin has
+ * one line of JSON for each `Order`, and closes when `kv` exits.
  */
 import { createInterface } from "node:readline";
 import { endTree, type Tree } from "./process-tree.ts";
 
 export interface Order {
   readonly tree: Tree;
-  /** The tree is ended unless another order comes within this time. */
+  /** The tree is terminated unless another order arrives within this time. */
   readonly withinMs: number;
 }
 

@@ -1,4 +1,4 @@
-/** Starts the guard of a COMMAND (guard.ts), and keeps telling it how long COMMAND may go on. */
+/** Starts the guard of a COMMAND (guard.ts), and keeps extending its deadline. */
 import { spawn } from "node:child_process";
 import { programCommand, siblingProgram } from "../local/replica-process.ts";
 import type { Order } from "./guard.ts";
@@ -20,7 +20,7 @@ export function startGuard(tree: Tree, safeMs: () => number, failed: (error: Err
   guard.on("error", failed);
   guard.stdin.on("error", () => undefined);
   const tell = (): void => {
-    // The margin lets this process end COMMAND itself as long as it runs.
+    // The margin lets this process, while it is alive, terminate COMMAND before the guard does.
     const order: Order = { tree, withinMs: Math.max(0, safeMs()) + 2 * ORDER_MS };
     guard.stdin.write(`${JSON.stringify(order)}\n`);
   };

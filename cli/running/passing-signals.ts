@@ -1,10 +1,10 @@
-/** Forwards the signals of `kv` to a COMMAND, which gets each exactly once, as if it ran in the place of `kv`. */
+/** Forwards the signals of `kv` to a COMMAND, which gets each exactly once, as if it ran in place of `kv`. */
 import { spawn } from "node:child_process";
 import { send, type Tree } from "./process-tree.ts";
 
-/** Signals that would end `kv`, besides those that cli/terminal/interrupt.ts handles. */
+/** Signals that would terminate `kv`, besides those that cli/terminal/interrupt.ts handles. */
 const FURTHER = ["SIGQUIT", "SIGALRM"] as const;
-/** These usually mean something to one program only, and would end its children. */
+/** These signals are usually meant for one program, and would kill its children. */
 const FOR_ONE: readonly NodeJS.Signals[] = ["SIGUSR1", "SIGUSR2", "SIGALRM"];
 
 export interface Passing {
@@ -26,7 +26,7 @@ export function passingTo(tree: Tree, { ownGroup }: { readonly ownGroup: boolean
 
 function toGroup(tree: Tree): Passing {
   const pass = (signal: NodeJS.Signals): void => {
-    // Node resets an ignored SIGHUP at its start, so `kv` cannot see nohup. Without a terminal it assumes it.
+    // Node resets an ignored SIGHUP at startup, so `kv` cannot detect nohup. Without a terminal it assumes nohup.
     if (signal === "SIGHUP" || tree.root === null) return;
     send([FOR_ONE.includes(signal) ? tree.root : -tree.root], signal);
   };
@@ -41,8 +41,8 @@ function toGroup(tree: Tree): Passing {
 }
 
 /**
- * COMMAND gets a signal for the whole job, such as Ctrl-C, by itself, and Node does not say where a signal came from.
- * So a third process, the witness, waits in the group: if it got the signal too, so did COMMAND.
+ * COMMAND receives job-wide signals such as Ctrl-C directly, and Node does not report a signal's sender. So a third process, the witness,
+ * waits in the group: if it got the signal too, so did COMMAND.
  */
 function inSameGroup(tree: Tree): Passing {
   let witness = startWitness();

@@ -1,5 +1,5 @@
 /**
- * Finds and ends a COMMAND with all its processes (docs/guides/command-line.md): its descendants, its process group if
+ * Finds and terminates a COMMAND with all its processes (docs/guides/command-line.md): its descendants, its process group if
  * it has its own, and on Linux all processes that have inherited its mark in their environment.
  */
 import { spawnSync } from "node:child_process";
@@ -12,7 +12,7 @@ const DETACH_MS = 500;
 const KILLS_MAX = 10;
 
 export interface Tree {
-  /** Null once COMMAND has ended, because its id may be reused. */
+  /** Null once COMMAND has exited, because its id may be reused. */
   readonly root: number | null;
   /** Null unless COMMAND has its own process group. */
   readonly group: number | null;
@@ -28,7 +28,7 @@ interface Listed {
   readonly group: number;
   /** 0 if unknown. */
   readonly session: number;
-  /** Start time in ticks since boot, to tell a reused id; 0 if unknown. */
+  /** Start time in ticks since boot, to detect a reused pid; 0 if unknown. */
   readonly begun: number;
 }
 
@@ -60,7 +60,7 @@ export function send(pids: readonly number[], signal: NodeJS.Signals): void {
     try {
       process.kill(pid, signal);
     } catch {
-      // It has ended, or belongs to another user.
+      // The process has exited, or belongs to another user.
     }
   }
 }

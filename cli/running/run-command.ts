@@ -54,7 +54,7 @@ export function keyVariable(key: Uint8Array): string {
   return text === null || text.includes("\0") ? printable(key) : text;
 }
 
-/** Exit codes as in shells. The number of the signal is added to the last. */
+/** Exit codes as in shells. The signal number is added to SIGNALLED. */
 const NOT_FOUND = 127;
 const NOT_STARTED = 126;
 const SIGNALLED = 128;
@@ -69,7 +69,7 @@ export interface Running {
 
 /**
  * In a terminal, COMMAND stays in the job of `kv`, so that it can use the terminal. Otherwise it gets its own process
- * group: nothing leaves that by accident, and the SIGHUP of a logout does not reach it.
+ * group: no child leaves it by accident, and the SIGHUP of a logout does not reach it.
  */
 export function getsOwnGroup({ stdin, stdout, stderr }: Io): boolean {
   return process.platform !== "win32" && !(stdin.isTTY || stdout.isTTY || stderr.isTTY);
@@ -86,7 +86,7 @@ export function startCommand(
   { tree, env, stdio }: { tree: ReturnType<typeof newTree>; env: NodeJS.ProcessEnv; stdio: StdioOptions },
 ): Running {
   const detached = getsOwnGroup(io);
-  // After `nohup kv`, an inherited `_` would make every child pass for a daemon.
+  // After `nohup kv`, an inherited `_` would make every child look like a daemon.
   const child = spawn(file, args, { env: { ...env, _: undefined, [tree.mark]: "1" }, stdio, detached });
   tree.root = child.pid ?? null;
   if (detached) tree.group = tree.root;

@@ -1,5 +1,5 @@
 /**
- * Fetches the parts of a snapshot from replicas, signed and encrypted (client/admin/member-ports.ts). An answer has a
+ * Fetches the parts of a snapshot from replicas, signed and encrypted (client/admin/member-ports.ts). A response has a
  * bounded size and the expected type; the caller must verify its content.
  */
 import { setTimeout as pause } from "node:timers/promises";
@@ -16,13 +16,13 @@ const BUSY_TRIES_MAX = 40;
 
 export type Told<T> =
   | { readonly value: T; readonly problem: null }
-  /** `status` is the HTTP status, if there was an answer. */
+  /** `status` is the HTTP status, if there was a response. */
   | { readonly value: null; readonly problem: string; readonly status?: number | undefined };
 
 export interface AdminClientOptions extends Asker {
   /** Addresses that replace those in the view. */
   readonly members?: readonly MemberAddress[];
-  /** For each request. */
+  /** Timeout for each request. */
   readonly timeoutMs: number;
 }
 
@@ -67,7 +67,7 @@ export class AdminClient {
       const answer = await askMember(address, path, options);
       if (answer.problem === null) {
         const message = decodeMessage(answer.bytes);
-        if (isRejection(message) || message.type !== type) return { value: null, problem: "answers something else" };
+        if (isRejection(message) || message.type !== type) return { value: null, problem: "returned an unexpected response" };
         return { value: message as MessageOf<T>, problem: null };
       }
       if (answer.status !== 503 || attempt === BUSY_TRIES_MAX) {
@@ -79,7 +79,7 @@ export class AdminClient {
 }
 
 function problemOf({ status, problem, tried }: { status?: number; problem: string; tried: string }): string {
-  if (status === DENIED) return "rejects this client or its clock time (HTTP 401)";
-  if (status === NOT_FOUND) return "does not offer it (HTTP 404)";
-  return status === undefined ? `does not answer (${tried})` : problem;
+  if (status === DENIED) return "rejected this client's key or clock (HTTP 401)";
+  if (status === NOT_FOUND) return "does not have the requested data (HTTP 404)";
+  return status === undefined ? `is not responding (${tried})` : problem;
 }

@@ -1,6 +1,6 @@
 /**
- * Verifies the snapshot from which a cluster is to be founded. A file that is not current needs the option that accepts
- * its doubt, because the new cluster will vouch for its content for ever.
+ * Verifies the snapshot for a new cluster. A file that is not current must be accepted explicitly, because the new cluster will vouch for
+ * its content permanently.
  */
 
 import type { ClusterChoice } from "../../client/files/known-cluster.ts";

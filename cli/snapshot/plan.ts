@@ -1,6 +1,6 @@
 /**
  * Chooses the checkpoint to save and the roots that prove it (protocol section 6), from the replicas' offers: the
- * checkpoints, log and roots that each can send. A lie may spoil a plan, so there are several. All functions are pure.
+ * checkpoints, log and roots that each can send. A false offer may spoil a plan, so there are several. All functions are pure.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -12,7 +12,7 @@ import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import type { RootOfMember } from "../../server/snapshot/file.ts";
 
 /**
- * A liar could offer an endless checkpoint. So its size is limited to this multiple of the W-th largest reported size,
+ * A faulty replica could offer an arbitrarily large checkpoint, so its size is limited to this multiple of the W-th largest reported size,
  * which at least one correct replica has reached.
  */
 const SIZE_FACTOR = 1.25;
@@ -60,14 +60,14 @@ export function checkedOffer(
   return { replica, decided, logFirst, checkpoints, roots, proven: newest && valid ? newest.instance - 1 : 0 };
 }
 
-/** The highest instance that W replicas claim to have decided, so at least one correct replica. */
+/** The highest instance that W replicas claim to have decided, including at least one correct replica. */
 export function credibleDecided(view: View, offers: readonly CheckedOffer[]): number {
   const claims = offers.map(({ decided }) => decided).sort((a, b) => b - a);
   return claims[view.weakQuorum - 1] ?? 0;
 }
 
 /**
- * All plans, the best first. Any root may be a lie, so the best need the roots of the fewest members; ties go to the
+ * All plans, the best first. Any root may be false, so the best need the roots of the fewest members; ties go to the
  * log that ends later, then to the shorter log.
  */
 export function plansOf(crypto: Crypto, chain: ViewChain, offers: readonly CheckedOffer[]): Plan[] {

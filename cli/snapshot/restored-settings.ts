@@ -7,7 +7,7 @@ import { rotationOf } from "../../protocol/membership/cluster.ts";
 import type { FaultModel, Mode } from "../../protocol/ordering/view.ts";
 import type { Foundable } from "./foundable.ts";
 
-/** Undefined unless the user gave the option. */
+/** The user's options; each is undefined unless it was given. */
 export interface Chosen {
   readonly mode: Mode;
   readonly clients: "open" | "listed" | undefined;
@@ -19,13 +19,13 @@ export interface Chosen {
 export interface Restored {
   readonly options: {
     clients?: "listed";
-    /** Listed besides the new client.key. */
+    /** Clients to list in addition to the new client.key. */
     keptClients?: readonly string[];
     faultModel?: "malicious";
     rotation?: number;
     signedRequests?: true;
   };
-  /** For stderr. */
+  /** Notes and warnings for stderr. */
   readonly lines: readonly string[];
 }
 
@@ -57,7 +57,7 @@ export function restoredSettings({ summary, contents, known }: Foundable, chosen
       lines.push("the fault model is malicious, as in the old cluster; --fault-model changes this");
     } else {
       const todo = chosen.mode === "bft" ? orNamed("--fault-model malicious") : "use --mode bft";
-      lost("THE NEW CLUSTER HAS THE FAULT MODEL PLAIN, but the old one had malicious", todo);
+      lost("THE NEW CLUSTER USES THE PLAIN FAULT MODEL, but the old one used malicious", todo);
     }
   }
   if (old.signedRequests && !isMalicious && !chosen.signedRequests && chosen.faultModel !== "malicious") {
@@ -70,11 +70,11 @@ export function restoredSettings({ summary, contents, known }: Foundable, chosen
     lines.push("warning: clients need not encrypt until you run: kv client encryption required");
   }
   if (contents.rules?.rules.length || contents.rules?.quotas.length)
-    lines.push("warning: rules and quotas stay, but names are lost, and with them all owners; see kv party found");
+    lines.push("warning: rules and quotas are kept, but names are lost, and with them all owners; see kv party found");
   const { administratorThreshold } = summary.view;
   if (administratorThreshold > 1) {
     const why = `the old cluster needed ${administratorThreshold} administrators, and the new one has one owner`;
-    lines.push(`warning: ${why}; several parties use kv party found --from-snapshot`);
+    lines.push(`warning: ${why}; for several parties, use kv party found --from-snapshot`);
   }
   return { options, lines };
 }

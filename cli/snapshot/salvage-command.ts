@@ -1,4 +1,4 @@
-/** The work of `kv snapshot salvage`: checks its arguments, delivers the file, and says what is proven. */
+/** Implements `kv snapshot salvage`: checks its arguments, writes the file, and reports what is proven. */
 import { existsSync, realpathSync, statSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, resolve, sep } from "node:path";
@@ -54,13 +54,13 @@ function refuseHarmful(destination: Destination, { dataDir }: ServerConfig): voi
   }
 }
 
-/** The messages of the stores are written for a running replica. */
+/** Rewords storage errors, whose messages assume a running replica. */
 function explained(error: unknown, destination: Destination, { dataDir }: ServerConfig): unknown {
   const { code, message } = error as NodeJS.ErrnoException;
   if (code === "ENOSPC" || code === "EDQUOT" || code === "STORAGE_FULL") {
     const folder = destination.type === "file" ? dirname(resolve(destination.path)) : tmpdir();
     const todo = `it needs up to three times the size of ${dataDir}; free some space, or specify a file on another disk`;
-    return new QuorateError("STORAGE_FAILED", `the disk of ${folder} is full: ${todo}`, {}, error);
+    return new QuorateError("STORAGE_FAILED", `the disk that holds ${folder} is full: ${todo}`, {}, error);
   }
   if (code !== "STORAGE_DAMAGED") return error;
   const why = `${dataDir} is damaged, or belongs to a service other than the key-value store (${message?.split(";")[0]})`;
@@ -80,13 +80,13 @@ function salvagedText(
   ];
   if (base !== null) {
     const added =
-      instance > base ? `and the certified log from instance ${base + 1} on` : "to which the log adds nothing";
+      instance > base ? `and the certified log from instance ${base + 1} onward` : "to which the log adds nothing";
     lines.push(`proven: the whole state, by ${basePath} ${added}`);
   }
   if (base !== null && logLast > instance) {
     const what = logLast === instance + 1 ? `instance ${logLast}` : `instances ${instance + 1} to ${logLast}`;
     lines.push(
-      `left out: ${what}, which no later certificate proves; salvage also without --base, and compare the dumps`,
+      `left out: ${what}, which no later certificate proves; run salvage again without --base, and compare the dumps`,
     );
   }
   const doubt = doubtAbout(path, summary);

@@ -29,9 +29,9 @@ export interface SalvageOptions {
   readonly config: ServerConfig;
   /** An earlier snapshot. */
   readonly base: string | null;
-  /** For messages, if `base` is a temporary copy. */
+  /** The name to show in messages if `base` is a temporary copy. */
   readonly baseName?: string;
-  /** Its folder also takes the temporary files. The caller deletes it after a failure. */
+  /** The output file. Temporary files go into its directory, which the caller deletes after a failure. */
   readonly path: string;
   readonly onPhase: (text: string) => void;
 }
@@ -118,14 +118,14 @@ function obstacleTo({ instance, view, chain }: SnapshotSummary, { log }: Survivo
   if (view.mode === "cft") return "in crash mode the log has no signatures";
   if (log.after > instance) return `it ends at instance ${instance}, and the log begins only after ${log.after}`;
   const end = chain.linkFrom(view.id)?.instance ?? log.last;
-  return end < log.last ? `it is of view ${view.id}, which ended at instance ${end}` : null;
+  return end < log.last ? `it is from view ${view.id}, which ended at instance ${end}` : null;
 }
 
 function doubtsAbout({ position: { instance }, undecided, unsettled }: NewestState, { log }: Survivor): string[] {
   const doubts: string[] = [];
   if (undecided)
     doubts.push(`the replica had accepted instance ${instance}, but did not know yet whether it was decided`);
-  if (unsettled) doubts.push("the replica had fetched its state from another replica, and nobody had confirmed it yet");
+  if (unsettled) doubts.push("the replica had fetched its state from another replica, and no quorum had confirmed it yet");
   if (log.last > instance)
     doubts.push(`the replica could not execute its log from instance ${instance + 1} to ${log.last}`);
   return doubts;
@@ -180,7 +180,7 @@ async function addUnproven(
   await writer.addRoots([]);
 }
 
-/** The newest view, from that of the state on, that has a key of this replica. @throws QuorateError KEY_FILE_INVALID */
+/** The newest view, no older than the state's, that contains a key of this replica. @throws QuorateError KEY_FILE_INVALID */
 function signerOf(config: ServerConfig, chain: ViewChain, state: NewestState): { view: View; sign: Signer } {
   const { replica, identity, keyPath, clusterPath } = config;
   const nextPath = `${keyPath}${NEXT_KEY_SUFFIX}`;

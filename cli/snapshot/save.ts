@@ -35,7 +35,7 @@ export interface SaveOptions {
   readonly clusterFile: ClusterFile;
   readonly chain: ViewChain;
   readonly client: AdminClient;
-  /** A failed save may leave other files beside it, so the caller must delete the whole folder. */
+  /** The output file. A failed save may leave other files next to it, so the caller must delete the directory. */
   readonly path: string;
   /** Include everything decided before the command began, instead of taking the first provable checkpoint. */
   readonly fresh: boolean;
@@ -117,7 +117,7 @@ async function choosePlan(
     const fresh = (candidate: Plan): boolean => !options.fresh || (least !== null && candidate.end >= least);
     const plan = plansOf(crypto, chain, offers).find((candidate) => fresh(candidate) && !tried.has(nameOf(candidate)));
     if (plan) return { plan, offers };
-    // Asked again, each replica computes a new root unless it has one from `rootsFrom` on. Roots can be compared only
+    // On the next request, each replica computes a new root unless it has one at or after `rootsFrom`. Roots can be compared only
     // for the same instance, so `rootsFrom` moves to the last decided one when the cluster is idle.
     if (rootsFrom === 0 || decided === decidedBefore) rootsFrom = decided;
     decidedBefore = decided;
@@ -149,7 +149,7 @@ function noPlan({ chain }: SaveOptions, offers: readonly CheckedOffer[], problem
   const enough = offers.length >= weakQuorum;
   const why = enough
     ? `${offers.length} replicas responded, but no checkpoint is confirmed by ${weakQuorum} of them yet; try again, with a longer --timeout`
-    : `${offers.length} of ${n} replicas offer anything and ${weakQuorum} are needed`;
+    : `${offers.length} of ${n} replicas offer a snapshot, but ${weakQuorum} are needed`;
   const said = problems.length === 0 ? "" : ` (${problems.map(({ text }) => text).join("; ")})`;
   return new QuorateError("QUORUM_UNAVAILABLE", `${why}${said}`);
 }
@@ -213,7 +213,7 @@ class Download {
     if (!value) throw new PlanFailed(`its manifest: ${problem}`);
     const chunks = decoded(() => decodeManifest(value.manifest));
     if (isRejection(chunks) || this.#options.crypto.sha256(value.manifest) !== header.manifest) {
-      throw new PlanFailed("its manifest is wrong");
+      throw new PlanFailed("its manifest is invalid");
     }
     return { bytes: value.manifest, chunks };
   }
@@ -226,7 +226,7 @@ class Download {
     for (let index = 0; next; index++) {
       const chunk: Uint8Array = await next;
       next = index + 1 < chunks.length ? this.#chunk(index + 1, chunks) : null;
-      // The next round handles the error; until then Node would report it as unhandled.
+      // The next iteration handles the error; until then Node would report it as unhandled.
       next?.catch(() => {});
       await writer.add("chunk", chunk);
       bytes += chunk.length;
@@ -240,7 +240,7 @@ class Download {
     const { value, problem } = await this.#options.client.chunk(this.#member(donor), checkpoint, index);
     if (!value) throw new PlanFailed(`chunk ${index + 1} of ${chunks.length}: ${problem}`);
     if (this.#options.crypto.sha256(value.chunk) !== chunks[index]?.digest) {
-      throw new PlanFailed(`chunk ${index + 1} of ${chunks.length} is wrong`);
+      throw new PlanFailed(`chunk ${index + 1} of ${chunks.length} has the wrong digest`);
     }
     return value.chunk;
   }
@@ -257,7 +257,7 @@ class Download {
     }
   }
 
-  /** The first verifiable part of the log from `from` on. The donor is asked last, because it has the most work. */
+  /** The first verifiable part of the log starting at `from`. The donor is asked last, because it has the most work. */
   async #segment(from: number, previous: string) {
     const { crypto, chain, client } = this.#options;
     const { donor, end } = this.#plan;
@@ -270,15 +270,15 @@ class Download {
         continue;
       }
       if (value.from !== from || value.previous !== previous) {
-        trouble = `replica ${source} has another history below`;
+        trouble = `replica ${source} has a different history before that instance`;
         continue;
       }
       const proven = provenBatches(crypto, chain, value);
       const last = proven[Math.min(proven.length, end - from + 1) - 1];
       if (last) return { source, last, message: this.#provenUpTo(value, last.instance) };
-      trouble = `replica ${source} does not prove it`;
+      trouble = `replica ${source} provided no proof for it`;
     }
-    throw new PlanFailed(`the log from instance ${from} on: ${trouble}`);
+    throw new PlanFailed(`the log from instance ${from} onward: ${trouble}`);
   }
 
   #provenUpTo(history: MessageOf<"HISTORY">, instance: number): MessageOf<"HISTORY"> {

@@ -1,4 +1,4 @@
-/** Where a snapshot comes from. It is read several times, so one from a pipe is first copied into a temporary file. */
+/** Opens a snapshot. It is read several times, so one from a pipe is first copied into a temporary file. */
 import { createReadStream, createWriteStream } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -29,7 +29,7 @@ export async function withSnapshotFile<T>(io: Io, name: string, use: (path: stri
   });
 }
 
-/** Refuses other content before it has filled the disk. */
+/** Rejects input that is not a snapshot before it fills the disk. */
 async function* checked(pieces: AsyncIterable<Uint8Array | string>): AsyncGenerator<Uint8Array | string> {
   let head: Buffer = Buffer.alloc(0);
   for await (const piece of pieces) {

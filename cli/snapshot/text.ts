@@ -1,4 +1,4 @@
-/** What the commands say about a verified snapshot, as text and as JSON. */
+/** Formats a verified snapshot as text and as JSON. */
 
 import { viewsOf } from "../../client/files/known-cluster.ts";
 import { hex } from "../../protocol/base/bytes.ts";
@@ -19,7 +19,7 @@ export function sizeText(summary: SnapshotSummary): string {
 }
 
 function entriesText({ entries, leased }: SnapshotSummary, unit = ""): string {
-  return `${entries}${unit}${leased === 0 ? "" : ` (${leased} with a lease, which a new cluster does not get)`}`;
+  return `${entries}${unit}${leased === 0 ? "" : ` (${leased} with a lease, which are not restored)`}`;
 }
 
 /** Why the snapshot is not current, as a sentence about `path`; null if it is. */
@@ -30,16 +30,16 @@ export function doubtAbout(path: string, { standing, view, chain, signedBy }: Sn
     const key = present ? "" : ` with a key that view ${chain.newest.id} does not have`;
     return `${path} is unproven: only replica ${replica} has signed it${key}, and may have invented every value, grant and name`;
   }
-  const why = `its proof needs keys that view ${chain.newest.id} does not have, and whoever kept them could have forged it`;
+  const why = `its proof needs keys that view ${chain.newest.id} does not have, so anyone who kept them could have forged it`;
   return `${path} of view ${view.id} is not current: ${why}`;
 }
 
 export function damagedViewsText({ cluster }: KnownViews): string {
   const todo = `move it aside, and run: ${refreshCommand(cluster.path)}`;
-  return `${viewsOf(cluster)} is unreadable, damaged or from another cluster, so replaced keys may count; ${todo}`;
+  return `${viewsOf(cluster)} is unreadable, damaged or from another cluster, so replaced keys may be accepted; ${todo}`;
 }
 
-/** Warns on stderr unless the snapshot is current by undamaged views. */
+/** The warnings for stderr; empty if the snapshot is current and the stored views are intact. */
 export function warningsText(path: string, summary: SnapshotSummary, known: KnownViews | null): string {
   const warnings = [known?.damaged ? damagedViewsText(known) : null, doubtAbout(path, summary)];
   return warnings.map((warning) => (warning === null ? "" : `kv: warning: ${warning}\n`)).join("");
@@ -53,7 +53,7 @@ const VERDICTS = { current: "valid", former: "valid, but only by former keys", u
 
 export function verifiedText(path: string, summary: SnapshotSummary, known: KnownViews | null): string {
   const { clusterFile, standing, instance, revision, bytes, root, signedBy, contradictedBy, sha256 } = summary;
-  const trust = known === null ? "named by the snapshot itself: compare it" : `of ${known.cluster.path}`;
+  const trust = known === null ? "taken from the snapshot: verify it" : `of ${known.cluster.path}`;
   const liars = contradictedBy.map((holder) => `replica ${holder.replica} at ${holder.instance}`).join(", ");
   const named = signedBy.some(({ name }) => name !== null);
   return [
@@ -68,7 +68,7 @@ export function verifiedText(path: string, summary: SnapshotSummary, known: Know
     `root       ${hex(root)}`,
     `signed by  ${signedBy.map(signerText).join(`\n${INDENT}`)}`,
     ...(named ? [`${INDENT}the names come from the snapshot itself`] : []),
-    ...(liars === "" ? [] : [`not by     ${liars}: signed another root, so it is faulty`]),
+    ...(liars === "" ? [] : [`not by     ${liars}: signed a different root, so it is faulty`]),
     `sha256     ${hex(sha256)}`,
     `known      ${knowledgeLines(known).join(`\n${INDENT}`)}`,
     "",
@@ -77,7 +77,7 @@ export function verifiedText(path: string, summary: SnapshotSummary, known: Know
 
 function viewText({ view, chain }: SnapshotSummary): string {
   const end = chain.linkFrom(view.id);
-  if (!end) return `${view.id}, the newest that is known here`;
+  if (!end) return `${view.id} (the newest known locally)`;
   const ended = `${timeText(timeOfLink(nodeCrypto, end))} at instance ${end.instance}`;
   return `${view.id}, which ended ${ended}; the newest known is ${chain.newest.id}`;
 }
@@ -87,14 +87,14 @@ function signerText({ replica, instance, signKey, present, name }: SnapshotSigne
 }
 
 export function knowledgeLines(known: KnownViews | null): string[] {
-  if (known === null) return ["no views but those in the snapshot, so replaced keys may count; name --cluster"];
+  if (known === null) return ["only the views in the snapshot, so replaced keys may be accepted; specify --cluster"];
   const { chain, cluster } = known;
   const sinceMs = newestSinceMs(chain);
   return [
     sinceMs === null
       ? `only view 0, from ${cluster.path}`
       : `views up to ${chain.newest.id}, which began ${timeText(sinceMs)}, from ${viewsOf(cluster)}`,
-    `no replica was asked; to learn of later views, run: ${refreshCommand(cluster.path)}`,
+    `no replica was contacted; to fetch later views, run: ${refreshCommand(cluster.path)}`,
   ];
 }
 

@@ -1,4 +1,4 @@
-/** Verifies a snapshot file for a command, against the named cluster and the views beside its file. Asks no replica. */
+/** Verifies a snapshot file offline, against the specified cluster file and the views stored with it. */
 import { accessSync, constants, existsSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { dirname, resolve } from "node:path";
@@ -20,7 +20,7 @@ import { withSnapshotFile } from "./source.ts";
 export interface KnownViews {
   readonly cluster: ClusterChoice;
   readonly chain: ViewChain;
-  /** The file of views cannot be used, so `chain` may lack views that were known. */
+  /** The views file is unusable, so `chain` may be missing views that were known. */
   readonly damaged: boolean;
 }
 
@@ -33,7 +33,7 @@ export async function knownViews(cluster: ClusterChoice): Promise<KnownViews> {
 }
 
 /**
- * `use` may read the state until it resolves, and must look at the standing. With `known` null, the snapshot's own
+ * `use` may read the state until it resolves, and must check `standing`. With `known` null, the snapshot's own
  * cluster file is trusted. Progress goes to stderr.
  * @throws QuorateError SNAPSHOT_INVALID, LEVEL_UNKNOWN
  */
@@ -61,7 +61,7 @@ export async function withVerified<T>(
   });
 }
 
-/** A folder for temporary files as large as the snapshot: its own if that is writable, else the system's. */
+/** The directory for large temporary files: the file's own if it is writable, else the system's. */
 export function roomBeside(file: string): string {
   const folder = dirname(resolve(file));
   try {

@@ -1,9 +1,9 @@
-/** The prompt before an administrator signs. A summary of the effect always stands directly above it. */
+/** The prompt before an administrator signs. A summary of the effect is always shown directly above it. */
 import { createInterface } from "node:readline/promises";
 import { usageError } from "./exit.ts";
 import { type Io, writeReport } from "./io.ts";
 
-export const APPROVE = "approve this? An approval cannot be taken back.";
+export const APPROVE = "approve this? An approval cannot be withdrawn.";
 
 /** `otherwise` says what to do without a terminal. @throws CommandExit (usage) unless a user at a terminal confirms */
 export async function ask(

@@ -112,7 +112,7 @@ export function endingOf(error: unknown, verb: string | null): Ending {
   };
 }
 
-/** The message with its code. Advice that names a call of the SDK becomes advice for users of `kv`. */
+/** The message with its code. Advice about SDK calls is replaced with advice for `kv`. */
 function textOf({ message, code }: QuorateError): string {
   const text = message.replace(ASK_OUTCOME, "the write may still take effect: read the key before writing again");
   return text.includes(code) ? text : `${text} [${code}]`;
@@ -139,7 +139,7 @@ function usageEnding(error: CommanderError, verb: string | null): Ending {
   return { exitCode: EXIT.USAGE, line: prefixed(`${message}; ${todo}`) };
 }
 
-/** Messages quote arguments, and end up in logs. */
+/** Hides secret keys, because messages quote arguments and end up in logs. */
 function prefixed(message: string): string {
   if (hasSecretKey(message))
     return "kv: an argument or variable is a secret key itself; give the path of its file instead";

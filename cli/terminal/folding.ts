@@ -1,6 +1,6 @@
 /**
- * Breaks a line before a screen would, and marks each row that continues it. Otherwise the author of a key, a value or a
- * replica's message could choose how a row begins.
+ * Wraps long lines before the terminal would, and marks each continuation row. Otherwise a key, a value or a replica's message could forge
+ * the start of a row.
  */
 const CONTINUED = "  | ";
 const TAB_COLUMNS = 8;
@@ -18,7 +18,7 @@ export function folded(line: string, columns: number): string {
   return rows.join("\n");
 }
 
-/** At least one character. One beyond ASCII counts as two columns, the most that it can take. */
+/** The longest prefix that fits, at least one character. A non-ASCII character counts as two columns, the maximum. */
 function fittingPart(text: string, { from, to }: { from: number; to: number }): string {
   let [column, length] = [from, 0];
   for (const character of text) {
@@ -30,7 +30,7 @@ function fittingPart(text: string, { from, to }: { from: number; to: number }): 
   return text.slice(0, length);
 }
 
-/** Before a suggested command or a word, so that it can be copied whole. */
+/** Breaks before a suggested command or a word, so that it can be copied whole. */
 function breakIn(row: string): number {
   const command = row.lastIndexOf(": kv ");
   return command >= 0 ? command + 2 : row.lastIndexOf(" ") + 1 || row.length;

@@ -39,7 +39,7 @@ const VERBS: Words = {
   subscribe: "kv watch --prefix PREFIX",
   multi: "kv txn",
   dbsize: "kv count",
-  propose: "--propose on a command of an administrator, such as kv client grant",
+  propose: "--propose on an administrative command, such as kv client grant",
   proposals: "kv proposal list",
   approve: "kv proposal approve ID",
   vote: "kv proposal approve ID, or kv proposal reject ID",
@@ -51,7 +51,7 @@ const VERBS: Words = {
 const removing = (command: string): Words => ({ del: command, delete: command, rm: command, remove: command });
 const listing = (command: string): Words => ({ ls: command, list: command });
 
-/** By the command that they follow. */
+/** Subcommands, by parent command. */
 const SUBCOMMANDS: Readonly<Record<string, Words>> = {
   client: { ...removing("kv client revoke ID"), ...listing("kv client list") },
   lease: {
@@ -89,7 +89,7 @@ const READING: Words = {
   "--count-only": "kv count --prefix PREFIX",
 };
 
-/** By command. They take precedence over the global ones. */
+/** Options, by command. They take precedence over the global ones. */
 const OPTIONS: Readonly<Record<string, Words>> = {
   "client grant": { "--key": "--key-file FILE" },
   count: { "--from-key": "--from KEY", "--rev": "--revision REVISION" },

@@ -1,7 +1,6 @@
 /**
- * Signals of long-running commands, as in `kv-server` (server/process/stop-request.ts). SIGINT and SIGTERM ask the
- * command to end, and a second one ends the process at once. SIGHUP ends it only if its terminal was closed. SIGUSR1
- * and SIGUSR2 do nothing.
+ * Signal handling for long-running commands, as in `kv-server` (server/process/stop-request.ts). SIGINT and SIGTERM request a graceful
+ * stop, and a second one exits at once. SIGHUP stops the command only if its terminal was closed. SIGUSR1 and SIGUSR2 are ignored.
  */
 import { onAbort } from "../../client/base/cancelling.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -12,7 +11,7 @@ const SIGNALS = ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1", "SIGUSR2"] as const;
 export interface Signals {
   /** Aborts with the name of the signal as its reason. */
   readonly asked: AbortSignal;
-  /** While set, it gets all signals instead. */
+  /** While set, this handler receives all signals instead. */
   diverted: ((signal: NodeJS.Signals) => void) | null;
 }
 
@@ -22,7 +21,7 @@ export function wasInterrupted(): boolean {
   return interrupted;
 }
 
-/** Null if `use` was asked to end and threw ABORTED. */
+/** Returns null if `use` was interrupted and threw ABORTED. */
 export async function interruptible<T>(use: (signals: Signals) => Promise<T>): Promise<T | null> {
   const stop = new AbortController();
   const signals: Signals = { asked: stop.signal, diverted: null };

@@ -1,4 +1,4 @@
-/** What a command may use of its process: streams, environment and network. Tests pass their own. */
+/** A command's access to its process: streams, environment and network. Tests pass their own. */
 
 import { once } from "node:events";
 import type { Readable, Writable } from "node:stream";
@@ -26,14 +26,14 @@ export interface Io {
   readonly stderr: OutputStream;
   /** Whether all of stdout is meant for `writeVerbatim`. */
   readonly isVerbatim?: () => boolean;
-  /** Returns stdout for a file alone. From then on, `stdout` is stderr. */
+  /** Reserves stdout for a file's content and returns it. From then on, `stdout` is stderr. */
   readonly takeStdout?: () => OutputStream;
   readonly env: Readonly<Record<string, string | undefined>>;
   /** The real network by default. */
   readonly network?: Network;
 }
 
-/** Assumed for a report that goes to a file or a pipe, if there is no terminal to ask. */
+/** The width of a report that goes to a file or a pipe, if there is no terminal. */
 const DEFAULT_COLUMNS = 80;
 
 /**
@@ -48,18 +48,18 @@ function shownOn({ isTTY, columns }: OutputStream, text: string): string {
   return gapless.map((line) => (columns ? folded(line, columns) : line)).join("\n");
 }
 
-/** With backpressure, so that an export does not fill the memory. */
+/** Respects backpressure, so that an export does not exhaust memory. */
 async function write(stream: OutputStream, chunk: string | Uint8Array): Promise<void> {
   if (!stream.write(chunk)) await once(stream, "drain");
 }
 
-/** Bytes are a stored value or a file, and keep their layout. */
+/** Bytes are a stored value or a file, so they are not folded. */
 export function writeOut(io: Io, chunk: string | Uint8Array): Promise<void> {
   if (typeof chunk !== "string" || io.isVerbatim?.()) return writeVerbatim(io, chunk);
   return write(io.stdout, shownOn(io.stdout, chunk));
 }
 
-/** For what users copy, such as JSON and commands. On a terminal, only control characters are escaped. */
+/** Writes text that users copy, such as JSON and commands. On a terminal, only control characters are escaped. */
 export function writeVerbatim({ stdout }: Io, chunk: string | Uint8Array): Promise<void> {
   if (!stdout.isTTY) return write(stdout, chunk);
   return write(stdout, typeof chunk === "string" ? terminalText(chunk) : terminalBytes(chunk));
@@ -70,8 +70,8 @@ export function writeErr({ stderr }: Pick<Io, "stderr">, text: string): void {
 }
 
 /**
- * For reviews and verdicts, which people also read in a pager or a log. They quote all foreign text, and such lines are
- * folded in a pipe too.
+ * Writes reviews and verdicts, which are also read in pagers and logs. All untrusted text in them is quoted, and lines with quotes are
+ * folded even in a pipe.
  */
 export function writeReport(io: Io, to: "stdout" | "stderr", text: string): void {
   const columns = io[to].columns || io.stderr.columns || DEFAULT_COLUMNS;

@@ -1,4 +1,4 @@
-/** Fits advice to a cluster in which one administrator cannot make a change alone. */
+/** Adapts advice to a cluster in which one administrator cannot make a change alone. */
 
 const PROPOSABLE = [
   "view (?:add|remove|replace|set-f|set-address|rotate-key|upgrade|set-administrators)",

@@ -42,7 +42,7 @@ export interface StatusLine {
   erase(): void;
 }
 
-/** Says why a command waits: one line for each new reason, and its detail redrawn in place. */
+/** Shows why a command is waiting: one line for each new reason, and its detail redrawn in place. */
 export function waitingLines(io: Io): { say(text: string, detail: string | null): void; erase(): void } {
   const line = lineOn(io);
   let said = "";

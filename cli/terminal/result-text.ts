@@ -1,4 +1,4 @@
-/** The results of reads and writes of keys, in each form of output. */
+/** The results of reads and writes of keys, in each output format. */
 import type { DeletedRange } from "../../client/base/kv-types.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import type { Format } from "./io.ts";

@@ -1,4 +1,4 @@
-/** Who made a change, and when, in each form of output. */
+/** Who made a change, and when, in each output format. */
 import type { Stamped } from "../../client/base/kv-types.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 
@@ -11,13 +11,13 @@ export const STAMP_HEADINGS = ["TIME", "WRITER"];
 export const STAMP_FIELDS =
   '"timeMs", "writer" (a client id, or null if a lease ended) and, if it has one, "writerName"';
 
-/** Nothing for a version without a stamp. */
+/** Empty for a version without a stamp. */
 export function stampFields({ timeMs, writer = null, writerName }: ShownStamp): object {
   return typeof timeMs === "number" ? { timeMs, writer, ...(writerName ? { writerName } : {}) } : {};
 }
 
 export function stampCells({ timeMs, writer, writerName }: ShownStamp): [time: string, writer: string] {
   if (typeof timeMs !== "number") return ["-", "-"];
-  // A local read believes one replica, whose time may be no date.
+  // A local read trusts one replica, whose time may not be a valid date.
   return [new Date(timeMs).toJSON() ?? String(timeMs), writer ? shownName(writerName, writer) : "(lease ended)"];
 }

@@ -32,7 +32,7 @@ export function terminalText(text: string): string {
   );
 }
 
-/** A message that may quote another party, which must not be able to begin a line. */
+/** Joins a message into one line, so that untrusted text in it cannot start a line. */
 export function oneLine(message: string): string {
   const lines = message.split("\n").map((line) => line.trim());
   return withoutGaps(
@@ -57,7 +57,7 @@ export function terminalBytes(bytes: Uint8Array): string {
 const BLANKS =
   / [ \p{M}\p{Cf}\p{DI}]* |(?! )[\p{Zs}\u115f\u1160\u2800\u303f\u3164\uffa0\ufffc\u{13441}\u{13442}\u{1d159}]/gu;
 
-/** Escapes whatever could pass for the gap between two columns. */
+/** Escapes anything that could look like the gap between two columns. */
 export function withoutGaps(text: string): string {
   return text.replace(BLANKS, (blanks) => blanks.replace(/./gsu, escaped));
 }

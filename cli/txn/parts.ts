@@ -1,6 +1,6 @@
 /**
- * Converts the JSON form of a transaction to the objects of the SDK, and refuses unknown fields. An error names the
- * place of the mistake: a line of the text form, or a path such as `do[0]`.
+ * Converts the JSON form of a transaction to the objects of the SDK, and refuses unknown fields. An error gives the location: a line of the
+ * text form, or a path such as `do[0]`.
  *
  * ```json
  * {
@@ -54,7 +54,7 @@ export function txnFrom(json: unknown, lines: ReadonlyMap<unknown, number>, at =
   };
 }
 
-/** Its message already begins with the place of the mistake. */
+/** An error whose message already starts with its location. */
 class PlacedError extends LineError {}
 
 function placed<T>(place: string, read: () => T): T {

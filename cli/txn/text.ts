@@ -39,15 +39,15 @@ const PLACES: Readonly<Record<string, readonly string[]>> = {
 /** Options without a value. */
 const FLAGS: ReadonlySet<string> = new Set(["reverse", "keysOnly"]);
 const BOUNDS = ["key", "prefix", "from", "to"];
-/** Some editors show a new line for these. */
+/** Some editors display these characters as line breaks. */
 const OTHER_LINE_END = /[\v\f\u0085\u2028\u2029]/;
 /** Text that was copied from a web page may contain these. */
 const INVISIBLE = /[\p{Cc}\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060]/u;
-/** Editors put these in the place of " and '. */
+/** Editors substitute these for " and '. */
 const TYPOGRAPHIC = "\u00ab\u00bb\u2018-\u201f\u2039\u203a\uff02\uff07";
 /** Only a pair around whole words can be meant as quoting. Any other typographic quote is data. */
 const TYPOGRAPHIC_PAIR = new RegExp(`^[${TYPOGRAPHIC}].*[${TYPOGRAPHIC}"'](?:\\s|$)`, "s");
-/** Its quotes belong to each other, so they close no typographic one. */
+/** A properly quoted word; its quotes cannot close a typographic one. */
 const QUOTED_WORD = /\s(?:"[^"]*"|'[^']*')(?=\s|$)/g;
 const EXAMPLE = "expected, for example: if KEY missing, put KEY VALUE, or else";
 

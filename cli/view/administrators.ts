@@ -28,7 +28,7 @@ export const SIGN_ONLY_OPTION = [
 
 const besideOf = (cluster: ClusterChoice): string => join(dirname(cluster.path), "admin.key");
 
-/** The files of `--admin-key`, else admin.key beside the cluster file. Undefined if there is neither. */
+/** The files of `--admin-key`, else admin.key next to the cluster file. Undefined if there is neither. */
 export function administratorFiles(
   cluster: ClusterChoice,
   named: readonly string[] | undefined,

@@ -12,9 +12,9 @@ const REQUEST_MS_MAX = 2_000;
 const STATUS_BYTES_MAX = 1024 * 1024;
 
 export interface Levels {
-  /** Null if too few members answer. */
+  /** The current level; null if too few members respond. */
   readonly inForce: number | null;
-  /** The newest level that each answering member knows. */
+  /** The newest level that each responding member supports. */
   readonly newest: ReadonlyMap<ReplicaId, number>;
 }
 
@@ -22,7 +22,7 @@ export async function levelsOf(network: Network, view: View, timeoutMs?: number)
   return levelsAmong(view, await statusesOf(network, view, timeoutMs));
 }
 
-/** Members that do not answer are left out. */
+/** Omits members that do not respond. */
 export async function statusesOf(network: Network, view: View, timeoutMs?: number): Promise<readonly ReportedStatus[]> {
   const asked = await Promise.all(view.members.map((member) => askStatus(network, member, timeoutMs)));
   return asked.filter((status) => status !== null);

@@ -25,7 +25,7 @@ import { programWord, sameCluster } from "../input/pasted.ts";
 import { outputName, writeOutput } from "../input/piped-files.ts";
 import { type Io, writeVerbatim } from "../terminal/io.ts";
 
-/** Default validity of such a statement: long enough to pass the file round. */
+/** Default validity of such a statement: long enough to circulate the file. */
 export const HANDED_ROUND_MS = 24 * 60 * 60_000;
 
 /** The largest statement, as hexadecimal digits in UTF-16. */
@@ -67,7 +67,7 @@ export function orderIn(bytes: Uint8Array, path: string, cluster: Digest): Order
   const file = schema.safeParse(JSON.parse(jsonFileText(bytes, refused, { bytesMax: FILE_BYTES_MAX }))).data;
   if (!file) throw invalid;
   if (latin1(fromHex(file.clusterId)) !== cluster) {
-    throw new QuorateError("CLUSTER_MISMATCH", `${path} was made for another cluster; specify a file of this cluster`, {
+    throw new QuorateError("CLUSTER_MISMATCH", `${path} belongs to another cluster; specify a file that was created for this one`, {
       path,
     });
   }
@@ -94,11 +94,11 @@ export function handedOnText(
   const todo =
     have < needed
       ? `give it to another administrator, who runs: ${sign}`
-      : `these are enough; to make the change, run: ${sign}${sameCluster(globals)}`;
+      : `that is enough; to apply the change, run: ${sign}${sameCluster(globals)}`;
   return `${outputName(file)} has ${have} of the ${needed} signatures that it needs; ${todo}\n`;
 }
 
-/** Writes the file, and says who signs next. */
+/** Writes the file, and prints the next step. */
 export function writeStatementFile(
   { io, globals }: { readonly io: Io; readonly globals: Globals },
   path: string,

@@ -1,6 +1,6 @@
 /**
- * `kv view set-addresses`: signs a list of new addresses, when so many have changed that no quorum is left to order a
- * change of the view (protocol section 7, "Addresses without a quorum"). No replica needs to answer.
+ * `kv view set-addresses`: signs a list of new addresses, when so many have changed that no quorum is left to order a reconfiguration
+ * (protocol section 7, "Addresses without a quorum"). No replica needs to answer.
  */
 
 import { Command, Option } from "commander";
@@ -109,7 +109,7 @@ async function write(
   else await putInForce(cluster, chain, list);
 }
 
-/** Writes a fully signed list beside the cluster file. @throws CommandExit (usage) */
+/** Writes a fully signed list next to the cluster file. @throws CommandExit (usage) */
 export async function putInForce(cluster: ClusterChoice, chain: ViewChain, list: SignedAddressList): Promise<void> {
   try {
     await viewStoreOf(cluster).saveAddresses?.(encodeAddressFile(chain, list));
@@ -211,8 +211,8 @@ export function stepsText(
   });
   return [
     `wrote ${file}`,
-    "copy it beside the cluster file of every replica and every client, then start the replicas again",
-    "when they answer, record each new address in the view:",
+    "copy it next to the cluster file of every replica and every client, then start the replicas again",
+    "once they respond, record each new address in the view:",
     ...moves,
     "",
   ].join("\n");

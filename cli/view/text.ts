@@ -14,7 +14,7 @@ export interface Observed {
   readonly states: ReadonlyMap<ReplicaId, Pick<ReplicaState, "connected" | "encrypted">>;
   readonly levels: Levels;
   readonly plainClients: PlainClients;
-  /** By signing key, in hexadecimal digits. */
+  /** Names by signing key in hex. */
   readonly names: ReadonlyMap<string, string>;
 }
 

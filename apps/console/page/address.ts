@@ -1,5 +1,5 @@
 /**
- * The fragment of the address says what the page shows, so that links and the back button work. Keys may be any bytes,
+ * The URL fragment selects what the page shows, so that links and the back button work. Keys may be any bytes,
  * so they appear in it as base64.
  */
 

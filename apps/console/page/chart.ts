@@ -20,7 +20,6 @@ export class Chart {
   readonly #least: number;
   #lines: readonly ChartLine[] = [];
 
-  /** The first of the lines in `names` gets the strongest colour. The scale reaches at least `least`. */
   constructor(title: string, names: readonly string[], least: number) {
     this.#least = least;
     this.#values = names.map(() => make("b", {}, "–"));

@@ -10,7 +10,7 @@ const SEARCH_MS_MAX = 250;
 const CONTEXT = 3;
 const RUN_ROWS_MAX = 150;
 const ROWS_MAX = 600;
-/** Of a long line, these many characters are shown on each side of its change, and of the change itself. */
+/** Characters shown on each side of a change in a long line, and of the change itself. */
 const AROUND_MAX = 120;
 const CHANGE_MAX = 400;
 const INDENTS_MAX = 16;

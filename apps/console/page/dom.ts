@@ -48,7 +48,7 @@ export function button(label: string, onClick: () => void, attributes: Attribute
   return element;
 }
 
-/** In the browser's time zone. A liar's time may be too large for a `Date`. */
+/** Formats in the browser's time zone. A faulty replica's time may be out of range for a `Date`. */
 export function time(ms: number): HTMLElement {
   const date = new Date(ms);
   if (Number.isNaN(date.getTime())) return make("time", {}, String(ms));
@@ -57,7 +57,7 @@ export function time(ms: number): HTMLElement {
 }
 
 export function download(name: string, text: string): void {
-  // With the type of a text, some browsers would add ".txt" to the name.
+  // With a text MIME type, some browsers would add ".txt" to the name.
   const href = URL.createObjectURL(new Blob([text], { type: "application/octet-stream" }));
   make("a", { href, download: name }).click();
   setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);

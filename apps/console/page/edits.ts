@@ -1,4 +1,4 @@
-/** Predicts what the replicas let this client do with a key (docs/internals/rules.md, "Rules"). They decide in the end. */
+/** Predicts what the replicas let this client do with a key (docs/internals/rules.md, "Rules"). The replicas have the final say. */
 import type { Whoami } from "../../../client/browser.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { isPolicyKey, RuleFinder } from "../../../protocol/governance/rules.ts";

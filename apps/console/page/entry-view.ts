@@ -29,9 +29,9 @@ interface Context {
   readonly prefix: string;
   /** The address to go to after a deletion. */
   readonly list: string;
-  /** The view has changed the store. */
+  /** Called after the view has written to the store. */
   changed(): void;
-  /** `unsaved` may have changed. */
+  /** Called when `unsaved` may have changed. */
   typed(): void;
   created(key: Uint8Array): void;
 }
@@ -62,18 +62,18 @@ export class EntryView {
   readonly #field = make("div", { class: "value" }, this.#value, this.#characters);
   readonly #label = make("label", { for: "value" }, "Value");
   readonly #said = make("p", { class: "problem", role: "alert", hidden: true });
-  /** Apart from `#said`, so that a failed read does not hide what became of a write. */
+  /** Separate from `#said`, so that a failed read does not hide the outcome of a write. */
   readonly #unread = make("p", { class: "problem", role: "alert", hidden: true });
   readonly #save = make("button", { type: "submit", class: "primary" }, "Save");
   readonly #delete = button("Delete", () => void this.#deletePressed());
   readonly #theirs = button("Show the new value", () => void this.#read({ replace: true }), { hidden: true });
   readonly #discard = button("Discard my text", () => this.#discardPressed(), { hidden: true });
-  /** What the user had typed when the field took somebody else's value. */
+  /** The user's text from before the field was replaced with another client's value. */
   readonly #mine = make("textarea", { id: "mine", readonly: true, rows: 6 });
   readonly #aside = make(
     "div",
     { class: "mine", hidden: true },
-    make("label", { for: "mine" }, "Your text, not saved"),
+    make("label", { for: "mine" }, "Your unsaved text"),
     this.#mine,
   );
   readonly #versions: VersionsView | null;
@@ -162,7 +162,7 @@ export class EntryView {
     set(this.#said, "hidden", text === "");
   }
 
-  /** One read at a time, so that a late answer never replaces a newer one. False if it has failed. */
+  /** One read at a time, so that a late answer never replaces a newer one. Returns false on failure. */
   #read({ replace } = { replace: false }): Promise<boolean> {
     this.#reading = this.#reading.then(async () => {
       const problem = await this.#readNow(replace).then(
@@ -359,7 +359,7 @@ export class EntryView {
       else if (this.#key) this.#tellConflict();
       else this.#tell("This key already exists.");
     } finally {
-      // A value of which only the beginning is shown must not be saved: the rest would be lost.
+      // A truncated value must not be saved: the rest would be lost.
       set(this.#save, "disabled", this.#value.readOnly);
     }
   }

@@ -25,13 +25,13 @@ export interface Contradiction {
   readonly what: string;
 }
 
-/** After a liar was restarted, the others may report its earlier faults for this long. */
+/** After a faulty replica is restarted, the others may report its earlier faults for this long. */
 const FORGIVEN_MS = 10_000;
 
 /** A replica counts as answering for this long after its last reply to this page. */
 const ANSWERING_MS = 10_000;
 
-/** One replica's reply to a question that all correct replicas answer alike. */
+/** One replica's reply to a request for which all correct replicas return the same. */
 export interface Reply {
   readonly replica: number;
   readonly answer: string;
@@ -96,7 +96,7 @@ export class Evidence {
     }
   }
 
-  /** Takes from the status reports: dishonest messages, votes for undecided batches, and differing histories. */
+  /** Collects from the status reports: invalid messages, votes for undecided batches, and differing histories. */
   reports(answers: readonly StatusAnswer[], nowMs: number): void {
     for (const { replica: witness, status } of answers) {
       for (const { replica, code, count } of status?.faults ?? []) {
@@ -108,7 +108,7 @@ export class Evidence {
         this.#add(replica, "messages", { nowMs, witness, what: code, count: count - before });
       }
       if (!status) continue;
-      // Nor do the votes of a first report count: they may predate the page.
+      // Votes in a first report are ignored too: they may predate the page.
       const upTo = this.#votesUpTo.get(witness) ?? Number.POSITIVE_INFINITY;
       const steps = status.steps ?? [];
       this.#votesUpTo.set(witness, Math.max(0, ...steps.map(({ instance }) => instance)));
@@ -142,7 +142,7 @@ export class Evidence {
     }
   }
 
-  /** Those to show now: seen by this page itself, or reported by `weakQuorum` replicas. */
+  /** The contradictions to show: seen by this page itself, or reported by `weakQuorum` replicas. */
   contradictions(weakQuorum: number, nowMs: number): Contradiction[] {
     const found: Contradiction[] = [];
     for (const [name, { lastMs, count, witnesses, what }] of this.#seen) {

@@ -65,12 +65,12 @@ export class Throughput {
   }
 }
 
-/** Of two middle values, the higher. */
+/** With an even count, returns the higher middle value. */
 export function median(values: readonly number[]): number {
   return [...values].sort((a, b) => a - b)[Math.floor(values.length / 2)] ?? 0;
 }
 
-/** Up to 1, 2 or 5 times a power of ten. */
+/** Rounds up to 1, 2 or 5 times a power of ten. */
 export function roundUp(value: number): number {
   const power = 10 ** Math.floor(Math.log10(Math.max(value, 1e-9)));
   return [1, 2, 5, 10].map((factor) => factor * power).find((round) => round >= value * 0.999_999) ?? 10 * power;

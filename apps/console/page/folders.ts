@@ -11,7 +11,7 @@ export type Item =
 
 const SLASH = 0x2f;
 const PAGE_KEYS = 50;
-/** Requests for one list. With large values the list may then be incomplete, and the user can ask for more. */
+/** Maximum requests per list. With large values the list may be incomplete; the user can then load more. */
 const PAGES_MAX = 60;
 
 /** Null if the list of this prefix shows the key itself. */

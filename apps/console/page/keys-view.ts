@@ -38,7 +38,7 @@ export class KeysView {
   /** The address of the list that is on the screen. */
   #listed = "";
   #refreshTimer: ReturnType<typeof setTimeout> | undefined;
-  /** Set while the list has not yet followed the text in the field. */
+  /** Set while the list does not yet reflect the text in the field. */
   #typingTimer: ReturnType<typeof setTimeout> | undefined;
   /** Numbers the reads, so that the results of older ones are ignored. */
   #reading = 0;
@@ -49,7 +49,7 @@ export class KeysView {
     this.#field.addEventListener("input", () => {
       const { hash } = location;
       clearTimeout(this.#typingTimer);
-      // The address changes before the page hears of it. A user who has followed a link meanwhile stays there.
+      // The URL changes before its event fires. A user who has followed a link meanwhile stays there.
       this.#typingTimer = setTimeout(() => location.hash === hash && this.#typed(), TYPING_MS);
     });
     this.element = make(
@@ -80,7 +80,7 @@ export class KeysView {
       this.#wanted = STEP;
       const text = textIn(place.prefix);
       if (this.#field.value !== text) this.#field.value = text ?? "";
-      // A link can lead to a prefix that is not text. Nobody can type that, so it becomes the placeholder.
+      // A link can lead to a prefix that is not text. That cannot be typed, so it becomes the placeholder.
       set(this.#field, "placeholder", text === null ? lineOf(place.prefix) : ALL_KEYS);
     }
     const address = place.type === "keys" || place.type === "changes" ? "changes" : addressOf(place);
@@ -182,7 +182,7 @@ export class KeysView {
       });
   }
 
-  /** Says why the list cannot be read, and removes a list of another prefix. */
+  /** Shows why the list cannot be read, and removes a list of another prefix. */
   #tell(problem: string): void {
     write(this.#state, problem);
     set(this.#state, "hidden", false);

@@ -24,7 +24,7 @@ import { VerifyView } from "./verify-view.ts";
 const INTERVAL_MS = 1_000;
 const HIDDEN_INTERVAL_MS = 10_000;
 const CONNECT_AGAIN_MS = 1_000;
-/** The browser needs some time to draw the first picture. */
+/** Time for the browser to paint the first frame. */
 const DRAW_MS = 30;
 
 const NO_KEY =
@@ -40,9 +40,9 @@ function say(tone: string, headline: string, detail: string, serves = false): vo
 
 function failureText(error: Error): [headline: string, detail: string] {
   if (error instanceof TokenMissing) return ["This page needs its token", error.message];
-  // The browser throws this error if nobody listens at the port.
+  // The browser throws this error if nothing is listening on the port.
   if (error instanceof TypeError) return ["kv ui has exited", "Start it again, and open the address that it prints."];
-  return ["kv ui cannot read the states of the replicas", error.message];
+  return ["kv ui cannot read the status of the replicas", error.message];
 }
 
 function pause(milliseconds: number): Promise<void> {
@@ -67,13 +67,13 @@ function viewStore({ views, addresses }: ClusterAnswer, server: Server, unsaved:
   };
 }
 
-/** From the cluster file, until the page is connected and knows the newest view. */
+/** Cluster sizes from the cluster file, used until the page is connected. */
 function sizesOf({ cluster: { f, mode, members } }: ClusterAnswer) {
   const sizes = { n: members.length, f, mode };
   return { ...sizes, quorum: quorumOf(sizes), weakQuorum: weakQuorumOf(sizes) };
 }
 
-/** Anywhere on the page: otherwise the browser would leave the console to show the file. */
+/** Accepts drops anywhere on the page; otherwise the browser would navigate to the file. */
 function onDroppedFiles(take: (files: File[]) => void): void {
   addEventListener("dragover", (event) => event.dataTransfer?.types.includes("Files") && event.preventDefault());
   addEventListener("drop", (event) => {
@@ -100,14 +100,14 @@ class Page {
   #keys: KeysView | null = null;
   #problem: string | null = null;
   #refused = false;
-  /** The page knows which replicas answer it, or that it cannot connect. */
+  /** True once the page has had replies, or has failed to connect. */
   #tried = false;
   #report: StatusReport | null = null;
   /** Reads that this page has sent to measure the latency. */
   #reads = 0;
   /** Consecutive writes of this page without an answer; null before the first write. */
   #writesFailed: number | null = null;
-  /** The replicas that `kv dev` made lie. */
+  /** The replicas that `kv dev` has put in lying mode. */
   readonly #liars = new Set<number>();
 
   constructor(server: Server, cluster: ClusterAnswer) {
@@ -134,7 +134,7 @@ class Page {
     });
     write(byId("name"), `cluster ${cluster.cluster.clusterId.slice(0, 8)}`);
     addEventListener("hashchange", () => this.#route());
-    // The browser asks the user before it closes or loads the page.
+    // Makes the browser ask before it discards unsaved text.
     addEventListener("beforeunload", (event) => this.#keys?.unsaved && event.preventDefault());
     document.addEventListener("visibilitychange", () => void (document.hidden || this.#look()));
     this.#route();
@@ -231,7 +231,7 @@ class Page {
     }
   }
 
-  /** Drops the evidence against a liar of `kv dev` once it was restarted normally. */
+  /** Drops the evidence against a lying `kv dev` replica once it runs normally again. */
   #forgetCured(local: readonly LocalReplica[], nowMs: number): void {
     for (const { replica, condition } of local) {
       if (condition === "lying") this.#liars.add(replica);
@@ -243,7 +243,7 @@ class Page {
     try {
       this.#report = await this.#server.status();
     } catch (error) {
-      // What the page has shown so far is old.
+      // Everything on the page is now stale.
       this.#report = null;
       for (const { element } of [this.#view, this.#governance, this.#pending]) set(element, "hidden", true);
       say("bad", ...failureText(error as Error));
@@ -264,7 +264,7 @@ class Page {
       refused: this.#refused,
       writesFailed: this.#writesFailed,
     });
-    // If no replica answers kv ui, they may still answer this page.
+    // Replicas that kv ui cannot reach may still respond to this page.
     const isKnown = this.#tried || answers.some(({ status }) => status !== null);
     if (isKnown) say(picture.tone, picture.headline, picture.detail, picture.serves);
     const charts = {

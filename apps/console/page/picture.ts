@@ -1,6 +1,6 @@
 /**
- * Says in words how the cluster is: a headline, a line for each replica, and what needs attention. All these texts come
- * from here, so that tests can read them without a browser.
+ * Describes the cluster's health in words: a headline, a line for each replica, and what needs attention. All these texts are here, so that
+ * tests need no browser.
  */
 
 import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
@@ -50,7 +50,7 @@ export interface Known {
   readonly answers: readonly StatusAnswer[];
   readonly local: readonly LocalReplica[] | null;
   readonly contradictions: readonly Contradiction[];
-  /** The replicas that have lately answered this page itself. */
+  /** The replicas that have recently responded to this page directly. */
   readonly answering: ReadonlySet<number>;
   /** Why this page cannot connect. */
   readonly problem: string | null;
@@ -63,7 +63,7 @@ export interface Known {
 /** One write may fail while the leader changes. */
 const WRITES_FAILED_MAX = 1;
 
-/** In instances. A smaller lag counts as up to date, because the reports are not from the same moment. */
+/** A lag of fewer instances counts as up to date, because the reports are not from the same moment. */
 const LAG_SHOWN = 100;
 
 const NUMBERS = ["no", "one", "two", "three", "four", "five", "six", "seven", "eight", "nine"];
@@ -128,7 +128,7 @@ const STATES: Readonly<Record<string, string>> = {
   ready: "up to date",
   abstaining: "not voting yet after startup",
   synchronizing: "changing the leader",
-  recalling: "asking the others about its votes",
+  recalling: "recovering its votes from peers",
   recovering: "reading its journal",
   "catching up": "fetching missing batches",
   transferring: "fetching a checkpoint",
@@ -145,7 +145,7 @@ const CONDITIONS: Readonly<Record<Condition, string | null>> = {
   stopped: "stopped",
   frozen: "frozen",
   "cut off": "cut off from the others",
-  lying: "told to lie",
+  lying: "set to lie",
 };
 
 function stateText(
@@ -187,7 +187,7 @@ function rowsOf(known: Known, leader: number | null): Row[] {
   });
 }
 
-/** The leader that most replicas name. */
+/** The leader that most replicas report. */
 export function leaderOf(answers: readonly StatusAnswer[]): number | null {
   const votes = new Map<number, number>();
   for (const { status } of answers)
@@ -239,7 +239,7 @@ export function pictureOf(known: Known): Picture {
   const idle = answers.filter(({ status }) => status && !isVoting(status)).map(({ replica }) => replica);
   const faulty = new Set([...liars, ...silent, ...idle]).size;
   const leads =
-    leader === null ? "" : silent.includes(leader) ? "The others choose a new leader. " : `Replica ${leader} leads. `;
+    leader === null ? "" : silent.includes(leader) ? "The others are choosing a new leader. " : `Replica ${leader} leads. `;
   const tolerance = toleranceText(view, faulty);
   const say = (tone: Tone, headline: string, detail: string, serves = true): Picture => {
     const others = notes.map((note) => (note.title === headline ? { ...note, title: null } : note));
@@ -253,7 +253,7 @@ export function pictureOf(known: Known): Picture {
   }
   const apart = cutOff(answers, view);
   const absent = silent.length + idle.length;
-  // An answered write proves more than any report.
+  // A successful write overrides any report.
   if (view.n - absent - apart.length < view.quorum && known.writesFailed !== 0) {
     const isApart = view.n - absent >= view.quorum;
     const why = `${doNot(silent, "answer")}${doNot(idle, "vote")}${doNot(isApart ? apart : [], "reach enough others")}`;

@@ -1,6 +1,6 @@
 /**
- * Measures the cluster's latency for this page, and collects the replicas' replies for comparison. The question neither
- * reads nor changes data, so all correct replicas answer it alike.
+ * Measures the cluster's latency for this page, and collects the replicas' replies for comparison. The probe is a no-op, so all correct
+ * replicas return the same result.
  */
 import type { Kv, ReplicaReply } from "../../../client/browser.ts";
 import { hex } from "../../../protocol/base/bytes.ts";
@@ -13,7 +13,7 @@ const ANSWER_MS_MAX = 4_000;
 const LATE_REPLIES_MS = 50;
 
 export interface Measured {
-  /** Until a quorum answered; null if none did. */
+  /** Time until a quorum replied; null if none did. */
   readonly readMs: number | null;
   readonly writeMs: number | null;
   /** The first reply of each replica. */

@@ -49,7 +49,7 @@ async function unlessCompacted(receipt: Promise<Receipt>): Promise<Receipt | nul
   }
 }
 
-/** Only characters that every system allows in the name of a file. */
+/** A file name with only characters that every OS allows. */
 export function receiptName({ key, revision }: Pick<WantedVersion, "key" | "revision">): string {
   const text = new TextDecoder().decode(key.subarray(0, NAME_LENGTH_MAX));
   return `${text.replace(/[^A-Za-z0-9]+/g, "-").replace(/^-|-$/g, "") || "key"}-${revision}.receipt`;

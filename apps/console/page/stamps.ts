@@ -1,11 +1,11 @@
-/** Shows who made a change, and when. A writer appears with its id at once, and with its name when a quorum has told it. */
+/** Shows who made a change, and when. A writer appears with its id at once, and with its name once a quorum confirms it. */
 import { type Kv, type Stamped, WriterNames } from "../../../client/browser.ts";
 import { shownName } from "../../../protocol/governance/names.ts";
 import { make, time, write } from "./dom.ts";
 
 export class Stamps {
   readonly #names: WriterNames;
-  /** The last answers, so that a list that is drawn again does not flicker. */
+  /** Cached names, so that a redrawn list does not flicker. */
   readonly #known = new Map<string, string>();
 
   constructor(kv: Kv<Uint8Array>) {
@@ -15,7 +15,7 @@ export class Stamps {
   /** Null for a change without a stamp. */
   line({ writer = null, timeMs = null }: Stamped): HTMLElement | null {
     if (timeMs === null) return null;
-    const who = writer === null ? "the end of its lease" : this.#writer(writer);
+    const who = writer === null ? "lease expiry or revocation" : this.#writer(writer);
     return make("span", { class: "stamp" }, "by ", who, " · ", time(timeMs));
   }
 

@@ -1,4 +1,4 @@
-/** What the views of keys share. */
+/** The state that the key views share. */
 import type { ClusterFile, Kv } from "../../../client/browser.ts";
 import type { CommandOf } from "./governance/parts.ts";
 import type { Stamps } from "./stamps.ts";

@@ -2,13 +2,13 @@
 
 /** A longer binary value is cut off, and cannot be edited. */
 export const HEX_BYTES_MAX = 4_096;
-/** Few enough for a phone. */
+/** Fits on a phone screen. */
 export const ROW_BYTES = 8;
 
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
 const CR_SIGN = "\u240d";
-/** A text field turns every line end into a newline. Each form pairs what is stored with what stands for it there. */
+/** A text field turns every line end into a newline. Each form maps the stored line end to the displayed one. */
 const LINE_ENDS = { crlf: ["\r\n", "\n"], cr: ["\r", "\n"], mixed: ["\r", CR_SIGN] } as const;
 
 export const LABELS: Readonly<Record<Shown["form"], string>> = {
@@ -23,7 +23,7 @@ export type Shown =
   | { readonly form: "text" | keyof typeof LINE_ENDS; readonly text: string }
   | { readonly form: "hex"; readonly text: string; readonly complete: boolean };
 
-/** No control characters but tabs and line ends. */
+/** True without control characters other than tabs and line ends. */
 function isPlain(text: string): boolean {
   for (const character of text) {
     const code = character.codePointAt(0) as number;
@@ -90,14 +90,14 @@ export function lineOf(bytes: Uint8Array, charactersMax = 200): string {
   return line.length > charactersMax || start.length < bytes.length ? `${line.slice(0, charactersMax)}…` : line;
 }
 
-/** Shows what would be invisible, or would turn the direction of the text around it. */
+/** Escapes invisible characters and bidirectional controls. */
 export function visibleText(text: string): string {
   return text.replace(/[^\P{Cc}\t]|[\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
     character === "\r" ? CR_SIGN : `\\u{${character.codePointAt(0)?.toString(16)}}`,
   );
 }
 
-/** Removes the beginning of a character whose end was cut off. */
+/** Removes a truncated UTF-8 sequence from the end. */
 function withoutCutCharacter(bytes: Uint8Array): Uint8Array {
   let end = bytes.length;
   while (end > 0 && end > bytes.length - 4 && ((bytes[end - 1] as number) & 0xc0) === 0x80) end--;

@@ -1,4 +1,4 @@
-/** Checks receipts and evidence in the browser, like `kv verify`. The files go nowhere, and no replica has a say. */
+/** Checks receipts and evidence in the browser, like `kv verify`. Nothing is uploaded, and no replica is involved. */
 import { isVerdictCurrent, type Judgement, judgeFiles, type Verdict } from "../../../client/proofs/judge-files.ts";
 import { trustOf, type VerifyOptions } from "../../../client/proofs/trust.ts";
 import { type Block, contradictionRows, verdictBlock } from "../../../client/proofs/verdict-text.ts";
@@ -11,7 +11,7 @@ import { visibleText } from "./value-text.ts";
 
 const FILES_MAX = 20;
 
-const FORMER_KEYS = "It relies on keys that the cluster has retired. Whoever kept them could have forged it.";
+const FORMER_KEYS = "It relies on keys that the cluster has retired. Anyone who kept them could have forged it.";
 const NOT_PROVEN = [
   "That the value is still the newest. A receipt covers one point in time, which its holder chose.",
   "Anything about keys outside its ranges.",
@@ -22,7 +22,7 @@ const NOT_PROVEN = [
 interface Context {
   /** The cluster file, and the views that are known now. */
   trusted(): Promise<VerifyOptions>;
-  /** The names of the members by their keys, and those of these writers, as far as they are known. */
+  /** The known names of the members and of these writers, by key. */
   names(writers: readonly string[]): Promise<ReadonlyMap<string, string>>;
 }
 
@@ -40,7 +40,7 @@ export class VerifyView {
   readonly #results = make("div", { class: "verdicts", role: "status" });
   #files: readonly Chosen[] = [];
   #working = Promise.resolve();
-  /** Numbers the checks, so that late names do not bring an older one back. */
+  /** Numbers the checks, so that late names do not redraw an older result. */
   #checks = 0;
 
   constructor(context: Context) {
@@ -112,7 +112,7 @@ export class VerifyView {
   }
 }
 
-/** One byte too many is enough to have a file refused for its size. */
+/** Reads one byte over the limit, so that an oversized file is rejected. */
 async function read(file: File): Promise<Chosen> {
   const name = visibleText(file.name);
   try {

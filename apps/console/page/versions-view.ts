@@ -56,7 +56,7 @@ export class VersionsView {
   /** Returns the newest versions. @throws QuorateError of `Kv.history` */
   async read(): Promise<readonly Version[]> {
     const versions = await this.#page({ limit: PAGE + 1 });
-    // A level never falls.
+    // The level never decreases.
     if (this.#noReceipts !== null) this.#noReceipts = await whyNoReceipts(this.#store);
     this.#newest = versions;
     if (this.#isHeld) set(this.#newer, "hidden", versions[0]?.revision === this.#listed[0]);
@@ -90,7 +90,7 @@ export class VersionsView {
     if (before === this.#listed.at(-1)) this.#append(versions);
   }
 
-  /** One version more than a page shows that there are older ones. */
+  /** An extra version beyond the page shows that older ones exist. */
   #append(versions: readonly Version[]): void {
     for (const version of versions.slice(0, PAGE)) {
       const { type, revision } = version;

@@ -4,11 +4,11 @@ import protobuf from "protobufjs";
 import { ADMINISTRATION, ELECTIONS, HEALTH, LOCKS } from "./services.ts";
 import { KEY_VALUE, STORE } from "./store.ts";
 
-// Without this, numbers above 2^53 would lose digits, for example the ids of leases.
+// Without this, numbers above 2^53, such as lease ids, would lose precision.
 protobuf.util.Long = Long;
 protobuf.configure();
 
-/** One `Root` for all, because they refer to each other. */
+/** All definitions share one `Root`, because they refer to each other. */
 export function loadDefinitions(): protobuf.Root {
   const root = new protobuf.Root();
   for (const text of [KEY_VALUE, STORE, ADMINISTRATION, LOCKS, ELECTIONS, HEALTH]) {

@@ -70,7 +70,7 @@ export class GovernanceView {
     if (this.#observed) patch(this.element, partiesPage(this.#observed, this.#command));
   }
 
-  /** If the local server fails, main.ts says so. */
+  /** main.ts reports failures of the local server. */
   async #refresh(place: GovernancePlace): Promise<void> {
     const startMs = performance.now();
     const { draw, failed } = (document.hidden ? null : await this.#read(place).catch(() => null)) ?? {};

@@ -85,7 +85,7 @@ export function fields(all: readonly Field[]): HTMLElement {
   return make("dl", { class: "fields" }, ...pairs);
 }
 
-/** Everything but the title. */
+/** Renders a description without its title. */
 export function described({ fields: signed, notes, fault }: Description, more: readonly Field[] = []): Child[] {
   return [
     fields([...signed, ...more]),

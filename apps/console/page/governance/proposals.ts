@@ -1,4 +1,4 @@
-/** The pages "Proposals" and of one proposal. The console signs nothing: it shows the commands that do. */
+/** The list of proposals, and the page for one proposal. The console signs nothing; it shows the commands to run. */
 import { timeText } from "../../../../client/base/text.ts";
 import type { ProposalInfo } from "../../../../client/governance/proposal-info.ts";
 import type { Finding, Review } from "../../../../client/governance/review.ts";
@@ -51,7 +51,7 @@ function noteOf(note: string): Child {
 export function proposalsPage(proposals: readonly ProposalLine[], command: CommandOf): Child[] {
   const [open, ended] = [proposals.filter(isOpen), proposals.filter((proposal) => !isOpen(proposal))];
   const list = (some: readonly ProposalLine[]): HTMLElement => make("ul", { class: "proposals" }, ...some.map(item));
-  const waiting = open.length === 1 ? "One proposal is pending." : `${open.length} proposals wait.`;
+  const waiting = open.length === 1 ? "One proposal is pending." : `${open.length} proposals are pending.`;
   const how = "Every administrative command accepts --propose, and waits here if it needs more approvals. For example:";
   return [
     heading("Proposals", open.length === 0 ? "No proposals are pending." : waiting),
@@ -60,7 +60,7 @@ export function proposalsPage(proposals: readonly ProposalLine[], command: Comma
   ];
 }
 
-/** For the first page. */
+/** The list shown on the console's first page. */
 export function pendingList(proposals: readonly ProposalLine[]): Child[] {
   const open = proposals.filter(isOpen).map(item);
   return open.length === 0 ? [] : [make("h2", {}, "Pending proposals"), make("ul", { class: "proposals" }, ...open)];

@@ -6,7 +6,7 @@ import { type Child, make, time } from "../dom.ts";
 import { capital, described, heading, quiet, whoAll } from "./parts.ts";
 
 const MISSING: Readonly<Record<NonNullable<ChangeLog["missing"]>, string>> = {
-  cut: "The record was full, so it has lost older changes, except those of members and administrators.",
+  cut: "The record was full, so older entries were dropped, except changes to members and administrators.",
   "before-level-6": "Below level 6, only changes of members and administrators are recorded.",
 };
 
