@@ -26,13 +26,13 @@ const QUORATE_BUILD = JSON.stringify({ version, commit: commitOf(ROOT) });
 const NATIVE = ["classic-level", "sodium-native", "uWebSockets.js"];
 const PROGRAMS = ["cli/main.js", "server/main.js"];
 /**
- * The folder of shared chunks. A bundle that uses `import.meta.url` must lie one folder below `dist`, because `sources`
+ * The folder of shared chunks. A bundle that uses `import.meta.url` must be one folder below `dist`, because `sources`
  * goes there by `..`.
  */
 const PARTS = "parts";
 
 /**
- * Gives each module the `import.meta.url` that it would have in `dist`, so that it finds the files beside it, and
+ * Gives each module the `import.meta.url` that it would have in `dist`, so that it finds the files next to it, and
  * imports zod so that tree shaking works. `bundleUrl` is an expression for the URL of the bundle.
  */
 const sources = (bundleUrl: string, change?: (text: string) => string): Plugin => ({
@@ -127,7 +127,7 @@ const IN_BROWSERS: BuildOptions = {
   keepNames: true,
   plugins: [sources("import.meta.url")],
 };
-/** The page of `kv ui`. */
+/** The options for the `kv ui` page. */
 const AS_PAGE: BuildOptions = {
   platform: "browser",
   target: "es2022",
@@ -189,7 +189,7 @@ async function scripts(entryPoints: string[]): Promise<Bundles> {
 
 /**
  * The server's file is both a shell script and JavaScript. Its second line, `":" /*`, does nothing in a shell, which
- * goes on with server/launch.sh. For JavaScript, it begins a comment around these commands.
+ * continues with server/launch.sh. For JavaScript, it begins a comment around these commands.
  */
 async function writePrograms(): Promise<void> {
   const compiled = async (file: string): Promise<string> =>
@@ -237,6 +237,6 @@ for (const file of PAGE_FILES)
   copyFileSync(join(ROOT, "apps/console/page", file), join(DIST, "apps/console/page", file));
 removeOthers(new Set(built.flatMap(({ outputs }) => outputs.map((file) => join(ROOT, file)))));
 await writePrograms();
-// The bundler puts a few functions of its own into the bundles.
+// The bundler puts a few of its own helpers into the bundles.
 const inputs = [...built.flatMap((bundles) => bundles.inputs), "node_modules/esbuild/package.json"];
 declare(DIST, packageAt(ROOT), packagesOf(inputs.map((input) => join(ROOT, input))));

@@ -1,4 +1,4 @@
-/** Declares the foreign code in a package: its notices in dist/LICENSES.txt, and a CycloneDX list in dist/sbom.cdx.json. */
+/** Declares the third-party code in a package: its notices in dist/LICENSES.txt, and a CycloneDX list in dist/sbom.cdx.json. */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 
@@ -15,9 +15,9 @@ export interface Part {
   readonly purl?: string | undefined;
   /** The paths of its licences and notices. */
   readonly notices: readonly string[];
-  /** Facts for the list, such as the digests of binaries. */
+  /** SBOM properties, such as the digests of binaries. */
   readonly properties?: Readonly<Record<string, string>>;
-  /** What is linked into its binaries. */
+  /** The libraries linked into its binaries. */
   readonly parts?: readonly Part[];
 }
 

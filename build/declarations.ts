@@ -5,7 +5,7 @@
 import { join, relative } from "node:path";
 import ts from "@typescript/typescript6";
 
-/** Writes only those that have changed. @throws Error with the messages of the compiler */
+/** Writes only the declarations that have changed. @throws Error with the messages of the compiler */
 export function writeDeclarations(options: {
   root: string;
   entries: readonly string[];

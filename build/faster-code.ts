@@ -40,11 +40,11 @@ export function withPlainMembers(source: string): string {
   return edited(source, edits);
 }
 
-/** By the private field that each returns. */
+/** Getters, by the private field that each returns. */
 type Getters = ReadonlyMap<string, ts.GetAccessorDeclaration>;
 const NO_GETTERS: Getters = new Map();
 
-/** None in a derived class, where a getter of the base class could be in the way. */
+/** Returns none for a derived class, where a getter of the base class could interfere. */
 function plainGetters(node: ts.ClassLikeDeclaration): Getters {
   if (isDerived(node)) return NO_GETTERS;
   const fields = node.members.filter(ts.isPropertyDeclaration).map(nameOf);

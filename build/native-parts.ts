@@ -1,4 +1,4 @@
-/** What is linked into the binaries of the package for servers. Their packages do not say it; the texts in notices/ are the makers'. */
+/** The libraries linked into the server package's binaries, which their npm packages do not declare. notices/ has the upstream texts. */
 import { fileURLToPath } from "node:url";
 import type { Part } from "./contents.ts";
 
@@ -24,7 +24,7 @@ export const IN_UWS: readonly Part[] = [
   part("ls-hpack", "litespeedtech/ls-hpack", "MIT", [notice("ls-hpack")]),
   part("ls-qpack", "litespeedtech/ls-qpack", "MIT", [notice("ls-qpack")]),
   part("xxHash", "cyan4973/xxhash", "BSD-2-Clause", [notice("xxhash")]),
-  // On Linux. The exception asks for no notice.
+  // Linux only. The GCC exception requires no notice.
   part("libstdc++", "gcc-mirror/gcc", "GPL-3.0-or-later WITH GCC-exception-3.1", []),
 ];
 

@@ -1,7 +1,7 @@
 /**
  * `npm run pack:server` makes the package for servers: the files of `npm pack`, and the binaries of sodium-native and,
  * for each supported Node.js, of uWebSockets.js. They are for this system, or for a named one: `npm run pack:server --
- * linux-arm64`. With `--uws FOLDER`, uWebSockets.js comes from its makers' release there, instead of the repackaging
+ * linux-arm64`. With `--uws FOLDER`, uWebSockets.js comes from the upstream release in that directory, instead of the repackaging
  * that npm installs.
  */
 import { execFileSync } from "node:child_process";
@@ -41,7 +41,7 @@ function readArguments(): { system: string; named: string | undefined } {
     const [system = `${process.platform}-${process.arch}`, ...more] = positionals;
     if (more.length === 0) return { system, named: values.uws };
   } catch {
-    // The usage says it better.
+    // The usage message below is more helpful.
   }
   return refuse("usage: npm run pack:server -- [SYSTEM] [--uws FOLDER]");
 }
@@ -55,13 +55,13 @@ const installed = dirname(fileURLToPath(import.meta.resolve("uWebSockets.js")));
 // npm runs scripts in the root of the project, wherever the user is.
 const binaries = named === undefined ? installed : resolve(process.env.INIT_CWD ?? ".", named);
 const sodium = dirname(fileURLToPath(import.meta.resolve("sodium-native")));
-if (!existsSync(`${binaries}/`)) refuse(`there is no folder ${binaries}`);
+if (!existsSync(`${binaries}/`)) refuse(`the directory ${binaries} does not exist`);
 const wanted = NODE_MODULE_VERSIONS.map((version) => `uws_${system.replace("-", "_")}_${version}.node`);
 const there = readdirSync(binaries);
 const names = wanted.filter((name) => there.includes(name));
 if (names.length < (named === undefined ? wanted.length : 1)) {
   const systems = new Set(there.flatMap((name) => /^uws_(.+)_137\.node$/.exec(name)?.[1]?.replace("_", "-") ?? []));
-  if (systems.size === 0) refuse(`${binaries} has no ${wanted.join(", ")}: name an unpacked release of uWebSockets.js`);
+  if (systems.size === 0) refuse(`${binaries} has no ${wanted.join(", ")}: specify an unpacked release of uWebSockets.js`);
   refuse(`uWebSockets.js has binaries for ${[...systems].join(", ")}, not for ${system}: use npm pack`);
 }
 

@@ -29,7 +29,7 @@ const GROUPS: readonly [string, (node: Declared) => boolean][] = [
   ["Types", () => true],
 ];
 
-/** From a name to the heading that describes it. */
+/** Maps a name to the anchor of its heading. */
 type Links = ReadonlyMap<string, string>;
 
 const isMethod = (member: Member): boolean => ts.isMethodDeclaration(member) || ts.isConstructorDeclaration(member);
@@ -51,7 +51,7 @@ function prose(text: string, links: Links): string {
     .replace(/\bdocs\/([\w/-]+\.md)/g, "[$1](../$1)");
 }
 
-/** For a property, or a method of an interface. */
+/** The table row for a property, or for a method of an interface. */
 function row(member: Member, links: Links): string {
   const { type, parameters, questionToken } = member as ts.MethodSignature;
   const given = ts.isMethodSignature(member) ? `(${parameters.map((each) => each.getText()).join(", ")})` : "";

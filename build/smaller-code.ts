@@ -18,7 +18,7 @@ export function withPureConstants(source: string): string {
   return edited(source, values.map(pure));
 }
 
-/** A package of which nothing is used is not loaded either. */
+/** Marks packages as free of side effects, so that unused ones are dropped. */
 export const purePackages: Plugin = {
   name: "pure-packages",
   setup(builder) {

@@ -1,5 +1,5 @@
 /**
- * The entry of `kv` and `kv-server`: runs `main.cjs` beside it with V8's code cache, because compiling takes a third of
+ * The entry point of `kv` and `kv-server`: runs the adjacent `main.cjs` with V8's code cache, because compiling takes a third of
  * a short run. `main.cache` is used only if it is complete and belongs to exactly this program. If it cannot be
  * written, every run compiles.
  */
@@ -13,7 +13,7 @@ import { Script } from "node:vm";
 
 interface Program {
   readonly exports: {
-    /** This run used most of the functions that others need. Only such a run writes the cache. */
+    /** Whether this run used most of the commonly needed functions. Only such a run writes the cache. */
     isTypical?(): boolean;
   };
 }

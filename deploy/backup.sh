@@ -2,7 +2,7 @@
 # quorate-backup FOLDER KEEP: saves a snapshot of the cluster in $KV_CLUSTER, verifies it, and keeps the newest KEEP good ones
 # (docs/operating/backup.md). Nothing is deleted unless the new one is verified and on disk, and a damaged one does not count.
 #
-# Exit codes: those of kv; 2 for wrong arguments; 1 if another run is active, or an earlier backup is damaged.
+# Exit codes: those of kv; 2 for invalid arguments; 1 if another run is active, or an earlier backup is damaged.
 set -eu
 umask 077
 export LC_ALL=C
@@ -15,14 +15,14 @@ fail() {
 [ $# = 2 ] || fail 2 "usage: KV_CLUSTER=cluster.json quorate-backup FOLDER KEEP"
 keep=$2
 case $keep in '' | *[!0-9]* | 0* | ???????*) fail 2 "KEEP must be a number from 1 to 999999, not \"$keep\"" ;; esac
-[ -d "$1" ] || fail 2 "there is no folder $1; create it, or mount its disk"
+[ -d "$1" ] || fail 2 "the directory $1 does not exist; create it, or mount its disk"
 [ -r "${KV_CLUSTER:-}" ] || fail 2 "KV_CLUSTER must name a cluster.json that this user can read"
 named=$KV_CLUSTER
 # Without the zero bytes, this also reads UTF-16.
 id=$(tr -d '\000\r\n' <"$named" | sed -n 's/^[^[]*"clusterId" *: *"\([0-9a-fA-F]\{16\}\).*/\1/p' | tr A-F a-f)
-[ -n "$id" ] || fail 2 "$named is not the cluster.json of a cluster"
+[ -n "$id" ] || fail 2 "$named is not a valid cluster.json"
 
-# A folder for each cluster, so that the backups of a restored cluster never push out those of the old one.
+# One directory per cluster, so that the backups of a restored cluster never rotate out those of the old one.
 folder=$(cd -- "$1" && pwd)/$id
 mkdir -p "$folder"
 exec 9>"$folder/.lock"
@@ -33,7 +33,7 @@ mkdir "$new"
 trap 'rm -rf "$new"' EXIT
 trap 'exit 1' HUP INT TERM
 
-# kv keeps the views that it learns beside the cluster file, and the named one may be read-only. kv verifies what it finds there.
+# Work on a copy: kv stores new views next to the cluster file, which may be read-only. kv verifies the copied views.
 cat "$named" >"$folder/cluster.json"
 [ ! -e "$named.addresses" ] || cat "$named.addresses" >"$folder/cluster.json.addresses"
 touch "$folder/cluster.json.views"
@@ -56,7 +56,7 @@ cd "$folder"
 sync .
 echo "saved and verified $folder/$name"
 
-# The new one counts first, because the clock may have been set back.
+# The new backup is always kept, because the clock may have been set back.
 good=1
 damaged=
 for old in $(printf '%s\n' ????????T??????Z.qsnap | grep -x '[0-9TZ]*\.qsnap' | sort -r); do
@@ -72,4 +72,4 @@ for old in $(printf '%s\n' ????????T??????Z.qsnap | grep -x '[0-9TZ]*\.qsnap' | 
     damaged="$damaged $old"
   fi
 done
-[ -z "$damaged" ] || fail 1 "changed since they were verified, and renamed to *.damaged:$damaged; check the disk of $folder"
+[ -z "$damaged" ] || fail 1 "these backups changed since they were verified, and were renamed to *.damaged:$damaged; check the disk of $folder"

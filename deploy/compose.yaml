@@ -20,7 +20,7 @@ x-replica: &replica
     cluster: { condition: service_healthy, restart: true }
   mem_limit: 1g
   stop_grace_period: 30s
-  # Compose restarts nothing that is unhealthy, so this may ask for a quorum, and `up --wait` waits for one.
+  # Compose does not restart unhealthy containers, so this check can require a quorum, and `up --wait` waits for one.
   healthcheck:
     test: [CMD, kv-server, health, --ready]
     interval: 10s

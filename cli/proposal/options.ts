@@ -23,7 +23,7 @@ export interface ProposeOptions {
   readonly signOnly?: string;
 }
 
-/** For the help of every such command. */
+/** The JSON note in the help of every command that accepts --propose. */
 export const PROPOSED_JSON = "with --propose, the same as kv proposal show";
 
 export function withPropose(command: Command): Command {

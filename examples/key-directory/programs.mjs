@@ -1,4 +1,4 @@
-/** Runs `kv` and `kv-server` of the installed package, and ends them again. */
+/** Runs `kv` and `kv-server` of the installed package, and stops them. */
 import { spawn } from "node:child_process";
 import { fileURLToPath } from "node:url";
 
@@ -45,7 +45,7 @@ export async function kv(...args) {
 }
 
 /**
- * Starts a server, and waits until it prints `ready`. `failed` is called if it ends later.
+ * Starts a server, and waits until it prints `ready`. `failed` is called if it exits later.
  * @param {string} program
  * @param {string[]} args
  * @param {{ ready: RegExp, failed: (error: Error) => void }} options

@@ -12,7 +12,7 @@ import { endAll, KV, KV_SERVER, start } from "./programs.mjs";
 import { startSite } from "./site.mjs";
 
 const NAMES = ["alice/mail", "alice/releases", "bob/releases", "carol/backups", "carol/releases", "dave/releases"];
-/** Each party takes three ports of ten. The mirror, the liar and the page follow. */
+/** Each party uses three ports in a block of ten. The mirror, the lying mirror and the page use the next ones. */
 const PORTS = 43;
 
 function basePortOption() {
@@ -47,7 +47,7 @@ async function run(top) {
     failed: fail,
   });
   const lies = await startLiar({ port: liarPort, mirror, cluster, names: NAMES });
-  // One of the liar's mirrors will go on showing the key that this replaces.
+  // One of the liar's mirrors will keep showing the key that this replaces.
   await publish(top, "bob/releases");
   const mirrors = [{ label: "is honest", url: mirror }, ...lies];
   const site = await startSite({ port: sitePort, cluster, settings: { prefix: PREFIX, writers, mirrors } });

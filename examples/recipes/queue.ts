@@ -1,13 +1,13 @@
 /**
- * A queue of work in the store, for any number of programs that add items and work on them. Each item gets exactly one result, also if
- * programs end in the middle of their work. The work itself may be done again in this case. So put everything that must happen only once
+ * A work queue in the store, for any number of producers and workers. Each item gets exactly one result, even if a worker crashes. The work
+ * itself may then be repeated, so put everything that must happen only once
  * into the result.
  *
  *   const queue = kv.namespace("mails/");
  *   await add(queue, "a mail");
  *   await work(queue, async (mail) => `sent: ${mail}`);
  *
- * Keys: `item/` + id has an item that waits, `claim/` + id says that a program works on it, and `result/` + id has its result.
+ * Keys: `item/` + id holds a waiting item, `claim/` + id marks it as in progress, and `result/` + id has its result.
  */
 import { compare, type Kv, op } from "quorate/client";
 

@@ -1,11 +1,11 @@
 /**
- * Values that their writer signs. A stamp is only the replicas' word: more than f liars can write in any client's name,
- * but cannot make its signature. The stored value is a signed note (c2sp.org/signed-note), and costs the replicas nothing.
+ * Values that their writer signs. A stamp relies on the replicas: more than f faulty ones can write in any client's name, but cannot forge
+ * its signature. The stored value is a signed note (c2sp.org/signed-note), and costs the replicas nothing.
  *
  *   await putSigned(kv, { genesis, identity }, "motd", "hello"); // `identity` is that of `kv`, from `identityFromKeyFile`
  *   const signed = await getSigned(kv, genesis, "motd");
  *
- * `genesis` is the digest in the line `cluster` of any receipt. The note names the revision that it replaces, so liars cannot
+ * `genesis` is the digest in the line `cluster` of any receipt. The note names the revision that it replaces, so replicas cannot
  * present it as a later version. They can still delete a key, and then repeat a note that once created it.
  */
 import { createHash, createPrivateKey, createPublicKey, sign, verify } from "node:crypto";
@@ -54,7 +54,7 @@ export async function getSigned(
   const entry = await kv.get(key, { stamps: true });
   if (entry === null) return null;
   const [, digits, base64 = "", name = "", signature = ""] = NOTE.exec(entry.value) ?? [];
-  if (digits === undefined) throw new Error(`the value of ${key} is no signed note`);
+  if (digits === undefined) throw new Error(`the value of ${key} is not a signed note`);
   const [replaces, value, keys] = [BigInt(digits), Buffer.from(base64, "base64").toString(), Buffer.from(name, "hex")];
   const text = Buffer.from(noteText(genesis, key, replaces, value));
   const signer = createHash("sha256").update("quorate/client/1").update(keys).digest("hex");

@@ -3,5 +3,5 @@ name: quorate
 description: One party's replica of a Quorate cluster, or a whole cluster
 version: 0.2.0
 appVersion: 0.2.0
-# For the label with a pod's index.
+# Needed for the pod index label.
 kubeVersion: ">=1.28.0-0"

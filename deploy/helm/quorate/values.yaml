@@ -19,12 +19,12 @@ firstStartUntil: ""
 # The cluster begins with a snapshot: the first start waits until you have copied it into the volume.
 fromSnapshot: false
 
-# Further environment variables of the replicas, for example QUORATE_REQUEST_TIMEOUT_MS: 5000 (docs/reference/configuration.md).
+# Additional environment variables of the replicas, for example QUORATE_REQUEST_TIMEOUT_MS: 5000 (docs/reference/configuration.md).
 env: {}
 # A Secret of type kubernetes.io/tls, for clients that connect with wss.
 tlsSecret: ""
 
-# The replica sizes its heap from the limit of memory.
+# The replica sizes its heap from the memory limit.
 resources:
   requests: { cpu: 500m, memory: 1Gi }
   limits: { memory: 1Gi }
@@ -41,7 +41,7 @@ startSecondsMax: 86400
 service:
   type: LoadBalancer
   annotations: {}
-  # "Local" keeps the callers' addresses, by which the replica shares out its connections.
+  # "Local" keeps the callers' addresses, by which the replica limits connections fairly.
   externalTrafficPolicy: Local
   loadBalancerSourceRanges: []
 
@@ -64,10 +64,10 @@ backup:
   # Needs the Secret NAME-backup, with cluster.json and the client.key of a client that may read everything.
   enabled: false
   schedule: "0 3 * * *"
-  # How many good backups stay.
+  # Number of verified backups to keep.
   keep: 14
   secondsMax: 21600
-  # Without a claim of your own, the chart makes NAME-backup, which helm uninstall leaves.
+  # Without a claim of your own, the chart creates NAME-backup, which helm uninstall keeps.
   existingClaim: ""
   storage:
     size: 50Gi

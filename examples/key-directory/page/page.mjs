@@ -15,12 +15,12 @@ const element = (selector) => /** @type {HTMLElement} */ (document.querySelector
 const nameField = /** @type {HTMLInputElement} */ (element("#name"));
 const mirrorField = /** @type {HTMLSelectElement} */ (element("#mirror"));
 
-/** The default codec throws for a value that is no text. Then one party could keep the list from all readers. */
+/** The default codec throws for a value that is not text, which would let one party break the list for all readers. */
 const codec = { decode: (/** @type {Uint8Array} */ bytes) => new TextDecoder().decode(bytes) };
 
-/** The highest revision that any mirror has proven. No mirror may go back behind it. */
+/** The highest revision that any mirror has proven. No mirror may return an older one. */
 let minRevision = 0n;
-/** The views that any mirror has proven. With them, the keys of former members sign nothing new. */
+/** The views that any mirror has proven. With them, new signatures by former members are rejected. */
 let views = /** @type {Uint8Array | null} */ (null);
 let asking = new AbortController();
 

@@ -1,5 +1,5 @@
 # Runs before each start of a pod, and fills an empty volume from the replica's Secret. The keys must be on the volume, because
-# the replica changes and erases them, and so must cluster.json, because kv writes beside it.
+# the replica changes and erases them, and so must cluster.json, because kv writes next to it.
 set -eu
 umask 077
 home=$(dirname "$QUORATE_KEY_FILE")
@@ -26,7 +26,7 @@ if [ ! -d "$home" ]; then
   for name in cluster.json replica.key ${QUORATE_JOIN:+join.json}; do
     [ -s "$secret/$name" ] || fail "the volume is empty, and the Secret of replica $QUORATE_REPLICA has no $name; create it"
   done
-  is_of_this_cluster "$secret" || fail "the Secret of replica $QUORATE_REPLICA has another cluster.json than the value cluster"
+  is_of_this_cluster "$secret" || fail "the Secret of replica $QUORATE_REPLICA has a cluster.json that differs from the chart value cluster"
   mkdir -p "$home.new/data"
   copy "$home.new" cluster.json cluster.json.views charter.json join.json replica.key replica.key.rotated
   # founding.json says that the replica has never voted. On a volume that replaces a lost one, that would let it vote twice.
@@ -38,7 +38,7 @@ if [ ! -d "$home" ]; then
       until [ -e "$home.new/data/snapshot" ] || mv "$(dirname "$home")/snapshot" "$home.new/data" 2>/dev/null; do sleep 1; done
     fi
   else
-    echo "firstStartUntil has passed, so replica $QUORATE_REPLICA starts as one that has lost its disk"
+    echo "firstStartUntil has passed, so replica $QUORATE_REPLICA starts in recovery, as after a disk loss"
   fi
   sync -f "$home.new"
   mv "$home.new" "$home"

@@ -75,7 +75,7 @@ spec: {{- include "quorate.claim" .storage | nindent 2 }}
 apiVersion: batch/v1
 kind: Job
 metadata:
-  # A Job cannot be changed, so other values give another Job.
+  # A Job is immutable, so different values create a new Job.
   name: {{ $.Release.Name }}-bind-{{ print $job (toJson .storage) | sha256sum | trunc 8 }}
   labels: {{- include "quorate.labels" (list $ "bind") | nindent 4 }}
 spec: {{- $job | nindent 2 }}

@@ -18,7 +18,7 @@ spec:
 {{- if not $members.whole }}
 {{- with .Values.service }}
 ---
-# For other parties and clients, so without the admin port.
+# The Service for other parties and clients; it omits the admin port.
 apiVersion: v1
 kind: Service
 metadata:

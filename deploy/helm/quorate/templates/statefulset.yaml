@@ -138,7 +138,7 @@ spec:
         - name: secret-{{ int . }}
           secret:
             {{- include "quorate.secret" ($members.whole | ternary (printf "%s-%d" $name (int .)) $name) | nindent 12 }}
-            # Only an empty volume needs it.
+            # The Secret is needed only for an empty volume.
             optional: true
         {{- end }}
         {{- with .Values.monitoring.tokenSecret }}
