@@ -51,7 +51,7 @@ const POST_BACK_MS = 1_000;
 const RETRY_MS = 200;
 
 const UNKEPT: Readonly<Record<Exclude<Receipt, "kept" | "approved">, string>> = {
-  stranger: "does not know the key as an administrator's",
+  stranger: "does not recognize the key as an administrator key",
   forged: "rejects the signature as invalid",
   expired: "says that the proposal has expired",
   ahead: "says that the proposal is valid for more than 30 days; check the clocks",

@@ -165,7 +165,7 @@ function grantWords({ crypto, names, present }: DescriptionContext, body: Uint8A
       : [`${right} ${rightsWords({ read: prefixes, write: [], expiresMs: null }).read.join(", ")}`];
   });
   return {
-    warnings: lost.length === 0 ? [] : [`the grant replaces the client's rights, and takes away: ${lost.join("; ")}`],
+    warnings: lost.length === 0 ? [] : [`the grant replaces the client's rights, and removes: ${lost.join("; ")}`],
     title: `grant rights to client ${whoIs(names, id)}`,
     fields: [
       field("client", hex(id)),

@@ -114,7 +114,7 @@ function ruleWords(context: DescriptionContext, prefix: string, value: string | 
     rule.shared && "every party's main client may read and write these keys",
     found?.writers.length &&
       `there are ${keysIn(context, rangeOfPrefix(prefix))}${rule.kind === "owned" ? "; each belongs to the party of its writer" : ""}`,
-    found?.leased && `${found.leased} of them have a lease, and the rule is refused while any has`,
+    found?.leased && `${found.leased} of them have a lease, and the rule is refused until none has`,
     other !== undefined && `rules cannot be nested, so it is refused while ${text(other)} has one`,
   ];
   return {
@@ -133,13 +133,13 @@ function quotaWords({ present, names, chain }: DescriptionContext, party: string
     .filter(({ id, write }) => write.length > 0 && !parties.includes(partyOf(names.get(id) ?? "?")))
     .map(({ id }) => shownName(names.get(id), id));
   const notes = [
-    present?.open && "quotas do not count in an open cluster",
+    present?.open && "quotas have no effect in an open cluster",
     party !== EVERY_PARTY && !parties.includes(party) && `there is no party ${party} now`,
     party === EVERY_PARTY &&
-      "history then stays for 5 minutes, and only a proposal compacts; the default retention sustains about 3,300 changes or 3.4 MiB a second",
+      "history is then kept for 5 minutes, and compaction needs a proposal; the default retention sustains about 3,300 changes or 3.4 MiB a second",
     party === EVERY_PARTY &&
       strangers.length > 0 &&
-      `these clients have no party, and can then add no data: ${listed(strangers)}`,
+      `these clients have no party, so they will be unable to add data: ${listed(strangers)}`,
   ];
   return { title: `set ${which} to ${formatBytes(bytes)}`, notes: notes.filter((note) => typeof note === "string") };
 }

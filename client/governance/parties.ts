@@ -101,5 +101,5 @@ export function weakThreshold({ view: before }: NamedView, { view }: NamedView):
   const same = threshold === before.administratorThreshold && keys === before.administrators.length && f === before.f;
   if (same || (f < threshold && threshold <= keys - f)) return [];
   const then = threshold <= f ? "make" : "block";
-  return [`${threshold} of ${keys} administrators would sign, so ${f} faulty of them could ${then} any change`];
+  return [`${threshold} of ${keys} administrators would sign, so ${f} faulty among them could ${then} any change`];
 }

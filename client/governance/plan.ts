@@ -154,13 +154,13 @@ function notesOn(
   const most = faultsTolerated({ n: after.n, mode });
   if (after.f === 0) notes.push("afterwards no replica may be faulty");
   else if (after.f < before.f)
-    notes.push(`f falls from ${before.f} to ${after.f}: afterwards at most ${after.f} may be faulty`);
+    notes.push(`f drops from ${before.f} to ${after.f}: afterwards at most ${after.f} may be faulty`);
   if (most > after.f && change.type !== "setF") {
     const how = view.administratorThreshold > 1 ? " --propose" : "";
     notes.push(`${after.n} replicas can tolerate ${most} faulty ones: kv view set-f ${most}${how}`);
   }
   if ("member" in change && change.member.id > view.idsBelow + IDS_SKIPPED_MAX) {
-    notes.push(`ids only rise: afterwards only ${REPLICA_ID_MAX - change.member.id} are left for later replicas`);
+    notes.push(`ids are never reused: afterwards only ${REPLICA_ID_MAX - change.member.id} are left for later replicas`);
   }
   if (change.type === "setAddress") notes.push(moveNote(view, reached, change));
   if (change.type === "administrators") notes.push(...administratorNotes(view, change));

@@ -57,7 +57,7 @@ export function withInvitations(steps: readonly Step[], infos: readonly StepInfo
   return infos.map((info, index) => {
     if (steps[index]?.type !== "invite") return info;
     const prepared = steps.findIndex(({ type }, at) => at > index && type === "reconfigure");
-    return infos[prepared] ?? voided("no change of the view follows this invitation");
+    return infos[prepared] ?? voided("no membership change follows this invitation");
   });
 }
 
@@ -77,7 +77,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
     case "overtaken":
       // A later REVOKE of the same party supersedes this step.
       if (facts.level >= SINCE.partyAccess && partyRevocationIn(step)) return DONE;
-      return voided(facts.level < SINCE.statementRecord ? LATER_CHANGE : "a later change of the same thing came first");
+      return voided(facts.level < SINCE.statementRecord ? LATER_CHANGE : "a later change to the same subject was executed first");
     case "forgotten":
       if (level !== null) return voided(LATER_CHANGE);
       return {

@@ -269,7 +269,7 @@ const KINDS: Partial<Record<StatementType, string>> = {
   reconfigure: "change of members or administrators",
   revoke: "revocation",
   apply: "joint write",
-  move: "move of the leader",
+  move: "leader move",
 };
 
 /** Names the first step that is not preparatory, and the kinds of the others, so that no step is hidden. */

@@ -48,11 +48,11 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
     } else if (voids) {
       const why = global
         ? "below level 6, a change voids all earlier ones"
-        : "it is an earlier change of the same thing";
+        : "it is an earlier change to the same subject";
       found.push({ code: "VOIDS", text: `it voids ${which}, unless that is finished first: ${why}` });
     }
     if (undoes)
-      found.push({ code: "UNDONE_BY", text: `${which} is a later change of the same thing, and could undo it` });
+      found.push({ code: "UNDONE_BY", text: `${which} is a later change to the same subject, and could undo it` });
     if (!isApproved(other, before) && later.some((view) => isApproved(other, view))) {
       found.push({ code: "COMPLETES", text: `afterwards ${which} has enough approvals, and anyone can finish it` });
     }

@@ -342,7 +342,7 @@ class Collection implements PollEvents {
 
 function textOfAnswer(said: MemberState["said"]): string {
   if (said === null) return "did not answer";
-  if (said === "SIGNED") return "signed another note";
+  if (said === "SIGNED") return "signed a different note";
   return said === "INVALID" ? "sent an invalid answer" : `answered ${said}`;
 }
 

@@ -101,7 +101,7 @@ function entryRow({ kind }: VerifiedReceipt, entry: ReceiptEntry, names: Names):
   const { keyBytes, modRevision, timeMs, writer } = entry;
   const name = writer === null ? undefined : names.get(writer);
   const who = writer === JOINT_WRITER_ID ? JOINT_WRITER_NAME : `client ${writer}${name ? ` (${name})` : ""}`;
-  const by = writer === null ? "by the end of its lease" : `by ${who}`;
+  const by = writer === null ? "when its lease ended" : `by ${who}`;
   const made = `${entry.type === "put" ? "written" : "deleted"} in revision ${modRevision}`;
   const stamp =
     timeMs === null ? [`${made}; writer and time were not recorded`] : [`${made} at ${timeText(timeMs)}`, by];
@@ -135,7 +135,7 @@ export function contradictionRows({ why, culprits, dissenters }: Contradicted, n
 }
 
 function voteRows({ signer, view, regency, instance, keyKnown }: DoubleVote, names: Names): Row[] {
-  const unknown = "only the view links in the file say that this is its key; compare it with kv view show";
+  const unknown = "only the view links in the file identify this as its key; compare it with kv view show";
   return [
     ["faulty", signerText(signer, names), ...(keyKnown ? [] : [unknown])],
     ["ballot", `view ${view}, regency ${regency}, instance ${instance}`],

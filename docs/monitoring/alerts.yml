@@ -9,11 +9,11 @@ groups:
         for: 1m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} does not answer"
+          summary: "{{ $labels.instance }} is not responding"
           todo: Start the replica again. Until then, the cluster tolerates one fault less.
 
-      # One of three: most replicas are down, and none is ready; some are not ready, and too few are to include a correct one; no replica
-      # has links to a majority, which also earlier releases report.
+      # Any of: most replicas are down, and none is ready; some are not ready, and the ready ones may all be faulty; no replica
+      # has links to a majority, which earlier releases also report.
       - alert: QuorateNoQuorum
         expr: |
           (2 * sum by (job) (up{job=~"quorate.*"}) <= count by (job) (up) unless max by (job) (quorate_ready) == 1)
@@ -23,15 +23,15 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }} has no quorum, so reads and writes wait"
-          todo: Look at kv status. All but f replicas must run, be connected and vote.
+          summary: "{{ $labels.job }} has no quorum, so reads and writes are stalled"
+          todo: Check kv status. At least n-f replicas must be running, connected and voting.
 
       - alert: QuorateTargetsGone
         expr: group by (job) (last_over_time(up{job=~"quorate.*"}[1d])) unless group by (job) (up)
         for: 1m
         labels: { severity: critical }
         annotations:
-          summary: "Prometheus finds no replica of {{ $labels.job }} any more"
+          summary: "Prometheus no longer finds any replica of {{ $labels.job }}"
           todo: Start the replicas again, or correct the discovery of their addresses.
 
       # An idle cluster replaces a dead leader only at the next write, and its replicas stay ready.
@@ -40,10 +40,10 @@ groups:
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "No replica of {{ $labels.job }} leads, so writes wait"
-          todo: Look at kv status. Most probably too few replicas run, or they cannot reach each other.
+          summary: "{{ $labels.job }} has no leader, so writes are stalled"
+          todo: Check kv status. Most likely too few replicas are running, or they cannot reach each other.
 
-      # A replica that is cut off may still take itself for the leader, so no replica of the job may have advanced.
+      # A partitioned replica may still consider itself the leader, so no replica of the job may have advanced.
       - alert: QuorateWritesStopped
         expr: |
           quorate_is_leader == 1 and quorate_pending_requests > 0 and quorate_pending_requests offset 1m > 0
@@ -51,16 +51,16 @@ groups:
         for: 10s
         labels: { severity: critical }
         annotations:
-          summary: "Requests wait at the leader {{ $labels.instance }}, but nothing is decided"
-          todo: Look at kv status. All but f replicas must run and be connected.
+          summary: "Requests are queued at the leader {{ $labels.instance }}, but nothing is decided"
+          todo: Check kv status. At least n-f replicas must be running and connected.
 
       - alert: QuoratePutsRefused
         expr: sum by (job) (quorate_refuses_puts) >= min by (job) (quorate_quorum)
         for: 30s
         labels: { severity: critical }
         annotations:
-          summary: "{{ $labels.job }} takes no new data, because disk or memory is scarce"
-          todo: The alarms in kv status say what is scarce, and what to do.
+          summary: "{{ $labels.job }} rejects new data, because it is low on disk space or memory"
+          todo: The alarms in kv status say which resource is low, and what to do.
 
       - alert: QuorateReplicaNotReady
         expr: quorate_ready == 0
@@ -68,7 +68,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is not ready"
-          todo: Its /readyz names the checks that fail.
+          todo: Its /readyz endpoint lists the failing checks.
 
       - alert: QuorateReplicaDisconnected
         expr: quorate_replica_connected == 0
@@ -76,7 +76,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} has no connection to replica {{ $labels.replica }}"
-          todo: Check that this replica runs, and that the network between the two machines works.
+          todo: Check that this replica is running, and that the network between the two machines works.
 
       - alert: QuorateReplicaBehind
         expr: quantile by (job) (0.5, quorate_instances_executed) - on (job) group_right () quorate_instances_executed > 1000
@@ -84,9 +84,9 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} is {{ $value }} instances behind"
-          todo: If the replica fetches a checkpoint, wait. Otherwise check its disk, its CPU and its connections.
+          todo: If the replica is fetching a checkpoint, wait. Otherwise check its disk, its CPU and its connections.
 
-      # A counter of faults begins with its first value, which increase() does not see. The codes after `unless` also count delays and
+      # A fault counter starts at its first value, which increase() does not see. The codes after `unless` also count delays and
       # crashes of correct replicas, so they must be frequent.
       - alert: QuorateReplicaMisbehaves
         expr: |
@@ -100,7 +100,7 @@ groups:
           or sum by (job, from, code) (increase(quorate_rejected_total{source="message", from!="unknown"}[10m])) > 20
         labels: { severity: warning }
         annotations:
-          summary: "Other replicas refuse messages of replica {{ $labels.from }} ({{ $labels.code }})"
+          summary: "Other replicas reject messages from replica {{ $labels.from }} ({{ $labels.code }})"
           todo: Open the console with kv ui. It shows whether the replica contradicts the others, or is only slow.
 
       - alert: QuorateContradiction
@@ -123,7 +123,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} reports {{ $value }} alarms"
-          todo: kv status and kv ui show them.
+          todo: List the alarms with kv status or kv ui.
 
       # The median, so that one faulty replica neither raises nor hides these two.
       - alert: QuorateQuotaNearlyFull
@@ -132,14 +132,14 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.party }} uses {{ $value | humanizePercentage }} of its quota in {{ $labels.job }}"
-          todo: The party deletes keys, or proposes a larger quota with kv rule quota PARTY SIZE --propose.
+          todo: The party should delete keys, or propose a larger quota with kv rule quota PARTY SIZE --propose.
 
       - alert: QuorateProposalPending
         expr: quantile by (job) (0.5, quorate_pending_proposals) >= 1
         for: 10m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $value }} proposals wait in {{ $labels.job }}"
+          summary: "{{ $value }} proposals are pending in {{ $labels.job }}"
           todo: Read them with kv proposal list, then approve or finish those that you agree with.
 
       - alert: QuorateLeaderChangesOften
@@ -148,7 +148,7 @@ groups:
           unless increase(quorate_regency_changes_total[15m]) - increase(quorate_leader_moves_total[15m]) <= 3
         labels: { severity: warning }
         annotations:
-          summary: "The leader has changed {{ $value }} times in 15 minutes, as {{ $labels.instance }} reports"
+          summary: "The leader has changed {{ $value }} times in 15 minutes, according to {{ $labels.instance }}"
           todo: Leaders fail or are slow, or requestTimeoutMs is too short for this network.
 
       - alert: QuorateTooManyRequests
@@ -156,8 +156,8 @@ groups:
         for: 5m
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} refuses requests, because more come than the cluster can execute"
-          todo: Find the clients that send so many requests, or use faster machines.
+          summary: "{{ $labels.instance }} is rejecting requests, because the cluster is overloaded"
+          todo: Find the clients that send the most requests, or use faster machines.
 
       - alert: QuorateDiskSlow
         expr: histogram_quantile(0.99, sum by (job, instance, le) (rate(quorate_phase_seconds_bucket{phase="journal"}[5m]))) > 0.05
@@ -165,7 +165,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "{{ $labels.instance }} needs {{ $value | humanizeDuration }} to sync its journal"
-          todo: Every write waits for this. Use a faster disk, or stop what else writes to this one.
+          todo: Every write waits for this. Use a faster disk, or stop other writers to this one.
 
       - alert: QuorateCpuSlow
         expr: quorate_nodejs_eventloop_lag_p99_seconds > 0.1
@@ -173,7 +173,7 @@ groups:
         labels: { severity: warning }
         annotations:
           summary: "The CPU of {{ $labels.instance }} is too slow for its load"
-          todo: Stop what else runs on this machine, or use a faster one.
+          todo: Stop other workloads on this machine, or use a faster one.
 
       - alert: QuorateClockWrong
         expr: abs(quorate_clock_error_seconds) > 0 or quorate_time_ahead_seconds > 5
@@ -187,5 +187,5 @@ groups:
         expr: increase(quorate_log_lines_lost_total[10m]) > 0
         labels: { severity: warning }
         annotations:
-          summary: "{{ $labels.instance }} has lost lines of its log"
+          summary: "{{ $labels.instance }} has dropped log lines"
           todo: The program that reads the log is too slow, or its disk is full.

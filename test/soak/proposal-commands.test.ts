@@ -130,7 +130,7 @@ test("two of three administrators raise the level, name the parties and change t
   const waiting = await json("alice", ...replace, "--propose", "--drop-old-clients");
   const made = await good(as("alice+bob", ...replace, "--yes"));
   expect(made.err).toContain(`voids the pending proposal ${waiting.id.slice(0, 12)}`);
-  expect(made.err).toContain(`revoke those of the party that leaves:\n  ${cluster.file.clients[0]}`);
+  expect(made.err).toContain(`revoke any that belong to the departing party:\n  ${cluster.file.clients[0]}`);
 
   type Log = { entries: { title: string; signers: { name: string }[]; fields: { label: string; value: string }[] }[] };
   const { entries } = await json<Log>("erin/admin", "proposal", "log");

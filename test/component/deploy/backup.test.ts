@@ -83,7 +83,7 @@ describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
     [["my backups"], {}, /usage/],
     [["unmounted", "2"], {}, /no folder unmounted/],
     [["my backups", "2"], { KV_CLUSTER: "" }, /KV_CLUSTER must name/],
-    [["my backups", "2"], { KV_CLUSTER: "bin/kv" }, /not the cluster\.json/],
+    [["my backups", "2"], { KV_CLUSTER: "bin/kv" }, /not a valid cluster\.json/],
   ])("refuses %j with %j", (args, env, why) => {
     expect(backUp(11, env, ["sh", SCRIPT, ...args])).toMatchObject({ status: 2, stderr: expect.stringMatching(why) });
     expect(readdirSync(join(top, "my backups"))).toEqual([]);

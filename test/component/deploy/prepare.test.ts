@@ -61,7 +61,7 @@ describe.skipIf(process.platform !== "linux")("prepare.sh", () => {
   });
 
   test("refuses the Secret and the volume of another cluster", () => {
-    expect(prepare({ CLUSTER_ID: "def" }).stderr).toContain("another cluster.json");
+    expect(prepare({ CLUSTER_ID: "def" }).stderr).toContain("a cluster.json that differs");
     prepare();
     expect(prepare({ CLUSTER_ID: "def" }).stderr).toContain("the volume has the data of another cluster");
   });

@@ -94,7 +94,7 @@ test("a signed value is accepted only from its writer, for its key, its cluster 
     ["motd", creation, "signed for another version"],
     ["motd", second, "signed for another version"],
     ["motd", second.replace(/^value .*/m, "value ZXZpbA=="), "the signature is not for"],
-    ["motd", "plain", "no signed note"],
+    ["motd", "plain", "not a signed note"],
     ["other", creation, "the signature is not for"],
   ] as const;
   for (const [key, value, why] of forgeries) {

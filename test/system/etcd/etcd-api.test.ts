@@ -124,7 +124,7 @@ test("etcd's command line", async ({ skip }) => {
   expect(await run(["endpoint", "status"])).toContain("3.5.");
   expect(await run(["endpoint", "hashkv"])).toContain(apiServer.address);
   expect(await run(["alarm", "list"])).toBe("");
-  expect(await refused(["user", "add", "ada:secret"])).toContain("this API server uses the key of its own client");
+  expect(await refused(["user", "add", "ada:secret"])).toContain("this API server uses its own client key");
   expect(await refused(["snapshot", "save", "never-written"])).toContain("kv snapshot save");
 });
 

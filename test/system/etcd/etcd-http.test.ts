@@ -227,5 +227,5 @@ test("other machines can connect only if the user allows it; TLS can demand a ce
     writeFileSync(files.key, content);
     expect(await count(renewed)).toBe("1");
   }
-  await eventually(() => expect(program.stderr).toContain("the former ones stay in use"));
+  await eventually(() => expect(program.stderr).toContain("still using the previous ones"));
 });

@@ -34,7 +34,7 @@ test("the leader moves by the command, by a proposal and by etcd's API, and the 
 
   expect(await transfer(await startApiServer(cluster), "1")).toContain("start kv etcd with --admin-key");
   const stranger = ["--admin-key", join(dirname(cluster.clusterPath), "client.key")];
-  expect(await transfer(await startApiServer(cluster, 0, stranger), "1")).toContain("too few keys of administrators");
+  expect(await transfer(await startApiServer(cluster, 0, stranger), "1")).toContain("too few administrator keys");
   const apiServer = await startApiServer(cluster, 0, ["--admin-key", join(dirname(cluster.clusterPath), "admin.key")]);
   expect(await transfer(apiServer, "9")).toContain("replica 9 is not a member");
   expect(await transfer(apiServer, `${2 ** 32 + 1}`)).toBe("etcdserver: bad leader transferee");

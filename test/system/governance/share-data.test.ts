@@ -56,7 +56,7 @@ test.skipIf(process.platform !== "linux")("four parties share data by rules", { 
   expect(refused).toMatchObject({ code: 4, stderr: expect.stringContaining("kv compact --propose") });
   expect(await approved((await proposed("kv compact")).id)).toBe("done");
 
-  expect((await proposed("kv client grant bob --write x/")).review).toMatch(/takes away: read every[^"]*"bob\/"/);
+  expect((await proposed("kv client grant bob --write x/")).review).toMatch(/and removes: read every[^"]*"bob\/"/);
   expect(await approved((await proposed("kv client grant bob --add --write x/")).id)).toBe("done");
   expect((await kv.whoami()).write.map((prefix) => Buffer.from(prefix).toString())).toEqual([
     "bob/",

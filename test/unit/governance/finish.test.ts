@@ -75,7 +75,7 @@ describe("the state of a proposal", () => {
     atOnce(parties, { type: "name", names: [{ key: id, name: "carol/app" }] });
     atOnce(parties, administrators(parties, THREE));
     expect(await parties.list()).toMatchObject([
-      { state: "void", reason: "step 2: a later change of the same thing came first" },
+      { state: "void", reason: "step 2: a later change to the same subject was executed first" },
       { state: "void", reason: "another change of view 0 came first" },
       { state: "approved" },
     ]);

@@ -36,7 +36,7 @@ describe("the setting", () => {
     await init();
     expect(readFileSync(nodeFile(), "utf8")).not.toContain("mirrored");
     const dev = await kv(["dev", "--dir", folder.in("c"), "--mirrored", "pub/"]);
-    expect(dev).toMatchObject({ code: 2, err: expect.stringContaining('write mirrored: ["pub/"] into each') });
+    expect(dev).toMatchObject({ code: 2, err: expect.stringContaining('set mirrored: ["pub/"] in each') });
   });
 
   test.each([
@@ -105,7 +105,7 @@ describe("reports", () => {
     });
     const cluster = { mode: "bft", n: 4, f: 1, quorum: 3, rotation: 0, reachable: 4, replicas } as const;
     expect(statusTable(cluster).match(/^mirrored.*/gm)).toEqual([
-      'mirrored "\\u001b[2J": replica 0; 5 keys, 2.0 KiB; no heads until 3 running replicas have it in their setting mirrored',
+      'mirrored "\\u001b[2J": replica 0; 5 keys, 2.0 KiB; no heads until 3 running replicas list it in their "mirrored" setting',
       'mirrored "pub/": replicas 0,1,3; 5 keys, 2.0 KiB; heads are late at replica 1',
     ]);
     expect(JSON.parse(statusJson(cluster)).replicas[1].mirrored).toEqual(trees[1]);

@@ -161,7 +161,7 @@ describe("kv audit check", () => {
     });
     expect(await kv(["audit", "log", audited.keys.directory])).toMatchObject({
       code: 2,
-      err: expect.stringContaining("has no file"),
+      err: expect.stringContaining("contains no log files"),
     });
   });
 });

@@ -136,7 +136,7 @@ describe("kv audit follow", () => {
       executed: [{ last: { instance: 2 } }, { after: { instance: last }, last: { instance: last + 1 } }],
     });
     const log = await kv(["audit", "log", audited.directory]);
-    expect(log).toMatchObject({ code: 4, err: `kv: gap: the archive lacks instances 3 to ${last}\n` });
+    expect(log).toMatchObject({ code: 4, err: `kv: gap: the archive is missing instances 3 to ${last}\n` });
     expect(log.out.trim().split("\n")).toHaveLength(3);
   });
 

@@ -360,6 +360,6 @@ describe("ports", () => {
     expect(err).toMatch(/holds a cluster of 4 replicas, not 7/);
     const other = await kv(["dev", "--dir", folder.in("c"), "--fault-model", "malicious"]);
     expect(other.code).toBe(2);
-    expect(other.err).toMatch(/holds a cluster of the plain fault model/);
+    expect(other.err).toMatch(/holds a cluster with the plain fault model/);
   });
 });

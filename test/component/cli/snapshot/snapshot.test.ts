@@ -124,7 +124,7 @@ describe("kv snapshot verify", () => {
     });
     expect(truth.checkpoint(A).chunks.length).toBeGreaterThan(2);
     const text = await verify();
-    expect(text.out).toContain("named by the snapshot itself");
+    expect(text.out).toContain("taken from the snapshot: verify it");
     expect(readdirSync(folder.path)).toEqual(["s.qsnap"]);
   });
 
@@ -140,7 +140,7 @@ describe("kv snapshot verify", () => {
     await write((parts) => parts.roots.push(truth.rootBy(3, 8, digestOf("a lie"))));
     const { code, out } = await verify();
     expect(code).toBe(0);
-    expect(out).toContain("not by     replica 3 at 8: signed another root, so it is faulty");
+    expect(out).toContain("not by     replica 3 at 8: signed a different root, so it is faulty");
   });
 
   test("with --cluster it must be of that cluster", async () => {
@@ -652,8 +652,8 @@ describe("kv snapshot save", () => {
     for (const admin of admins.slice(1)) await admin.close();
     const { code, out, err } = await run("1s");
     expect({ code, out }).toEqual({ code: 3, out: "" });
-    expect(err).toMatch(/^kv: 0 of 4 replicas offer anything and 2 are needed \(replica \d: [^\n]*\n$/);
-    expect(err).toContain("replica 0: rejects this client");
+    expect(err).toMatch(/^kv: 0 of 4 replicas offer a snapshot, but 2 are needed \(replica \d: [^\n]*\n$/);
+    expect(err).toContain("replica 0: rejected this client");
   });
 
   test("a key file is judged by its own mode, not by its folder's", async () => {

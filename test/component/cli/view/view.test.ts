@@ -160,7 +160,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect(refused.err).toMatch(
       /^kv: the change is refused: f=2 needs 7 replicas in bft mode; there would be 6 \(SIZES\) \[REFUSED\]\n$/,
     );
-    expect((await kv("view", "set-f", "1", "--yes")).err).toContain("note: f falls from 2 to 1");
+    expect((await kv("view", "set-f", "1", "--yes")).err).toContain("note: f drops from 2 to 1");
     expect((await kv("view", "remove", "0", "--yes")).out).toBe("view 6: n=6 f=1 quorum=4\n");
     expect(ids()).toEqual([1, 2, 3, 4, 5, 6]);
     const { err } = await kv("view", "remove", "0", "--yes");
@@ -465,7 +465,7 @@ describe("before anything is changed", () => {
     const other = new FakeCluster({ clock: systemClock() });
     writeFileSync(path, clusterFileText(other.file));
     const foreign = await kv("view", "add", file, "--yes");
-    expect([foreign.code, foreign.err]).toEqual([2, expect.stringMatching(/made for another cluster/)]);
+    expect([foreign.code, foreign.err]).toEqual([2, expect.stringMatching(/belongs to another cluster/)]);
     writeFileSync(file, "{}");
     expect(await kv("view", "add", file, "--yes")).toMatchObject({ code: 2, err: expect.stringMatching(/join\.json/) });
     expect(await kv("view", "rotate-key", folder.in("none"), "--yes")).toMatchObject({ code: 2 });
@@ -536,7 +536,7 @@ describe("kv init --join", () => {
     [["--join", "--host", "a b"], /not a host name/],
     [["--join", "--id", "70000"], /integer from 0 to 65535/],
     [["--join", "--id", "3"], /--id 3: ids below 4 were used before and cannot be used again; omit --id/],
-    [["--join"], /replica 0 listens at 127\.0\.0\.1 on 7000, 7001, 7002; choose other ports .* --replaces 0 /],
+    [["--join"], /replica 0 listens on 127\.0\.0\.1, ports 7000, 7001, 7002; choose other ports .* --replaces 0 /],
     [["--join", "--base-port", "7031"], /replica 3 listens/],
     [["--join", "--base-port", "7031", "--replaces", "2"], /replica 3 listens/],
     [["--join", "--replaces", "4"], /--replaces 4: this replica is not a member; the members are 0, 1, 2, 3/],

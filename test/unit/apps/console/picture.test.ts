@@ -105,7 +105,7 @@ describe("the headline", () => {
 
   test("a leader that is silent does not lead any more", () => {
     const { detail } = pictureOf(known([answer(0, null), ...everybody.slice(1)]));
-    expect(detail).toContain("The others choose a new leader.");
+    expect(detail).toContain("The others are choosing a new leader.");
   });
 
   test("names the replicas that lag, and by how much", () => {

@@ -187,7 +187,7 @@ test("keys that do not fit a head are never served with it, and are loaded again
   await pass(5_000);
   expect(mirror.values()).toEqual({ a: "1", b: "2" });
   await pass(7_000);
-  expect([mirror.values(), mirror.io.err()]).toEqual([{ a: "lost", b: "2" }, expect.stringContaining("do not fit")]);
+  expect([mirror.values(), mirror.io.err()]).toEqual([{ a: "lost", b: "2" }, expect.stringContaining("do not match")]);
 });
 
 test("through an outage it keeps its last head, says so once, and is not healthy", async () => {

@@ -158,7 +158,7 @@ describe("a timeline's text", () => {
     const measured = { rounds: [round, round], operations: 2, errors: 2, histogram: latencyHistogram() };
     const report = reportOf({ ...measured, cpu: new CpuTotal(), timelines });
     expect(report.timeline).toEqual({ longestGap: { ms: 2_000, fromMs: 0 }, errorsByCode: { TIMEOUT: 2 } });
-    expect(reportText(report)).toContain("longest time without an answer: 2000 ms, from 0.00 s on\nerrors: TIMEOUT 2");
+    expect(reportText(report)).toContain("longest time without a response: 2000 ms, starting at 0.00 s\nerrors: TIMEOUT 2");
     expect(reportOf({ ...measured, cpu: new CpuTotal() }).timeline).toBeNull();
   });
 });
@@ -190,7 +190,7 @@ describe("news of the cluster", () => {
   test("a replica that stops answering, and answers again, is reported once each", () => {
     const news = new ClusterNews(2);
     const told = [answer(0, 0), answer(0, 0), silent(0), silent(0), answer(0, 0)].map((one) => news.changes(one));
-    expect(told).toEqual([[], [], ["replica 0: not running"], [], ["replica 0 answers again"]]);
+    expect(told).toEqual([[], [], ["replica 0: not running"], [], ["replica 0 is responding again"]]);
     expect(new ClusterNews(2).changes(silent(3))).toEqual(["replica 3: not running"]);
   });
 

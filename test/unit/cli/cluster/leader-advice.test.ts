@@ -36,13 +36,13 @@ test.each([FOUR, THREE])("a far leader should hand over to a near member, in mod
 test("the text and the JSON name the times and the command", () => {
   const cluster = clusterOf(FOUR, FAR);
   expect(statusTable(cluster).trimEnd().split("\n").slice(-2)).toEqual([
-    "quickest leader: replica 1 (messages of a put: about 9.3 ms, 105 ms with the present leader, replica 0)",
-    "for quicker writes: kv leader move 1",
+    "quickest leader: replica 1 (network time per put: about 9.3 ms, 105 ms with the current leader, replica 0)",
+    "for faster writes: kv leader move 1",
   ]);
   expect(statusTable({ ...cluster, needsProposals: true })).toContain("kv leader move 1 --propose\n");
   expect(statusTable(cluster, { wide: true })).toContain("with each leader: replica 1 9.3 ms, replica 2 9.3 ms");
   expect(statusTable(clusterOf(FOUR, FAR, () => ({ level: 5 })))).toContain("(after kv view upgrade): kv leader");
-  expect(statusTable(clusterOf(FOUR, FAR, () => ({ leader: 1 })))).toMatch(/9\.3 ms\); it leads\n$/);
+  expect(statusTable(clusterOf(FOUR, FAR, () => ({ leader: 1 })))).toMatch(/9\.3 ms\); it is already the leader\n$/);
   expect(JSON.parse(statusJson(cluster)).leaderAdvice).toEqual(leaderAdvice(cluster));
 });
 
@@ -51,7 +51,7 @@ test("a gain that the quickest member could have faked is not called little, and
   const cluster = clusterOf(FOUR, (from, to) => Math.abs((places[from] as number) - (places[to] as number)));
   expect(leaderAdvice(cluster)).toMatchObject({ leader: 0, moveTo: null });
   expect(statusTable(cluster)).toMatch(
-    /replica 0\)\nfor quicker writes, if you trust replica (\d) .*: kv leader move \1\n$/,
+    /replica 0\)\nfor faster writes, if you trust replica (\d) .*: kv leader move \1\n$/,
   );
   expect(statusTable(clusterOf(FOUR, (from, to) => FAR(from, to) / 25))).toMatch(/; a move would gain little\n$/);
 });

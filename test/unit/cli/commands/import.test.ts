@@ -49,7 +49,7 @@ test("kv export | kv import makes no key permanent by itself", async () => {
   expect(await to.kv("import - -o json", `${out}{"key":"plain","value":"2","lease":0}`)).toMatchObject({
     code: 0,
     out: expect.stringMatching(/"imported":1,.*"leftOut":1/),
-    err: expect.stringMatching(/left out 1 key \(leased\) with a lease; --leased-keys permanent/),
+    err: expect.stringMatching(/skipped 1 key \(leased\) with a lease; --leased-keys permanent/),
   });
   expect(await to.listed()).toBe("plain\t2\n");
   expect(await to.kv("import - --leased-keys permanent", out)).toMatchObject({ code: 0, err: "" });
@@ -59,14 +59,14 @@ test("kv export | kv import makes no key permanent by itself", async () => {
 test.for([
   { level: 6, policy: {}, said: "found", imported: 4 },
   { level: 7, policy: {}, said: "found", imported: 4 },
-  { level: 7, policy: { "rule/log/": "append" }, said: "left out", imported: 1 },
+  { level: 7, policy: { "rule/log/": "append" }, said: "skipped", imported: 1 },
 ])("at level $level, rules, quotas and offers are $said", async ({ level, policy, said, imported }) => {
   const keys = [".quorate/rule/a", ".quorate/quota/*", ".quorate/offer/a", ".quorate/other"];
   const lines = keys.map((key) => JSON.stringify({ key, value: "1" })).join("\n");
   expect(await newCluster(level, policy as Record<string, string>).kv("import - -o json", lines)).toMatchObject({
     code: 0,
     out: expect.stringContaining(`"imported":${imported},`),
-    err: expect.stringMatching(`^kv: ${said} 3 keys .* imported rules and quotas do not count`),
+    err: expect.stringMatching(`^kv: ${said} 3 keys .* imported rules and quotas have no effect`),
   });
 });
 
@@ -109,7 +109,7 @@ describe("files of other programs", () => {
     const { kv, listed } = newCluster();
     expect(await kv("import -", file)).toMatchObject({
       code: 0,
-      err: expect.stringContaining("left out 1 key (lock)"),
+      err: expect.stringContaining("skipped 1 key (lock)"),
     });
     expect(await listed()).toBe('a\t"}]\nempty\t\n');
     expect(JSON.parse((await kv("get a -o json")).out).modRevision).toBe(revision);

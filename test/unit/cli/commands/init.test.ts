@@ -150,7 +150,7 @@ describe("kv init", () => {
 
   test.each([
     [["--replicas", "0"], /integer from 1 to 64/],
-    [["--base-port", "65510"], /would need port 65542; for 4 replicas it is at most 65503/],
+    [["--base-port", "65510"], /would need port 65542; for 4 replicas the maximum is 65503/],
     [["--host", "a,b"], /names 2 hosts for 4 replicas/],
     [["--same-ports", "--host", "a,b,c,A"], /--same-ports needs a separate host for each replica/],
     [["--host", "a b"], /"a b" is not a host name or address: it contains a space/],

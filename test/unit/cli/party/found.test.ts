@@ -173,7 +173,7 @@ describe("a second run", () => {
     rmSync(parties.of("alice", "data"), { recursive: true });
     const before = parties.contents("alice");
     rmSync(parties.of("alice", lost));
-    expect((await parties.foundWith("alice")).out).toMatch(/^this cluster is founded already/);
+    expect((await parties.foundWith("alice")).out).toMatch(/^this cluster was already founded/);
     expect(parties.contents("alice")).toEqual(before);
   });
 });
@@ -271,7 +271,7 @@ test("a party file that an editor or a mail program has saved gives the same clu
   const oneLine = JSON.stringify(Object.fromEntries(Object.entries(JSON.parse(original)).reverse()));
   for (const saved of [`\ufeff${crlf}`, utf16, Buffer.from(utf16).swap16(), original.replaceAll("\n", "\r"), oneLine]) {
     writeFileSync(parties.file("bob"), saved);
-    expect((await parties.foundWith("alice")).out).toMatch(/^this cluster is founded already/);
+    expect((await parties.foundWith("alice")).out).toMatch(/^this cluster was already founded/);
   }
 });
 

@@ -173,7 +173,7 @@ describe("kv party found --from-snapshot", () => {
 
   test("a file from before a known change of the view gets a warning", async () => {
     truth.rotate(3).publishViews();
-    expect((await refound("alice")).err).toMatch(/is of view 0, but the cluster went on to view 1/);
+    expect((await refound("alice")).err).toMatch(/is from view 0, but the cluster has reached view 1/);
   });
 
   test("a file of former keys, or damaged views, need --former-view", async () => {
@@ -223,6 +223,6 @@ describe("kv init --from-snapshot of a cluster with listed clients and the malic
   test("warns of both without the old cluster file", async () => {
     const { file, err } = await init("--from-snapshot", path);
     expect([file.clients, file.faultModel]).toEqual(["open", undefined]);
-    expect(err).toMatch(/warning: THE NEW CLUSTER IS OPEN.*\n.*warning: THE NEW CLUSTER HAS THE FAULT MODEL PLAIN/);
+    expect(err).toMatch(/warning: THE NEW CLUSTER IS OPEN.*\n.*warning: THE NEW CLUSTER USES THE PLAIN FAULT MODEL/);
   });
 });

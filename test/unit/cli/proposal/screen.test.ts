@@ -106,7 +106,7 @@ describe("the summary", () => {
   });
 
   it.each<[string, PresentAccess | null]>([
-    ["not known here", null],
+    ["unknown", null],
     ["no rights", { open: false, names, clients: [] }],
     ["no rights", listing("expired")],
     ["all rights, like every client of an open cluster", { open: true, names, clients: [] }],
@@ -130,7 +130,7 @@ describe("the summary", () => {
     expect(lines[1]).toContain("step 32: grant");
     expect(lines.slice(-2)).toEqual([
       "  after:  no rights",
-      "  NOT SHOWN: 29 more of the steps that change rights; read them above",
+      "  NOT SHOWN: 29 more of the steps that change rights; review them above",
     ]);
   });
 });

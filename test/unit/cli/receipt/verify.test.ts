@@ -61,7 +61,7 @@ describe("kv verify", () => {
       'no change of the key "color" after revision 1, up to 5',
       { ...notary.keys(), kind: "changes", after: 1, entries: [] },
     ],
-    ["by the end of its lease", { ...notary.header(), kind: "changes", after: 4, entries: [gone] }],
+    ["when its lease ended", { ...notary.header(), kind: "changes", after: 4, entries: [gone] }],
     ["a head without a proof", { ...notary.header(), kind: "tree", root: WRITER }],
   ])("says: %s", async (words, note) => {
     expect((await outsider(notary, {}).run("verify -", notary.receipt(note))).out).toContain(words);

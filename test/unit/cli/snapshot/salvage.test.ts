@@ -145,7 +145,7 @@ describe("with a base", () => {
   test("the certified log is appended, and the file is proven", async () => {
     await truth.writeData(3, { applied: 5, logFrom: 3 });
     const { out } = await salvage("--base", base);
-    expect(out).toMatch(/\nproven: .* from instance 3 on\nleft out: instance 5, .*\nnever proven: /);
+    expect(out).toMatch(/\nproven: .* from instance 3 onward\nleft out: instance 5, .*\nnever proven: /);
     expect(await verify("--current")).toMatchObject({ code: 0, err: "" });
     expect(await dumpedValues(path)).toEqual({ owner: "alice", a: "3", b: "4" });
   });
@@ -170,7 +170,7 @@ describe("with a base", () => {
     [
       "the view has changed",
       () => truth.rotate(0).put("d", "7").writeData(3, { applied: 7 }),
-      "it is of view 0, which ended at instance 6",
+      "it is from view 0, which ended at instance 6",
     ],
   ])("if %s, the file is unproven and the command says why", async (_, writeData, why) => {
     await writeData();
@@ -326,6 +326,6 @@ describe("nothing is written", () => {
     const full = Object.assign(new Error("ENOSPC: no space left on device"), { code: "ENOSPC", syscall: "write" });
     const spy = vi.spyOn(SnapshotWriter.prototype, "finish").mockRejectedValue(full);
     onTestFinished(() => spy.mockRestore());
-    await expectRefused(/the disk of .* is full: it needs up to three times/);
+    await expectRefused(/the disk that holds .* is full: it needs up to three times/);
   });
 });

@@ -46,8 +46,8 @@ describe("W keys of a former view", () => {
     rmSync(`${keys.clusterPath}.views`);
     const { code, out } = await verify("--current");
     expect(code).toBe(0);
-    expect(out).toMatch(/known {6}only view 0, from .*\n +no replica was asked; .* kv view show --cluster /);
-    expect((await kv(["snapshot", "verify", path])).out).toContain("so replaced keys may count; name --cluster");
+    expect(out).toMatch(/known {6}only view 0, from .*\n +no replica was contacted; .* kv view show --cluster /);
+    expect((await kv(["snapshot", "verify", path])).out).toContain("so replaced keys may be accepted; specify --cluster");
   });
 
   test("cannot make it current", async () => {
@@ -114,7 +114,7 @@ describe("a true snapshot", () => {
     await truth.writeSnapshot(path, { checkpoint: 2, end: 9, roots: { 1: 2, 3: 6 } });
     const { code, out, err } = await verify("--current");
     expect({ code, err }).toEqual({ code: 0, err: "" });
-    expect(out).toContain("view       4, the newest that is known here\ntime       2030-01-01T00:00:09.000Z\n");
+    expect(out).toContain("view       4 (the newest known locally)\ntime       2030-01-01T00:00:09.000Z\n");
     expect(out).toContain(`views up to 4, which began 2030-01-01T00:00:08.000Z, from ${keys.clusterPath}.views`);
     const known = { view: 4, sinceMs: START_MS + 8_000 };
     expect(JSON.parse((await verify("-o", "json")).out)).toMatchObject({ standing: "current", view: 4, known });

@@ -83,7 +83,7 @@ it("keys older than the rule: the review counts them by writer, and pins them", 
 
 it("the default quota lists the clients without a party, and what the history sustains", () => {
   const text = shown({ type: "quota", party: "*", bytes: 2 ** 30 });
-  expect(text).toMatch(/set the default quota to 1\.0 GiB[\s\S]*3,300 changes[\s\S]*can then add no data: 55555555$/m);
+  expect(text).toMatch(/set the default quota to 1\.0 GiB[\s\S]*3,300 changes[\s\S]*will be unable to add data: 55555555$/m);
   expect(shown({ type: "quota", party: "zoe", bytes: 1 })).toContain("there is no party zoe now");
 });
 
@@ -105,8 +105,8 @@ it("refuses reads, leases, large writes and lower levels", () => {
 
 it("a grant shows what it takes away", () => {
   const grant = { type: "grant", keys: publicKeysBytes(app), read: [""] } as const;
-  expect(shown({ ...grant, write: ["names/"] })).toContain('takes away: write "bob/"');
-  expect(shown({ ...grant, write: ["b"] })).not.toContain("takes away");
+  expect(shown({ ...grant, write: ["names/"] })).toContain('and removes: write "bob/"');
+  expect(shown({ ...grant, write: ["b"] })).not.toContain("and removes");
 });
 
 it("renaming a client: the review says how many keys move, and what a party's name allows", () => {

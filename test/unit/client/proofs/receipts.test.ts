@@ -165,7 +165,7 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
     expect(await errorOf(clock, receipt({ key: "a", timeoutMs: 3_000 }), 3_100)).toMatchObject({
       code: "TIMEOUT",
       message:
-        "timed out: 2 of the 3 required replicas have signed; replica 0 signed another note; replica 1 sent an invalid answer; try again",
+        "timed out: 2 of the 3 required replicas have signed; replica 0 signed a different note; replica 1 sent an invalid answer; try again",
     });
   });
 
