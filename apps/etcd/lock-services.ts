@@ -8,7 +8,7 @@ import { requireKey } from "./key-range.ts";
 import type { Header, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
-import { announce, entriesOf, leave, type Place, queueOf, waitForTurn } from "./queue.ts";
+import { announce, entriesOf, leave, type Waiter, queueOf, waitForTurn } from "./queue.ts";
 import { as, type Store } from "./store.ts";
 
 interface Answer {
@@ -68,13 +68,13 @@ export class ElectionService {
   }
 
   async proclaim({ leader, value }: OfLeader & { readonly value: Uint8Array }): Promise<Answer> {
-    const revision = await announce(this.#store, placeOf(leader), value);
+    const revision = await announce(this.#store, waiterOf(leader), value);
     if (revision === null) throw new EtcdError(status.UNKNOWN, "election: not leader");
     return { header: this.#store.header(revision) };
   }
 
   async resign({ leader }: OfLeader): Promise<Answer> {
-    return { header: this.#store.header(await leave(this.#store, placeOf(leader))) };
+    return { header: this.#store.header(await leave(this.#store, waiterOf(leader))) };
   }
 
   async leader({ name }: Named): Promise<Leader> {
@@ -115,7 +115,7 @@ export class ElectionService {
 }
 
 /** @throws EtcdError */
-function placeOf(leader: OfLeader["leader"]): Place {
+function waiterOf(leader: OfLeader["leader"]): Waiter {
   if (!leader) throw new EtcdError(status.UNKNOWN, '"leader" field must be provided');
   return { key: leader.key, createRevision: numberOf(leader.rev), lease: leader.lease };
 }

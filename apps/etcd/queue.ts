@@ -24,7 +24,7 @@ import { as, type Store } from "./store.ts";
 /** The TTL if the client passes no lease, as in etcd. */
 const LEASE_SECONDS = 60;
 
-export interface Place {
+export interface Waiter {
   readonly key: Uint8Array;
   readonly createRevision: number;
   readonly lease: Long;
@@ -39,27 +39,27 @@ export async function waitForTurn(
   store: Store,
   { name, lease: given, value }: { readonly name: Uint8Array; readonly lease: Long; readonly value: Uint8Array },
   signal: AbortSignal,
-): Promise<Place> {
+): Promise<Waiter> {
   const queue = queueOf(name);
   const lease = given.isZero() ? (await grantLease(store, Long.ZERO, LEASE_SECONDS, { signal })).ID : given;
   const key = concat([queue.from, utf8(lease.toString(16))]);
-  const place = { key, createRevision: await enter(store, { key, lease, value }), lease };
+  const waiter = { key, createRevision: await enter(store, { key, lease, value }), lease };
   try {
     for (;;) {
       const { entries, revision } = await entriesOf(store, queue);
-      if (!entries.some((entry) => isPlace(entry, place))) {
+      if (!entries.some((entry) => isWaiter(entry, waiter))) {
         throw new EtcdError(status.UNKNOWN, "mutex: session is expired");
       }
-      const before = entries.filter((entry) => entry.createRevision < place.createRevision).at(-1);
+      const before = entries.filter((entry) => entry.createRevision < waiter.createRevision).at(-1);
       if (!before) {
         signal.throwIfAborted();
-        return place;
+        return waiter;
       }
       await store.waitUntilDeleted(before.key, revision, signal);
     }
   } catch (error) {
     // If this fails, the key is deleted when its lease ends.
-    if (signal.aborted) void leave(store, place).catch(() => undefined);
+    if (signal.aborted) void leave(store, waiter).catch(() => undefined);
     throw error;
   }
 }
@@ -88,7 +88,7 @@ async function enter(
 /** Updates a waiter's value. Returns the new revision, or null if the waiter is no longer queued. */
 export async function announce(
   store: Store,
-  { key, createRevision, lease }: Place,
+  { key, createRevision, lease }: Waiter,
   value: Uint8Array,
 ): Promise<number | null> {
   const put = { type: "set", key, value, lease: leaseBytes(lease), ifRevision: null } as const;
@@ -97,7 +97,7 @@ export async function announce(
 }
 
 /** Returns the revision of the store. */
-export async function leave(store: Store, { key, createRevision }: Omit<Place, "lease">): Promise<number> {
+export async function leave(store: Store, { key, createRevision }: Omit<Waiter, "lease">): Promise<number> {
   const { revision } = await ifCreatedAt(store, { key, createRevision }, [{ type: "delete", key, ifRevision: null }]);
   return revision;
 }
@@ -114,8 +114,8 @@ export async function entriesOf(
   return { entries: entries.sort((a, b) => a.createRevision - b.createRevision), revision: first.revision };
 }
 
-function isPlace({ key, createRevision }: StoreEntry, place: Place): boolean {
-  return createRevision === place.createRevision && sameBytes(key, place.key);
+function isWaiter({ key, createRevision }: StoreEntry, waiter: Waiter): boolean {
+  return createRevision === waiter.createRevision && sameBytes(key, waiter.key);
 }
 
 /** With `createRevision` 0, the condition is that the key does not exist. */

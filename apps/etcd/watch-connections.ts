@@ -13,7 +13,7 @@ export interface Connection {
 }
 
 /** A connection's capacity for one watch. */
-export interface WatchPlace {
+export interface WatchSlot {
   /** Close the subscription before you open the next. */
   watch(wanted: Wanted, after: number): Subscription;
   release(): void;
@@ -35,7 +35,7 @@ export class WatchConnections {
   }
 
   /** @throws what `open` throws */
-  async take(): Promise<WatchPlace> {
+  async take(): Promise<WatchSlot> {
     let shared = this.#connections.find(({ watches }) => watches < WATCHES_MAX);
     if (!shared) {
       shared = { connection: this.#open(), watches: 0 };

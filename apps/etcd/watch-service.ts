@@ -13,8 +13,8 @@ import type { Header, KeyRange, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
 import type { Store } from "./store.ts";
-import type { WatchPlace } from "./watch-connections.ts";
-import { type Told, Watcher } from "./watcher.ts";
+import type { WatchSlot } from "./watch-connections.ts";
+import { type WatchedChange, Watcher } from "./watcher.ts";
 
 interface CreateRequest extends KeyRange {
   readonly start_revision: Long;
@@ -34,7 +34,7 @@ export interface WatchRequest {
 interface Beginning {
   readonly bounds: Bounds;
   readonly after: number;
-  readonly place: WatchPlace;
+  readonly place: WatchSlot;
 }
 
 interface Event {
@@ -176,7 +176,7 @@ class Watches {
       deletes: !filters.includes(FILTER.NO_DELETE),
       keysOnly: false,
     };
-    const tell = async (all: readonly Told[], upTo: number): Promise<void> => {
+    const tell = async (all: readonly WatchedChange[], upTo: number): Promise<void> => {
       const changes = all.filter(({ change }) => !isFiller(change.key));
       if (changes.length > 0) await this.#tell(id, { events: changes.map(eventOf), upTo, fragment });
       else if (progress) await this.#send({ header: this.#store.header(upTo), watch_id: id });
@@ -269,7 +269,7 @@ class Watches {
   }
 }
 
-function eventOf({ change: { revision, ...entry }, previous }: Told): Event {
+function eventOf({ change: { revision, ...entry }, previous }: WatchedChange): Event {
   const prev_kv = previous ? keyValueOf(previous) : undefined;
   if (entry.version === 0) return { type: EVENT.DELETE, kv: { key: entry.key, mod_revision: revision }, prev_kv };
   return { type: EVENT.PUT, kv: keyValueOf({ ...entry, modRevision: revision }), prev_kv };

@@ -6,10 +6,10 @@ import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
 import type { StoreEntry, WireChange } from "../../protocol/store/store-commands.ts";
 import type { Store } from "./store.ts";
-import type { WatchPlace } from "./watch-connections.ts";
+import type { WatchSlot } from "./watch-connections.ts";
 
 /** `previous` is the key's entry before the change; undefined unless the client asked for it. */
-export interface Told {
+export interface WatchedChange {
   readonly change: WireChange;
   readonly previous?: StoreEntry | null | undefined;
 }
@@ -17,14 +17,14 @@ export interface Told {
 export interface WatcherOptions {
   readonly id: Long;
   /** Released when the watch is closed. */
-  readonly place: WatchPlace;
+  readonly place: WatchSlot;
   readonly wanted: Wanted;
   /** The watch begins with the first change after this revision. */
   readonly after: number;
   /** Send each change with the key's previous entry. */
   readonly previous: boolean;
   /** Sends the changes up to the revision `upTo`. There may be none. */
-  readonly tell: (changes: readonly Told[], upTo: number) => Promise<void>;
+  readonly tell: (changes: readonly WatchedChange[], upTo: number) => Promise<void>;
 }
 
 /** Previous entries are read in groups of about this many, because each may be large. */
@@ -34,7 +34,7 @@ export class Watcher {
   readonly id: Long;
   readonly #store: Store;
   readonly #options: WatcherOptions;
-  readonly #place: WatchPlace;
+  readonly #place: WatchSlot;
   #position: number;
   #subscription: Subscription;
   /** Callers of `renew` that wait for a new subscription. */
@@ -128,7 +128,7 @@ export class Watcher {
   }
 
   /** The SDK bundles these reads into one request. */
-  #withPrevious(changes: readonly WireChange[]): Promise<Told[]> {
+  #withPrevious(changes: readonly WireChange[]): Promise<WatchedChange[]> {
     const { previous, compaction } = this.#store;
     // As in etcd, the changes at the revision of a compaction have no previous entries.
     const before = (change: WireChange) => (compaction.keeps(change.revision - 1) ? previous.before(change) : null);

@@ -23,7 +23,7 @@ import type { AdminClient } from "../snapshot/admin-client.ts";
 import { CommandExit, EXIT } from "../terminal/exit.ts";
 
 /** Minimum wait for a member before the next one is asked. A late response still counts. */
-const PATIENCE_MS_MIN = 250;
+const MEMBER_WAIT_MS_MIN = 250;
 /** After this idle time a no-op is ordered, because only a later batch proves the newest one. */
 const QUIET_MS = 60_000;
 /** Minimum interval between no-ops that are ordered because something seems wrong. */
@@ -142,7 +142,7 @@ export class Follower {
     if (!archive.begun && !hasFirstState) return await this.#beginAnew();
     let more = false;
     for (const member of cluster.known().members) {
-      if (!this.#asked.has(member.id)) await this.#patiently(this.#ask(member));
+      if (!this.#asked.has(member.id)) await this.#waitBriefly(this.#ask(member));
       for (let next = this.#arrivals.shift(); next; next = this.#arrivals.shift()) {
         if (await this.#take(next)) more = true;
       }
@@ -153,12 +153,12 @@ export class Follower {
   }
 
   /** Waits up to twice the typical response time, so that a slow link does not cause duplicate fetches. */
-  async #patiently(answer: Promise<void>): Promise<void> {
+  async #waitBriefly(answer: Promise<void>): Promise<void> {
     const took = this.#current().flatMap(({ offer, tookMs }) => (offer ? [tookMs] : []));
     const usualMs = took.sort((a, b) => b - a)[this.#options.archive.chain.newest.f] ?? 0;
     const waiting = new AbortController();
-    const patienceMs = Math.max(PATIENCE_MS_MIN, 2 * usualMs);
-    await Promise.race([answer, pause(patienceMs, undefined, waiting).catch(() => {})]);
+    const memberWaitMs = Math.max(MEMBER_WAIT_MS_MIN, 2 * usualMs);
+    await Promise.race([answer, pause(memberWaitMs, undefined, waiting).catch(() => {})]);
     waiting.abort();
   }
 

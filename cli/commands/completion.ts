@@ -35,7 +35,7 @@ const ZSH = `autoload -U +X compinit && compinit
 autoload -U +X bashcompinit && bashcompinit
 `;
 
-interface Place {
+interface CommandPath {
   /** The words after `kv`, for example `client grant`; empty for `kv` itself. */
   readonly path: string;
   readonly command: Command;
@@ -47,12 +47,12 @@ function verbsOf(command: Command): Command[] {
   return command.commands.filter((verb) => visible.includes(verb));
 }
 
-function placesIn(command: Command, path = ""): Place[] {
+function placesIn(command: Command, path = ""): CommandPath[] {
   const below = verbsOf(command).flatMap((verb) => placesIn(verb, `${path} ${verb.name()}`.trim()));
   return [{ path, command }, ...below];
 }
 
-function optionsOf({ command }: Place, program: Command): Option[] {
+function optionsOf({ command }: CommandPath, program: Command): Option[] {
   const own = command === program ? [] : command.options;
   return [...own, ...program.options].filter(({ hidden }) => !hidden);
 }

@@ -24,7 +24,7 @@ import { parseHost } from "../input/hosts.ts";
 import { mirroredOption, refuseUnmirrorable } from "../input/mirrored.ts";
 import { integerIn } from "../input/numbers.ts";
 import { programWord, sameCluster } from "../input/pasted.ts";
-import { placeIn } from "../local/member-place.ts";
+import { chooseReplicaId } from "../local/member-place.ts";
 import type { NewOrigin } from "../local/write-cluster.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
@@ -253,7 +253,7 @@ async function prepareMember(
   const address = { host, clientPort: basePort, peerPort: basePort + 1, adminPort: basePort + 2 };
   refuseUnmirrorable(options.mirrored, choice.file.mode);
   await followViews(globals, io, choice);
-  const id = placeIn(await knownView(choice), { id: options.id, address, replaces });
+  const id = chooseReplicaId(await knownView(choice), { id: options.id, address, replaces });
   await writeMember({ directory: dir, clusterFile: choice.file, id, address, mirrored: options.mirrored });
   const file = join(dir, JOIN_FILE);
   if (format === "json") return await writeOut(io, `${JSON.stringify({ directory: dir, replica: id, join: file })}\n`);

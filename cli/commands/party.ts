@@ -20,7 +20,7 @@ import { parseHost } from "../input/hosts.ts";
 import { mirroredOption, refuseUnmirrorable } from "../input/mirrored.ts";
 import { integerIn } from "../input/numbers.ts";
 import { programWord } from "../input/pasted.ts";
-import { placeIn } from "../local/member-place.ts";
+import { chooseReplicaId } from "../local/member-place.ts";
 import type { NewPartyFolder } from "../party/write-party.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
@@ -111,7 +111,7 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
     refuseUnmirrorable(mirrored, choice.file.mode);
     await followViews(globals, io, choice);
     const known = await knownAddresses(choice);
-    joins = { clusterFile: choice.file, known, id: placeIn(known.chain.newest, { id: options.id, address, replaces }) };
+    joins = { clusterFile: choice.file, known, id: chooseReplicaId(known.chain.newest, { id: options.id, address, replaces }) };
   } else if (options.id !== undefined || replaces !== undefined) {
     throw usageError("--id and --replaces can be used only with --join");
   } else if (mirrored) {

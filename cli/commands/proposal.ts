@@ -109,8 +109,8 @@ function approveCommand(io: Io): Command {
       }),
     )
     .action(async (id: string, options: ProposeOptions, command: Command) => {
-      const { approved } = await import("../proposal/voting.ts");
-      await approved(invocationOf(io, command), id, options);
+      const { approveProposal } = await import("../proposal/voting.ts");
+      await approveProposal(invocationOf(io, command), id, options);
     });
 }
 
@@ -160,12 +160,12 @@ function finishCommand(io: Io): Command {
     )
     .action(async (id: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
-      const { finished, requireReleases } = await import("../proposal/voting.ts");
+      const { finishProposal, requireReleases } = await import("../proposal/voting.ts");
       await reading(invocation, options, async (governance, identity) => {
         const voting = { invocation, governance, identity, options };
         const info = await governance.get(id);
         if (info.state === "approved" || info.state === "partly-done") await requireReleases(voting, info.review);
-        await finished(voting, info.id);
+        await finishProposal(voting, info.id);
       });
     });
 }
@@ -242,13 +242,13 @@ function importCommand(io: Io): Command {
     .action(async (path: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       const { reviewedFile, signedFileBytes } = await import("../proposal/file.ts");
-      const { concluded, requireReleases } = await import("../proposal/voting.ts");
+      const { finishIfApproved, requireReleases } = await import("../proposal/voting.ts");
       const bytes = signedFileBytes(path);
       const { review } = await reviewedFile(invocation, path, bytes);
       await reading(invocation, options, async (governance, identity) => {
         const voting = { invocation, governance, identity, options };
         await requireReleases(voting, review);
-        await concluded(voting, await governance.import(bytes, { name: path, finish: false }));
+        await finishIfApproved(voting, await governance.import(bytes, { name: path, finish: false }));
       });
     });
 }

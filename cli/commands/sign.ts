@@ -15,7 +15,7 @@ import { forceOption, type ProposeOptions, withoutOption, withWait } from "../pr
 import { ask } from "../terminal/ask.ts";
 import { type Io, writeErr, writeOut, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
-import { handedOnText, orderIn, outdated, writeOrderFile } from "../view/order-file.ts";
+import { signatureProgressText, orderIn, outdated, writeOrderFile } from "../view/order-file.ts";
 import { listText, putInForce, stepsText } from "../view/set-addresses.ts";
 
 export function signCommand(io: Io): Command {
@@ -78,7 +78,7 @@ async function signAddresses(
   const list = countersignedList(nodeCrypto, view, of.list, signersOf(nodeCrypto, identities));
   writeOrderFile(io, path, view.cluster, { type: "addresses", list });
   if (!isSignedList(nodeCrypto, chain, list, view))
-    return await writeVerbatim(io, handedOnText(path, view, { ...list, io, globals }));
+    return await writeVerbatim(io, signatureProgressText(path, view, { ...list, io, globals }));
   await putInForce(cluster, chain, list);
   const file = addressesBeside(cluster.path);
   const json = globals.output === "json";

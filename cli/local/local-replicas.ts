@@ -15,7 +15,7 @@ export interface LocalReplicasEvents {
   onEnded(replica: number, exit: ReplicaExit, end: { readonly retired: boolean; readonly log: string }): void;
 }
 
-interface Place {
+interface ReplicaSlot {
   readonly home: string;
   process: ReplicaProcess | null;
   /** The process exited on its own. */
@@ -27,7 +27,7 @@ interface Place {
 }
 
 export class LocalReplicas implements Changeable {
-  readonly #places = new Map<number, Place>();
+  readonly #slots = new Map<number, ReplicaSlot>();
   readonly #events: LocalReplicasEvents;
   #stopping = false;
   #onAllEnded: () => void = () => {};
@@ -40,7 +40,7 @@ export class LocalReplicas implements Changeable {
     this.#events = events;
     for (const id of ids) {
       const home = join(directory, `replica-${id}`);
-      this.#places.set(id, {
+      this.#slots.set(id, {
         home,
         process: null,
         ended: false,
@@ -53,11 +53,11 @@ export class LocalReplicas implements Changeable {
 
   /** Starts every replica. Returns for each one whether it is ready. */
   startAll(): Promise<boolean[]> {
-    return Promise.all([...this.#places].map(([id, place]) => this.#start(id, place, "running")));
+    return Promise.all([...this.#slots].map(([id, slot]) => this.#start(id, slot, "running")));
   }
 
   get replicas(): readonly LocalReplica[] {
-    return [...this.#places].map(([replica, { condition, changes }]) => ({
+    return [...this.#slots].map(([replica, { condition, changes }]) => ({
       replica,
       condition,
       changing: changes > 0,
@@ -65,65 +65,65 @@ export class LocalReplicas implements Changeable {
   }
 
   get running(): number {
-    return [...this.#places.values()].filter(({ process }) => process !== null).length;
+    return [...this.#slots.values()].filter(({ process }) => process !== null).length;
   }
 
   async change(replica: number, condition: Condition): Promise<void> {
-    const place = this.#places.get(replica);
-    if (!place) throw new Error(`kv dev does not run replica ${replica}`);
-    place.changes++;
-    const changed = place.change.then(() => this.#change(replica, place, condition));
-    place.change = changed.catch(() => {});
+    const slot = this.#slots.get(replica);
+    if (!slot) throw new Error(`kv dev does not run replica ${replica}`);
+    slot.changes++;
+    const changed = slot.change.then(() => this.#change(replica, slot, condition));
+    slot.change = changed.catch(() => {});
     try {
       await changed;
     } finally {
-      place.changes--;
+      slot.changes--;
     }
   }
 
-  async #change(id: number, place: Place, condition: Condition): Promise<void> {
-    if (this.#stopping || place.condition === condition) return;
+  async #change(id: number, slot: ReplicaSlot, condition: Condition): Promise<void> {
+    if (this.#stopping || slot.condition === condition) return;
     if (condition === "frozen" && platform() === "win32") throw new Error("Windows cannot freeze a process");
-    const { process } = place;
-    if (place.condition === "frozen") process?.kill("SIGCONT");
+    const { process } = slot;
+    if (slot.condition === "frozen") process?.kill("SIGCONT");
     if (process && condition === "frozen") {
       process.kill("SIGSTOP");
-      place.condition = "frozen";
+      slot.condition = "frozen";
       return;
     }
-    if (process && place.condition === "frozen" && condition === "running") {
-      place.condition = "running";
+    if (process && slot.condition === "frozen" && condition === "running") {
+      slot.condition = "running";
       return;
     }
     // Cleared first, so that the exit does not count as a crash.
-    place.process = null;
-    place.condition = "stopped";
+    slot.process = null;
+    slot.condition = "stopped";
     if (condition === "stopped") process?.kill("SIGKILL");
     await (condition === "stopped" ? process?.exited : process?.stop());
     if (condition === "stopped" || this.#stopping) return;
-    if (!(await this.#start(id, place, condition === "frozen" ? "running" : condition))) {
-      throw new Error(`replica ${id} did not start; see ${join(place.home, "server.log")}`);
+    if (!(await this.#start(id, slot, condition === "frozen" ? "running" : condition))) {
+      throw new Error(`replica ${id} did not start; see ${join(slot.home, "server.log")}`);
     }
-    if (condition === "frozen") await this.#change(id, place, condition);
+    if (condition === "frozen") await this.#change(id, slot, condition);
   }
 
-  async #start(id: number, place: Place, condition: "running" | "cut off" | "lying" | "stopped"): Promise<boolean> {
-    const log = join(place.home, "server.log");
+  async #start(id: number, slot: ReplicaSlot, condition: "running" | "cut off" | "lying" | "stopped"): Promise<boolean> {
+    const log = join(slot.home, "server.log");
     const faulty =
       condition === "running" ? {} : { program: siblingProgram("./faulty-replica"), args: ["--way", condition] };
-    const replicasHere = this.#places.size;
-    const process = startReplica({ config: join(place.home, "node.yaml"), log, replicasHere, ...faulty });
-    place.process = process;
-    place.ended = false;
-    place.condition = condition;
+    const replicasHere = this.#slots.size;
+    const process = startReplica({ config: join(slot.home, "node.yaml"), log, replicasHere, ...faulty });
+    slot.process = process;
+    slot.ended = false;
+    slot.condition = condition;
     void process.exited.then(async (exit) => {
       const retired = await process.retired;
-      if (place.process !== process) return;
-      place.process = null;
-      place.ended = true;
-      place.condition = "stopped";
+      if (slot.process !== process) return;
+      slot.process = null;
+      slot.ended = true;
+      slot.condition = "stopped";
       if (!this.#stopping) this.#events.onEnded(id, exit, { retired, log });
-      if ([...this.#places.values()].every(({ ended }) => ended)) this.#onAllEnded();
+      if ([...this.#slots.values()].every(({ ended }) => ended)) this.#onAllEnded();
     });
     const outcome = await process.ready;
     if (isExit(outcome)) return false;
@@ -134,11 +134,11 @@ export class LocalReplicas implements Changeable {
   async stopAll(): Promise<void> {
     this.#stopping = true;
     await Promise.all(
-      [...this.#places.values()].map(async (place) => {
-        if (place.condition === "frozen") place.process?.kill("SIGCONT");
-        await place.process?.stop();
-        await place.change;
-        await place.process?.stop();
+      [...this.#slots.values()].map(async (slot) => {
+        if (slot.condition === "frozen") slot.process?.kill("SIGCONT");
+        await slot.process?.stop();
+        await slot.change;
+        await slot.process?.stop();
       }),
     );
   }

@@ -4,7 +4,7 @@ import type { Address } from "../../protocol/membership/reconfiguration.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { usageError } from "../terminal/exit.ts";
 
-export interface WantedPlace {
+export interface JoinRequest {
   /** By default the lowest id that was never used. */
   readonly id: ReplicaId | undefined;
   readonly address: Address;
@@ -13,7 +13,7 @@ export interface WantedPlace {
 }
 
 /** @throws CommandExit (usage) */
-export function placeIn(view: View, { id = view.idsBelow, address, replaces }: WantedPlace): ReplicaId {
+export function chooseReplicaId(view: View, { id = view.idsBelow, address, replaces }: JoinRequest): ReplicaId {
   if (id < view.idsBelow) {
     throw usageError(`--id ${id}: ids below ${view.idsBelow} were used before and cannot be used again; omit --id`);
   }

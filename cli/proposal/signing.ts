@@ -23,7 +23,7 @@ import { recoveryText } from "../cluster/status-text.ts";
 import { waitingLines } from "../terminal/progress.ts";
 import { administratorsOf, sessionOptionsOf } from "../view/administrators.ts";
 import { askStatus, requireLevel } from "../view/levels.ts";
-import { HANDED_ROUND_MS, writeStatementFile } from "../view/order-file.ts";
+import { SIGN_ONLY_VALID_MS, writeStatementFile } from "../view/order-file.ts";
 import type { Invocation } from "./connection.ts";
 import { knownMember } from "./keys.ts";
 import type { ProposeOptions } from "./options.ts";
@@ -49,7 +49,7 @@ export async function withSigning<T>(
 ): Promise<T> {
   const { io, cluster } = invocation;
   const partial = options.signOnly !== undefined;
-  const validMs = options.validFor ?? (partial ? HANDED_ROUND_MS : VALID_MS);
+  const validMs = options.validFor ?? (partial ? SIGN_ONLY_VALID_MS : VALID_MS);
   const administrators = await administratorsOf(cluster, options.adminKey);
   const network = await networkOf(io, askerOf(cluster.file.clusterId, administrators[0]));
   const session = await sessionOptionsOf(invocation);
@@ -87,7 +87,7 @@ export async function signToFile(
     ? known
     : await withSigning(invocation, options, ({ administration }) => administration.view);
   const nowMs = Date.now();
-  const times = { number: nowMs * 1_000, notAfterMs: nowMs + (options.validFor ?? HANDED_ROUND_MS) };
+  const times = { number: nowMs * 1_000, notAfterMs: nowMs + (options.validFor ?? SIGN_ONLY_VALID_MS) };
   const signed = signStatement(view.cluster, { ...step, ...times }, signersOf(nodeCrypto, identities));
   await writeStatementFile(invocation, file, view, signed);
 }

@@ -9,7 +9,7 @@ import { awaitsReady, decodeInvitation, decodeReconfiguration } from "../../prot
 import type { SignedStatement } from "../../protocol/ordering/administration.ts";
 import { writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
-import { handedOnText, outdated, writeOrderFile } from "../view/order-file.ts";
+import { signatureProgressText, outdated, writeOrderFile } from "../view/order-file.ts";
 import { type Invocation, reading } from "./connection.ts";
 import { requireConsent } from "./consent.ts";
 import type { ProposeOptions } from "./options.ts";
@@ -45,7 +45,7 @@ export async function signStatementFile(
     const signed = administration.countersigned(statement);
     writeOrderFile(io, path, view.cluster, { type: "statement", signed });
     if (signed.signatures.length < view.administratorThreshold) {
-      return await writeVerbatim(io, handedOnText(path, view, { ...signed, io, globals }));
+      return await writeVerbatim(io, signatureProgressText(path, view, { ...signed, io, globals }));
     }
     if (signed.type !== "invite") await administration.order(signed);
     const said = signed.type === "invite" ? await invite(signing, signed) : "done";

@@ -68,14 +68,14 @@ export async function propose(
     const change = await changeIn(governance.view);
     try {
       const info = await governance.propose(change, { note, validMs, dropOldClients, force, confirm, finish: false });
-      await concluded(voting, await approvedBy(others, voting, info));
+      await finishIfApproved(voting, await approvedBy(others, voting, info));
     } catch (error) {
       if (!(error instanceof OnlyShown)) throw error;
     }
   });
 }
 
-export async function approved(invocation: Invocation, id: string, options: ProposeOptions): Promise<void> {
+export async function approveProposal(invocation: Invocation, id: string, options: ProposeOptions): Promise<void> {
   const { io } = invocation;
   if (options.yes && id.length !== 64) {
     const why = "because an attacker can create two proposals whose ids start with the same digits";
@@ -98,7 +98,7 @@ export async function approved(invocation: Invocation, id: string, options: Prop
       otherwise: `to approve, run: ${ownCommand(invocation, `proposal approve ${found.id} --yes${options.force ? " --force" : ""}`)}`,
     });
     const info = await governance.approve(found.id, { force: options.force, finish: false });
-    await concluded(voting, await approvedBy(others, voting, info));
+    await finishIfApproved(voting, await approvedBy(others, voting, info));
   });
 }
 
@@ -113,14 +113,14 @@ async function approvedBy(keys: readonly Identity[], voting: Voting, first: Prop
 }
 
 /** The approval that reaches the threshold sends the steps. */
-export async function concluded(voting: Voting, info: ProposalInfo): Promise<void> {
+export async function finishIfApproved(voting: Voting, info: ProposalInfo): Promise<void> {
   const { approvals, needed } = info;
   if (!isOpen(info) || approvals.length < needed) return await printStanding(voting.invocation, info);
   writeErr(voting.invocation.io, `kv: ${approvals.length} of ${needed} approvals; submitting the steps\n`);
-  await finished(voting, info.id);
+  await finishProposal(voting, info.id);
 }
 
-export async function finished({ invocation, governance, options }: Voting, id: string): Promise<void> {
+export async function finishProposal({ invocation, governance, options }: Voting, id: string): Promise<void> {
   const lines = waitingLines(invocation.io);
   const onProgress = ({ text, detail }: { text: string; detail: string | null }): void => lines.say(text, detail);
   const beforeViewChange = (warnings: readonly Finding[]): Promise<void> => {

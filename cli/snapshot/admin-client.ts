@@ -14,7 +14,7 @@ import { decodeMessage, type MessageOf } from "../../protocol/ordering/messages.
 const BUSY_MS = 250;
 const BUSY_TRIES_MAX = 40;
 
-export type Told<T> =
+export type Fetched<T> =
   | { readonly value: T; readonly problem: null }
   /** `status` is the HTTP status, if there was a response. */
   | { readonly value: null; readonly problem: string; readonly status?: number | undefined };
@@ -39,19 +39,19 @@ export class AdminClient {
   }
 
   /** If `rootsFrom` is above 0, the offer must have a root of that instance or a later one. */
-  offer(member: MemberAddress, rootsFrom: number): Promise<Told<MessageOf<"OFFER">>> {
+  offer(member: MemberAddress, rootsFrom: number): Promise<Fetched<MessageOf<"OFFER">>> {
     return this.#ask(member, rootsFrom > 0 ? `/snapshot/offer?fresh=${rootsFrom}` : "/snapshot/offer", "OFFER");
   }
 
-  manifest(member: MemberAddress, { instance, root }: Checkpoint): Promise<Told<MessageOf<"MANIFEST">>> {
+  manifest(member: MemberAddress, { instance, root }: Checkpoint): Promise<Fetched<MessageOf<"MANIFEST">>> {
     return this.#ask(member, `/snapshot/manifest?instance=${instance}&root=${hex(root)}`, "MANIFEST");
   }
 
-  chunk(member: MemberAddress, { instance, root }: Checkpoint, index: number): Promise<Told<MessageOf<"CHUNK">>> {
+  chunk(member: MemberAddress, { instance, root }: Checkpoint, index: number): Promise<Fetched<MessageOf<"CHUNK">>> {
     return this.#ask(member, `/snapshot/chunk?instance=${instance}&root=${hex(root)}&index=${index}`, "CHUNK");
   }
 
-  history(member: MemberAddress, range: { from: number; to: number }): Promise<Told<MessageOf<"HISTORY">>> {
+  history(member: MemberAddress, range: { from: number; to: number }): Promise<Fetched<MessageOf<"HISTORY">>> {
     return this.#ask(member, `/snapshot/log?from=${range.from}&to=${range.to}`, "HISTORY");
   }
 
@@ -59,7 +59,7 @@ export class AdminClient {
     member: MemberAddress,
     path: string,
     type: T,
-  ): Promise<Told<MessageOf<T>>> {
+  ): Promise<Fetched<MessageOf<T>>> {
     const { timeoutMs, members = [] } = this.#options;
     const address = members.find(({ id }) => id === member.id) ?? member;
     for (let attempt = 1; ; attempt++) {

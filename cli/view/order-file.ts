@@ -26,7 +26,7 @@ import { outputName, writeOutput } from "../input/piped-files.ts";
 import { type Io, writeVerbatim } from "../terminal/io.ts";
 
 /** Default validity of such a statement: long enough to circulate the file. */
-export const HANDED_ROUND_MS = 24 * 60 * 60_000;
+export const SIGN_ONLY_VALID_MS = 24 * 60 * 60_000;
 
 /** The largest statement, as hexadecimal digits in UTF-16. */
 const FILE_BYTES_MAX = 2 * 1024 * 1024;
@@ -82,7 +82,7 @@ export function orderIn(bytes: Uint8Array, path: string, cluster: Digest): Order
   return order;
 }
 
-export function handedOnText(
+export function signatureProgressText(
   file: string,
   { administratorThreshold: needed }: View,
   options: { readonly signatures: readonly unknown[]; readonly io: Io; readonly globals: Globals },
@@ -106,5 +106,5 @@ export function writeStatementFile(
   signed: SignedStatement,
 ): Promise<void> {
   writeOrderFile(io, path, view.cluster, { type: "statement", signed });
-  return writeVerbatim(io, handedOnText(path, view, { ...signed, io, globals }));
+  return writeVerbatim(io, signatureProgressText(path, view, { ...signed, io, globals }));
 }

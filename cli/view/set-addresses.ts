@@ -32,7 +32,7 @@ import { programWord, sameCluster } from "../input/pasted.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Io, writeOut, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf, SIGN_ONLY_OPTION } from "./administrators.ts";
-import { handedOnText, writeOrderFile } from "./order-file.ts";
+import { signatureProgressText, writeOrderFile } from "./order-file.ts";
 
 interface Options {
   readonly adminKey?: readonly string[];
@@ -42,7 +42,7 @@ interface Options {
 }
 
 /** A replica's id, its new host and, if they change, its ports. */
-const PLACE = /^\s*(\d{1,5})\s*=([^,]+)(?:,(\d{1,5}),(\d{1,5}),(\d{1,5}))?$/;
+const ADDRESS_ARGUMENT = /^\s*(\d{1,5})\s*=([^,]+)(?:,(\d{1,5}),(\d{1,5}),(\d{1,5}))?$/;
 
 const NO_PROPOSAL =
   "a proposal needs a quorum, and this list is for when there is none; use --sign-only FILE, or kv view set-address --propose";
@@ -91,7 +91,7 @@ export function setAddressesCommand(io: Io): Command {
       await writeVerbatim(
         io,
         partial
-          ? handedOnText(file, known.chain.newest, { ...list, io, globals })
+          ? signatureProgressText(file, known.chain.newest, { ...list, io, globals })
           : stepsText(file, { chain: known.chain, list }, { io, globals }),
       );
     });
@@ -146,7 +146,7 @@ function addressesOf(known: KnownAddresses, places: readonly string[]): (Address
   const { newest } = known.chain;
   const named = new Map<ReplicaId, Address>();
   for (const place of places) {
-    const { id, address } = placeIn(place, (member) => reachedAt(known, newest, member), newest.members);
+    const { id, address } = parseMemberAddress(place, (member) => reachedAt(known, newest, member), newest.members);
     if (named.has(id)) throw usageError(`replica ${id} is given twice`);
     named.set(id, address);
   }
@@ -162,12 +162,12 @@ function addressesOf(known: KnownAddresses, places: readonly string[]): (Address
 }
 
 /** @throws CommandExit (usage) */
-function placeIn(
+function parseMemberAddress(
   text: string,
   reached: (member: Member) => Member,
   members: readonly Member[],
 ): { id: ReplicaId; address: Address } {
-  const [, id, named, ...ports] = PLACE.exec(text) ?? [];
+  const [, id, named, ...ports] = ADDRESS_ARGUMENT.exec(text) ?? [];
   if (id === undefined || named === undefined) {
     throw usageError(`"${text}" is not an address: specify a replica id and its host, such as 0=10.1.0.1`);
   }

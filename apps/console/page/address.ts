@@ -3,25 +3,25 @@
  * so they appear in it as base64.
  */
 
-export type KeysPlace =
+export type KeysRoute =
   | { readonly type: "keys"; readonly prefix: Uint8Array }
   | { readonly type: "changes" }
   | { readonly type: "new" }
   | { readonly type: "key"; readonly key: Uint8Array };
 
-export type GovernancePlace =
+export type GovernanceRoute =
   | { readonly type: "parties" | "grants" | "rules" | "proposals" | "pending" }
   | { readonly type: "proposal"; readonly id: string }
   /** Null for the newest page. */
   | { readonly type: "record"; readonly before: number | null };
 
-export type Place = { readonly type: "cluster" } | { readonly type: "verify" } | KeysPlace | GovernancePlace;
+export type Route = { readonly type: "cluster" } | { readonly type: "verify" } | KeysRoute | GovernanceRoute;
 
-export function isOfKeys(place: Place): place is KeysPlace {
+export function isOfKeys(place: Route): place is KeysRoute {
   return ["keys", "changes", "new", "key"].includes(place.type);
 }
 
-export function addressOf(place: Place): string {
+export function addressOf(place: Route): string {
   switch (place.type) {
     case "keys":
       return place.prefix.length === 0 ? "#keys" : `#keys/${encoded(place.prefix)}`;
@@ -36,7 +36,7 @@ export function addressOf(place: Place): string {
   }
 }
 
-export function placeIn(hash: string): Place {
+export function routeIn(hash: string): Route {
   const [, type, text = ""] = /^#(\w+)(?:\/([\w-]+))?$/.exec(hash) ?? [];
   const bytes = decoded(text);
   switch (type) {

@@ -1,5 +1,5 @@
 /** The second page of the console: the store as folders and keys. */
-import { addressOf, type KeysPlace, placeIn } from "./address.ts";
+import { addressOf, type KeysRoute, routeIn } from "./address.ts";
 import { ChangesView } from "./changes-view.ts";
 import { button, make, set, sync, write } from "./dom.ts";
 import { EntryView } from "./entry-view.ts";
@@ -72,7 +72,7 @@ export class KeysView {
     );
   }
 
-  show(place: KeysPlace): void {
+  show(place: KeysRoute): void {
     this.#takeTyped();
     set(this.element, "class", place.type === "keys" ? "browser" : "browser detail");
     if (place.type === "keys") {
@@ -134,7 +134,7 @@ export class KeysView {
     this.show(place);
   }
 
-  #openRight(place: KeysPlace, address: string): void {
+  #openRight(place: KeysRoute, address: string): void {
     this.#leave();
     const list = addressOf({ type: "keys", prefix: this.#prefix });
     const view =
@@ -146,7 +146,7 @@ export class KeysView {
     this.#right.replaceChildren(back, view.element);
   }
 
-  #entryView(place: Extract<KeysPlace, { type: "key" | "new" }>, list: string): EntryView {
+  #entryView(place: Extract<KeysRoute, { type: "key" | "new" }>, list: string): EntryView {
     const view: EntryView = new EntryView(this.#store, place.type === "key" ? place.key : null, {
       prefix: this.#field.value,
       list,
@@ -223,7 +223,7 @@ function addressOfItem(item: Item): string {
 }
 
 function createDraft(address: string): HTMLElement {
-  const place = placeIn(address);
+  const place = routeIn(address);
   return make(
     "li",
     {},

@@ -7,7 +7,7 @@ import { isKeyRefused } from "../../../client/connections/refused-key.ts";
 import { quorumOf, weakQuorumOf } from "../../../protocol/ordering/view.ts";
 import type { ClusterAnswer, StatusReport } from "../api.ts";
 import type { LocalReplica } from "../conditions.ts";
-import { isOfKeys, placeIn } from "./address.ts";
+import { isOfKeys, routeIn } from "./address.ts";
 import { ClusterView } from "./cluster-view.ts";
 import { set, write } from "./dom.ts";
 import { Evidence } from "./evidence.ts";
@@ -147,7 +147,7 @@ class Page {
   }
 
   #route(): void {
-    const place = placeIn(location.hash);
+    const place = routeIn(location.hash);
     const isKeys = isOfKeys(place);
     const governed = isKeys || place.type === "cluster" || place.type === "verify" ? null : place;
     set(byId("cluster-page"), "hidden", place.type !== "cluster");

@@ -5,7 +5,7 @@ import type { ProposalInfo } from "../../../client/governance/proposal-info.ts";
 import type { ClusterAnswer, Grants, ProposalLine, Read, StatusReport } from "../api.ts";
 import type { Condition } from "../conditions.ts";
 
-const PLACE = "quorate-token";
+const TOKEN_STORAGE_KEY = "quorate-token";
 
 export function tokenIn(hash: string): string | null {
   return /^#([\w-]{20,})$/.exec(hash)?.[1] ?? null;
@@ -15,10 +15,10 @@ export function tokenIn(hash: string): string | null {
 export function takeToken(): string {
   const inAddress = tokenIn(location.hash);
   if (inAddress !== null) {
-    sessionStorage.setItem(PLACE, inAddress);
+    sessionStorage.setItem(TOKEN_STORAGE_KEY, inAddress);
     history.replaceState(null, "", location.pathname);
   }
-  return inAddress ?? sessionStorage.getItem(PLACE) ?? "";
+  return inAddress ?? sessionStorage.getItem(TOKEN_STORAGE_KEY) ?? "";
 }
 
 export class Server {

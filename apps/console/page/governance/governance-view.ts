@@ -2,7 +2,7 @@
 import type { Kv } from "../../../../client/browser.ts";
 import { assertNever } from "../../../../protocol/base/errors.ts";
 import type { Read } from "../../api.ts";
-import { addressOf, type GovernancePlace } from "../address.ts";
+import { addressOf, type GovernanceRoute } from "../address.ts";
 import { type Child, make, patch } from "../dom.ts";
 import type { Server } from "../server.ts";
 import { grantsPage, SEARCH_ID } from "./grants.ts";
@@ -16,7 +16,7 @@ const REFRESH_MS = 2_000;
 /** After a slow read, the pause is this many times as long, because large lists are work for every replica. */
 const PAUSE_FACTOR = 5;
 
-const TITLES: Readonly<Record<GovernancePlace["type"], string>> = {
+const TITLES: Readonly<Record<GovernanceRoute["type"], string>> = {
   parties: "Parties",
   grants: "Grants",
   rules: "Rules",
@@ -33,7 +33,7 @@ export class GovernanceView {
   kv: Kv<Uint8Array> | null = null;
   readonly #server: Server;
   readonly #command: CommandOf;
-  #place: GovernancePlace | null = null;
+  #place: GovernanceRoute | null = null;
   #observed: Observed | null = null;
   #draw: Draw = () => [];
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -45,7 +45,7 @@ export class GovernanceView {
   }
 
   /** Null hides the view. */
-  show(place: GovernancePlace | null): void {
+  show(place: GovernanceRoute | null): void {
     if (place && this.#place && addressOf(place) === addressOf(this.#place)) return;
     const hadFocus = this.element.contains(document.activeElement);
     clearTimeout(this.#timer);
@@ -71,7 +71,7 @@ export class GovernanceView {
   }
 
   /** main.ts reports failures of the local server. */
-  async #refresh(place: GovernancePlace): Promise<void> {
+  async #refresh(place: GovernanceRoute): Promise<void> {
     const startMs = performance.now();
     const { draw, failed } = (document.hidden ? null : await this.#read(place).catch(() => null)) ?? {};
     if (place !== this.#place) return;
@@ -83,7 +83,7 @@ export class GovernanceView {
     this.#timer = setTimeout(() => void this.#refresh(place), pauseMs);
   }
 
-  async #read(place: GovernancePlace): Promise<{ readonly draw: Draw; readonly failed: boolean } | null> {
+  async #read(place: GovernanceRoute): Promise<{ readonly draw: Draw; readonly failed: boolean } | null> {
     const drawn = <T>(read: Read<T>, page: (value: T) => Child[]) => ({
       draw: () => (read.problem ? [heading(TITLES[place.type]), problemNote(read.problem)] : page(read.value)),
       failed: read.problem !== null,

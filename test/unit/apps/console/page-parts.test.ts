@@ -1,7 +1,7 @@
 /** The parts of the console that need no browser: addresses, values of any bytes, folders, stages of an instance, figures. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
-import { addressOf, placeIn } from "../../../../apps/console/page/address.ts";
+import { addressOf, routeIn } from "../../../../apps/console/page/address.ts";
 import { roundUp, shortNumber, Throughput } from "../../../../apps/console/page/figures.ts";
 import { parentOf, readFolder } from "../../../../apps/console/page/folders.ts";
 import { journeyOf } from "../../../../apps/console/page/stages.ts";
@@ -15,11 +15,11 @@ const anyBytes = fc.uint8Array({ maxLength: 64 });
 test("an address names any key, also one that is not text", () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), (key) => {
-      expect(placeIn(addressOf({ type: "key", key }))).toEqual({ type: "key", key });
-      expect(placeIn(addressOf({ type: "keys", prefix: key }))).toEqual({ type: "keys", prefix: key });
+      expect(routeIn(addressOf({ type: "key", key }))).toEqual({ type: "key", key });
+      expect(routeIn(addressOf({ type: "keys", prefix: key }))).toEqual({ type: "keys", prefix: key });
     }),
   );
-  expect(["", "#x", "#key/%", "#keys"].map((hash) => placeIn(hash).type)).toEqual([
+  expect(["", "#x", "#key/%", "#keys"].map((hash) => routeIn(hash).type)).toEqual([
     "cluster",
     "cluster",
     "cluster",

@@ -5,7 +5,7 @@ import { onTestFinished } from "vitest";
 import type { Finding } from "../../../../apps/audit/walk.ts";
 import { ArchiveWriter } from "../../../../apps/audit/writer.ts";
 import { type FollowEvent, type FollowedCluster, Follower } from "../../../../cli/audit/follower.ts";
-import type { Told } from "../../../../cli/snapshot/admin-client.ts";
+import type { Fetched } from "../../../../cli/snapshot/admin-client.ts";
 import { nodeCrypto as crypto } from "../../../../protocol/crypto/node.ts";
 import type { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { encodeUpgrade } from "../../../../protocol/ordering/administration.ts";
@@ -127,7 +127,7 @@ export class Audited {
 
   #cluster(archived: ViewChain): FollowedCluster {
     let chain = archived;
-    const told = async <T>(id: number, answer: (own: Behaviour) => T | null | Promise<T>): Promise<Told<T>> => {
+    const told = async <T>(id: number, answer: (own: Behaviour) => T | null | Promise<T>): Promise<Fetched<T>> => {
       const own = this.members.get(id) ?? {};
       if (own.silent) return await new Promise(() => {});
       const value = own.status === undefined ? await answer(own) : null;
