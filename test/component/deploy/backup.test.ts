@@ -81,7 +81,7 @@ describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
   test.each([
     [["my backups", "0"], {}, /KEEP must be/],
     [["my backups"], {}, /usage/],
-    [["unmounted", "2"], {}, /no folder unmounted/],
+    [["unmounted", "2"], {}, /the directory unmounted does not exist/],
     [["my backups", "2"], { KV_CLUSTER: "" }, /KV_CLUSTER must name/],
     [["my backups", "2"], { KV_CLUSTER: "bin/kv" }, /not a valid cluster\.json/],
   ])("refuses %j with %j", (args, env, why) => {
