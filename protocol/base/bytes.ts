@@ -27,14 +27,12 @@ export function inThisRealm(bytes: Uint8Array): Uint8Array {
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
 }
 
-/**
- * Texts up to this length are encoded into a shared buffer and copied, which is several times faster than a new buffer.
- */
+/** Strings up to this length are encoded into a shared buffer and copied, which is several times faster than a new buffer. */
 const SHORT_CHARACTERS = 256;
 /** UTF-8 needs at most three bytes for a character of a JavaScript string. */
 const encoded = new Uint8Array(3 * SHORT_CHARACTERS);
 
-/** Returns the UTF-8 bytes of a text. */
+/** Returns the UTF-8 bytes of a string. */
 export function utf8(text: string): Uint8Array {
   if (text.length > SHORT_CHARACTERS) return encoder.encode(text);
   return encoded.slice(0, encoder.encodeInto(text, encoded).written);
@@ -55,7 +53,7 @@ export type ByteBuffer = Uint8Array & {
   latin1Write?(text: string, at: number): void;
 };
 
-/** The content is undefined. In Node, small buffers come from a pool, which is several times faster. */
+/** The buffer is uninitialized. In Node, small buffers come from a pool, which is several times faster. */
 export function allocate(length: number): ByteBuffer {
   return node ? node.allocUnsafe(length) : new Uint8Array(length);
 }
@@ -66,9 +64,7 @@ export function copyOf(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
-/**
- * For bytes that are kept long: copies them if they are less than half of their buffer, which they would keep alive.
- */
+/** For long-lived bytes: copies them if they fill less than half of their buffer, which they would otherwise keep alive. */
 export function keepable(bytes: Uint8Array): Uint8Array {
   return 2 * bytes.length >= bytes.buffer.byteLength ? bytes : copyOf(bytes);
 }
@@ -91,7 +87,7 @@ export function latin1(bytes: Uint8Array): string {
   return latin1Slice(bufferOver(bytes), 0, bytes.length);
 }
 
-/** For parts that are kept long: the result of `slice` would keep the whole string alive. */
+/** Copies a long-lived substring: the result of `slice` would keep the whole string alive. */
 export function latin1Part(text: string, start: number, end = text.length): string {
   return latin1Slice(bufferOver(bytesOf(text)), start, end);
 }
@@ -103,7 +99,7 @@ export function bytesOf(text: string): Uint8Array {
   return bytes;
 }
 
-/** Up to this length, a loop is faster than a call of native code. */
+/** Up to this length, a loop is faster than a native call. */
 const LOOPED_CHARACTERS_MAX = 32;
 
 export function writeLatin1(target: ByteBuffer, at: number, text: string): void {
@@ -143,7 +139,7 @@ export function concat(parts: readonly Uint8Array[]): Uint8Array {
 /** In Node, native code compares longer byte strings. */
 const LOOPED_BYTES_MAX = 256;
 
-/** Not in constant time, so only for public data. MACs need `equalMacs`. */
+/** Not constant-time, so use it only for public data. MACs need `equalMacs`. */
 export function sameBytes(a: Uint8Array, b: Uint8Array): boolean {
   if (a.length !== b.length) return false;
   if (node && a.length > LOOPED_BYTES_MAX) return node.compare(a, b) === 0;

@@ -22,7 +22,7 @@ import {
 } from "./flat-codec.ts";
 
 const DEPTH_MAX = 8;
-/** Replicas name the error CBOR_ITEMS in results, so another limit for commands or statements needs a new level. */
+/** The error CBOR_ITEMS appears in results, so changing this limit for commands or statements needs a new level. */
 const ITEMS_MAX = 200_000;
 
 const cbor = new Encoder({
@@ -41,9 +41,9 @@ export interface Schema<T> {
   /** @throws Malformed */
   parse(value: unknown): T;
   wire(value: T): Wire;
-  /** A faster codec for the same bytes. Schemas that contain a text or a union have none. */
+  /** A faster codec for the same bytes. Schemas that contain a string or a union have none. */
   readonly flat?: FlatField<T> | undefined;
-  /** The same for the variants of a union. */
+  /** The faster codec for the variants of a union. */
   readonly flatVariants?: FlatUnion;
 }
 
@@ -217,7 +217,7 @@ export function decode<T>(schema: Schema<T>, input: Uint8Array, itemsMax = ITEMS
   return schema.parse(value);
 }
 
-/** One pass, without recursion or an allocation for each item. @throws Malformed */
+/** Validates the input in one pass, without recursion or per-item allocation. @throws Malformed */
 function scan(input: Uint8Array, itemsMax: number): void {
   const open = [1];
   let at = 0;
@@ -263,7 +263,7 @@ function scan(input: Uint8Array, itemsMax: number): void {
 
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** The decoder would silently replace invalid UTF-8, and so give different inputs the same text. */
+/** The decoder would silently replace invalid UTF-8, so different inputs could decode to the same string. */
 function scanText(input: Uint8Array): void {
   for (let index = 0; index < input.length; index++) {
     if ((input[index] as number) < 128) continue;

@@ -3,12 +3,12 @@
  * `Rejection` is a fault of another replica or a client, which exported functions return and never throw.
  */
 
-/** Only the outermost function of the driver catches this, and then the process ends. */
+/** Only the driver's outermost function catches this error, and the process then exits. */
 export class InvariantViolation extends Error {
   override name = "InvariantViolation";
 }
 
-/** Only for conditions that no bytes from replicas or clients can make false. @throws InvariantViolation */
+/** Use only for conditions that no input from replicas or clients can violate. @throws InvariantViolation */
 export function assert(condition: unknown, message: string): asserts condition {
   if (!condition) throw new InvariantViolation(message);
 }
@@ -96,14 +96,11 @@ export class QuorateError extends Error {
   }
 }
 
-/**
- * Why bytes of a replica or client were not accepted. `punish` closes the sender's connection. `ignore` only counts the
- * fault.
- */
+/** Why input from a replica or client was rejected. `punish` closes the sender's connection; `ignore` only counts the fault. */
 export interface Rejection {
   readonly rejected: true;
   readonly action: "ignore" | "punish";
-  /** A label of metrics, so there are only a few codes. */
+  /** Used as a metric label, so there are only a few codes. */
   readonly code: string;
 }
 
@@ -128,7 +125,7 @@ export class Malformed extends Error {
   }
 }
 
-/** Runs a decoder, and turns `Malformed` into a rejection that punishes. Any other error is a bug, and passes. */
+/** Runs a decoder and turns `Malformed` into a `punish` rejection. Any other error is a bug, and propagates. */
 export function decoded<T>(decode: () => T): T | Rejection {
   try {
     return decode();

@@ -1,6 +1,6 @@
 /**
- * A faster codec for messages without text, which are almost all: it writes and reads fields without an array of items
- * in between. Its bytes and values equal those of the general codec (codec.ts). Where a function here returns
+ * A faster codec for messages without strings (almost all messages): it needs no intermediate array of items. Its bytes and values equal
+ * those of the general codec (codec.ts). Where a function here returns
  * undefined, the general codec takes over, and reports what is wrong.
  */
 import { allocate, type ByteBuffer, latin1Slice, writeLatin1 } from "./bytes.ts";
@@ -35,7 +35,7 @@ class FlatInput {
     this.at = at;
   }
 
-  /** All bytes were read, and all items were valid. */
+  /** True if all bytes were read and all items were valid. */
   get isComplete(): boolean {
     return !this.ended && this.at === this.bytes.length;
   }
@@ -70,7 +70,7 @@ class FlatInput {
     return (bytes[this.at++] as number) * 256 + (bytes[this.at++] as number);
   }
 
-  /** Ends the input if `value` would fit a shorter encoding, or is NaN, which a read beyond the last byte gives. */
+  /** Rejects the input if `value` would fit a shorter encoding, or is NaN (the result of reading past the end). */
   #above(shorter: number, value: number): number {
     return value > shorter ? value : this.end();
   }

@@ -4,9 +4,9 @@
  */
 import * as z from "zod/mini";
 
-/** Room for the largest cluster file in UTF-16. */
+/** Large enough for the largest cluster file in UTF-16. */
 export const JSON_FILE_BYTES_MAX = 4 * 1024 * 1024;
-/** Room for a cluster file with 10,000 clients. */
+/** Enough for a cluster file with 10,000 clients. */
 export const JSON_VALUES_MAX = 20_000;
 const DEPTH_MAX = 32;
 

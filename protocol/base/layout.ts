@@ -1,7 +1,6 @@
 /**
- * Fixed binary formats: big-endian numbers, and byte strings after their length. Each value has one encoding, so all
- * that is signed, hashed or covered by a MAC is written with `Writer` or passed on as it came. Both classes are on the
- * path of every request.
+ * Fixed binary formats: big-endian numbers and length-prefixed byte strings. Each value has one encoding, so everything that is signed,
+ * hashed or covered by a MAC is written with `Writer` or passed on unchanged. Both classes are on the hot path.
  */
 import { allocate, type ByteBuffer, bufferOver, EMPTY, latin1Slice, writeLatin1 } from "./bytes.ts";
 import { assert, Malformed } from "./errors.ts";
@@ -10,7 +9,7 @@ const KEPT_BYTES_MAX = 64 * 1024;
 
 export class Writer {
   #bytes: ByteBuffer;
-  /** Cached, because a new Uint8Array takes longer than writing a few fields. */
+  /** Cached, because creating a Uint8Array takes longer than writing a few fields. */
   #view: Uint8Array = EMPTY;
   readonly #keptBytesMax: number;
   #at = 0;
@@ -67,7 +66,7 @@ export class Writer {
     return this.u32(Math.floor(value / 0x1_0000_0000)).u32(value >>> 0);
   }
 
-  /** Without a length, like `rawLatin1`. */
+  /** Writes no length prefix, like `rawLatin1`. */
   raw(bytes: Uint8Array): this {
     const at = this.#room(bytes.length);
     this.#bytes.set(bytes, at);
@@ -80,7 +79,7 @@ export class Writer {
     return this;
   }
 
-  /** With a u32 length. */
+  /** Writes a u32 length prefix first. */
   bytes(bytes: Uint8Array): this {
     return this.u32(bytes.length).raw(bytes);
   }
@@ -89,16 +88,13 @@ export class Writer {
     return this.#at;
   }
 
-  /** What was written, without a copy. Valid until the next call of any method. */
+  /** The written bytes, not copied. Valid until the next method call. */
   view(): Uint8Array {
     if (this.#view.length !== this.#at) this.#view = this.#bytes.subarray(0, this.#at);
     return this.#view;
   }
 
-  /**
-   * What was written, in memory that the writer does not use again. A large buffer that is full is given away without a
-   * copy.
-   */
+  /** Returns the written bytes in memory that the writer will not reuse. A large, full buffer is returned without a copy. */
   finish(): Uint8Array {
     if (this.#at === this.#bytes.length && this.#at > this.#keptBytesMax) {
       const full = this.#bytes;

@@ -1,7 +1,7 @@
 /**
- * The levels of the replicated state (protocol section 9). A level stands for all rules of execution: limits, codes and
+ * The levels of the replicated state (protocol section 9). A level fixes all rules of execution: limits, codes and
  * texts of results, names and contents of entries, and what makes a proposal invalid for every replica. At each level
- * up to `LEVEL_NEWEST`, results equal those of the release that introduced it. Where levels differ, the code asks:
+ * up to `LEVEL_NEWEST`, results equal those of the release that introduced it. Where levels differ, the code checks:
  * `level() >= SINCE.stamps ? new : old`.
  */
 import { QuorateError } from "./errors.ts";
@@ -56,7 +56,7 @@ export const SINCE = {
   spaceReports: 7,
 } as const;
 
-/** The entry of the replicated state with the level in force. It does not exist at level 0. */
+/** The replicated state entry that holds the current level. It does not exist at level 0. */
 export const LEVEL_ENTRY = "mlevel";
 
 export function isLevelUnknown(error: unknown): error is QuorateError {

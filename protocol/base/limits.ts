@@ -1,14 +1,11 @@
-/**
- * The limits that replicas and clients share (protocol section 8). The assertions at the end check that they fit each
- * other.
- */
+/** The limits that replicas and clients share (protocol section 8). The assertions at the end check that they are consistent. */
 import { assert } from "./errors.ts";
 import { SINCE } from "./levels.ts";
 
 const KIB = 1024;
 const MIB = 1024 * KIB;
 
-/** It stays 4, because released programs refuse any other: new frames and messages are negotiated. */
+/** Stays at 4, because released programs refuse any other version. New frames and messages are negotiated. */
 export const WIRE_VERSION = 4;
 
 export const REPLICAS_MAX = 64;
@@ -24,29 +21,29 @@ export const REQUEST_COMMANDS_MAX = 10_000;
 export const ENVELOPE_BYTES_MAX = 2 * KIB;
 export const BATCH_BYTES_MAX = 4 * MIB;
 export const BATCH_REQUESTS_MAX = 4_000;
-/** Also bounds the signatures on a statement. */
+/** Also bounds the number of signatures on a statement. */
 export const ADMINISTRATORS_MAX = 16;
-/** The clients that one party may add by itself. */
+/** Maximum number of clients that one party may add by itself. */
 export const ADDED_CLIENTS_MAX = 64;
-/** A party with this many names adds no client. A revoked client keeps its name. */
+/** A party with this many names cannot add a client. A revoked client keeps its name. */
 export const PARTY_NAMES_MAX = 4_096;
-/** Of the encoded grant of an added client. */
+/** Maximum encoded size of an added client's grant. */
 export const ADDED_GRANT_BYTES_MAX = 16 * KIB;
-/** Also the limit of quotas. */
+/** Also limits the number of quotas. */
 export const RULES_MAX = 256;
 /** Low, because the signatures of statements are verified during execution. */
 export const BATCH_STATEMENTS_MAX = 16;
 export const STATEMENT_BODY_BYTES_MAX = 256 * KIB;
-/** For reading, and as many for writing. */
+/** Applies separately to read prefixes and write prefixes. */
 export const GRANT_PREFIXES_MAX = 256;
 export const GRANTS_PAGE_MAX = 512;
 export const GRANTS_PAGE_BYTES = 128 * KIB;
-/** The number of a statement is a time. It may be this far ahead of the time of its batch. */
+/** A statement's number is a timestamp, which may be this far ahead of its batch's timestamp. */
 export const STATEMENT_AHEAD_MS_MAX = 60 * 60 * 1000;
 /** If the replicas cannot decide an UPGRADE, later requests wait until it expires. */
 export const UPGRADE_VALID_MS = 30_000;
 export const FRAME_BYTES_MAX = 8 * MIB;
-/** One WebSocket message from a client. */
+/** Maximum size of a WebSocket message from a client. */
 export const CLIENT_FRAME_BYTES_MAX = REQUEST_BYTES_MAX + ENVELOPE_BYTES_MAX + 64;
 
 /** A request this far above the lowest unacknowledged sequence of its session gets WINDOW_FULL (section 3). */
@@ -56,7 +53,7 @@ export const CLIENTS_DEFAULT = 10_000;
 export const CLIENTS_MAX = 1_000_000;
 /** Sessions of one client; the oldest is evicted (section 3). */
 export const SESSIONS_MAX = 1_024;
-/** The number of a session is a time. It may be this far ahead of the time of the batch with its first request. */
+/** A session number is a timestamp. It may be this far ahead of the batch that contains the session's first request. */
 export const SESSION_AHEAD_MS_MAX = 60 * 60 * 1000;
 /**
  * Replaces `SESSION_AHEAD_MS_MAX` while there are `maxClients` clients, from level 1 on. A client cannot be forgotten
@@ -66,10 +63,7 @@ export const SESSION_AHEAD_MS_MAX = 60 * 60 * 1000;
 export const SESSION_AHEAD_FULL_MS_MAX = 70 * 1000;
 /** A client that is silent for this long is forgotten, with its sessions. */
 export const CLIENT_IDLE_MS_MAX = 30 * 24 * 60 * 60 * 1000;
-/**
- * From level 1 on: how many clients are remembered after their eviction from the client table, besides the regular
- * ones.
- */
+/** From level 1 on: how many evicted clients are remembered, in addition to the regular ones. */
 export const FORMER_CLIENTS_MAX = 100_000;
 /** From level 1 on: *regular* clients are remembered however many others come after them. */
 export const REGULAR_CLIENTS_MAX = 50_000;
@@ -77,7 +71,7 @@ export const REGULAR_CLIENTS_MAX = 50_000;
 export const REGULAR_AFTER_MS = 60 * 60 * 1000;
 /** A regular client that is silent for this long can lose that status to another one. */
 export const REGULAR_IDLE_MS_MAX = 24 * 60 * 60 * 1000;
-/** Of a larger result, the reply cache keeps only the status and the digest. */
+/** For a larger result, the reply cache keeps only the status and the digest. */
 export const CACHED_REPLY_BYTES_MAX = 64 * KIB;
 /** All cached replies of one client, at level 0. */
 export const CACHED_REPLIES_BYTES_MAX = 64 * MIB;
@@ -110,7 +104,7 @@ export const TXN_LIST_MAX = 1_024;
 export const TXN_COMPARED_KEYS_MAX = 10_000;
 export const TXN_RESULTS_BYTES_MAX = 7680 * KIB;
 
-/** The limits that level 6 has raised. */
+/** The limits that were raised at level 6. */
 export interface StoreLimits {
   readonly valueBytes: number;
   readonly txnParts: number;
@@ -136,17 +130,11 @@ export function storeLimitsAt(level: number): StoreLimits {
 
 /** Releases below level 6, replicas and clients alike, cannot decode a command or result with a longer value. */
 export const EARLIER_DECODED_BYTES_MAX: number = EARLIER_LIMITS.valueBytes + 64 * KIB;
-/** The limit of `raiseRevision`. As many further changes still fit into 53 bits. */
+/** The limit for `raiseRevision`. It leaves room for as many revisions again within 53 bits. */
 export const RAISED_REVISION_MAX: number = 2 ** 52;
-/**
- * Old values that one transaction writes again, as a `set` does that only changes a lease. The limits of requests do
- * not cover them.
- */
+/** Bytes of old values that one transaction may rewrite, e.g. with a `set` that only changes a lease. Request limits do not cover them. */
 export const TXN_KEPT_BYTES_MAX = 2 * MIB;
-/**
- * For one batch: the values that transactions and reads of old revisions read, and the old values that are written
- * again.
- */
+/** Per-batch limits on the values read by transactions and historical reads, and on the old values that are rewritten. */
 export const BATCH_READ_BYTES_MAX = 64 * MIB;
 export const BATCH_KEPT_BYTES_MAX = BATCH_BYTES_MAX;
 /**
@@ -155,7 +143,9 @@ export const BATCH_KEPT_BYTES_MAX = BATCH_BYTES_MAX;
  */
 export const DELETED_KEYS_MAX = 10_000;
 export const DELETED_KEY_BYTES_MAX = 1 * MIB;
-/** The same for ranges from level 4 on. That takes about as long as one client's other commands may take in a batch. */
+/**
+ * The limits for range deletions from level 4 on. Such a deletion takes about as long as one client's other commands may take in a batch.
+ */
 export const RANGE_DELETED_KEYS_MAX = 32_768;
 export const RANGE_DELETED_BYTES_MAX = 2 * MIB;
 /** Keys that are examined for one page, and for one `count`. */
@@ -171,7 +161,7 @@ export const HISTORY_BYTES = 1024 * MIB;
 export const HISTORY_CHANGES_MAX = 100_000_000;
 /**
  * The retention that administrators may set. With less, changes could be deleted before watches have sent them. From
- * level 4 on replicas enforce it, so another `min` needs a new level.
+ * level 4 on replicas enforce it, so changing a `min` needs a new level.
  */
 export const HISTORY_LIMITS = {
   seconds: { min: 60, max: Number.MAX_SAFE_INTEGER },
@@ -181,10 +171,10 @@ export const HISTORY_LIMITS = {
 export const LEASES_PER_COMMAND_MAX = 10_000;
 export const LEASES_MAX = 1_000_000;
 export const LEASES_PER_CLIENT_MAX = 100_000;
-/** The time to live of a lease. */
+/** Bounds for a lease's TTL. */
 export const LEASE_SECONDS_MIN = 5;
 export const LEASE_SECONDS_MAX = 9_000_000_000;
-/** Ranges of all watches of one connection, and of one replica. */
+/** Maximum number of watched ranges per connection and per replica. */
 export const WATCH_RANGES_MAX = 1_024;
 export const WATCH_RANGES_TOTAL_MAX = 100_000;
 /** Changes in one answer to a watch. A single revision may have more, if the client has sent CAN_LARGE_ANSWERS. */
@@ -201,10 +191,10 @@ export const PENDING_BYTES_PER_CLIENT_MAX = 64 * MIB;
 export const PENDING_MAX = 65_536;
 export const PENDING_BYTES_MAX = 256 * MIB;
 
-/** Statements do not count for the other limits of pending requests. */
+/** Statements do not count toward the other limits on pending requests. */
 export const PENDING_STATEMENTS_MAX = 64;
 
-/** Requests that wait for the check of their MAC or signature, of all clients and of one; further ones get BUSY. */
+/** Limits on requests waiting for MAC or signature verification, in total and per client; further ones get BUSY. */
 export const INTAKE_REQUESTS_MAX = 16_384;
 export const INTAKE_REQUESTS_PER_CLIENT_MAX = 4_096;
 export const INTAKE_BYTES_MAX = 64 * MIB;
@@ -224,7 +214,7 @@ export const ROUND_COST = 2 * REQUEST_COST;
  * (batch-filling.ts).
  */
 export const BATCH_COST_EACH_MIN = 8 * REQUEST_COST;
-/** Costs that only the execution shows: an examined key, an entry that is read, one that is changed, and bytes read. */
+/** Costs that are known only at execution: per key examined, per entry read, per entry changed, and for bytes read. */
 export const KEY_COST = 8;
 export const ENTRY_COST = 64;
 export const CHANGE_COST = 224;
@@ -233,13 +223,11 @@ export const READ_BYTES_PER_COST = 16;
 export const LOADED_BYTES_PER_COST = 8;
 /** The assumed cost of one millisecond of work. For results, that is 40 MB/s. */
 export const RESULTS_PACE = 10_000;
-/**
- * Beside other clients, a client with debts waits at least this many times as long as its work took at `RESULTS_PACE`.
- */
+/** While other clients are active, a client in debt waits at least this multiple of the time its work took at `RESULTS_PACE`. */
 export const DEBT_TIMES_MIN = 4;
-/** The longest wait because of debts. */
+/** The longest wait for a client in debt. */
 export const DEBT_MS_MAX = 2_000;
-/** This much work and results of one client in a batch cause no debts. */
+/** Work and results up to this cost per client and batch incur no debt. */
 export const RESULTS_FREE_COST = (64 * KIB) / BYTES_PER_COST;
 /** The sliding window in which active clients are counted, in batches and in time. */
 export const LATE_BATCHES = 32;
@@ -256,54 +244,46 @@ export const QUEUE_US_MAX = 1_000_000;
 /** This cost may always be pending, however long it takes. */
 export const QUEUE_COST_MIN = 512 * KIB;
 /**
- * So may this many requests of average cost, if they take at most `QUEUE_US_MAX`. Eight requests of 1 MiB fill two
+ * This many average-cost requests may always be pending, if they take at most `QUEUE_US_MAX`. Eight requests of 1 MiB fill two
  * batches.
  */
 export const QUEUE_REQUESTS_MIN = 8;
 /**
- * And this many, if no client has more than an equal share and they take at most `QUEUE_US_MAX`. Otherwise a program
- * that puts a hundred values of 64 KiB at once would get BUSY again and again.
+ * This many requests may be pending if no client has more than an equal share and they take at most `QUEUE_US_MAX`. Otherwise a program
+ * that puts a hundred values of 64 KiB at once would get BUSY repeatedly.
  */
 export const QUEUE_SHARED_REQUESTS = 256;
 /** The cost that may be pending until the replica has measured its speed. */
 export const QUEUE_COST_START = 16 * MIB;
-/** A full queue still takes a request from a client that has none pending, up to this multiple of its limit. */
+/** A full queue still accepts a request from a client that has none pending, up to this multiple of its limit. */
 export const QUEUE_CROWDED_MAX = 4;
 /**
- * The same for the only unfinished request of a session, so that a thousand programs can share one identity. A client
+ * The multiple for a session's only unfinished request, so that a thousand programs can share one identity. A client
  * can claim this for any request, so it stays below `QUEUE_CROWDED_MAX`.
  */
 export const QUEUE_CROWDED_BY_SESSIONS_MAX = 3;
 
 /**
- * A reserve above `PENDING_BYTES_MAX` for forwarded requests, of all clients and of one. They show that the leader
- * ignores a client, who might never be served if they were dropped.
+ * A reserve above `PENDING_BYTES_MAX` for forwarded requests, in total and per client. Such requests show that the leader is ignoring a
+ * client, which might starve if they were dropped.
  */
 export const FORWARDED_BYTES_RESERVE = 32 * MIB;
 export const FORWARDED_BYTES_PER_CLIENT_MAX = 8 * MIB;
-/**
- * A reserve for `resolve` requests, so that a client can always learn an outcome: the number for one client, and the
- * size for all.
- */
+/** A reserve for `resolve` requests, so that a client can always learn an outcome: a count per client, and a total size. */
 export const RESERVED_PER_CLIENT_MAX = 1_088;
 export const RESERVED_BYTES_MAX = 32 * MIB;
 
-/**
- * BUSY answers in 10 ms, to one client and to all. Beyond that, surplus requests are dropped undecoded, and clients
- * send them again.
- */
+/** Maximum BUSY replies per 10 ms, per client and in total. Beyond that, excess requests are dropped undecoded, and clients resend them. */
 export const BUSY_PER_CLIENT_MAX = 4;
 export const BUSY_MAX = 20;
 export const BUSY_WINDOW_US = 10_000;
-/**
- * For the queue of reads, and for that of signatures to check: requests of one client, requests of all, and their size.
- */
+/** Limits for the read queue and the signature verification queue: requests per client, total requests, and total bytes. */
 export const WAITING_PER_CLIENT_MAX = 256;
 export const WAITING_MAX = 8_192;
 export const WAITING_BYTES_MAX = 64 * MIB;
-/** Reads in one turn of the event loop. Votes are processed between turns. */
+/** Maximum cost of reads per event loop turn. Votes are processed between turns. */
 export const READS_TURN_COST = 256 * KIB;
-/** Signatures of requests in the thread pool at once. Small, because the same pool verifies votes. */
+/** Maximum concurrent verifications of request signatures. Small, because the same thread pool verifies votes. */
 export const VERIFYING_MAX = 64;
 
 /** The default for the free disk space below which commands that add to the state get STORAGE_FULL. */
@@ -324,38 +304,38 @@ export const CONNECTION_QUEUE_BYTES_MAX = 16 * MIB;
 /** The send queues of all clients. Beyond it the slowest readers are cut off. */
 export const CONNECTIONS_QUEUE_BYTES_MAX = 256 * MIB;
 export const CONNECTIONS_MAX = 10_000;
-/** One for each session. */
+/** Allows one connection per session. */
 export const CONNECTIONS_PER_CLIENT_MAX = SESSIONS_MAX;
 /** Client connections that are not authenticated yet. */
 export const STRANGERS_MAX = 512;
 export const HANDSHAKE_MS_MAX = 5_000;
-/** The body of a sealed request at the client port: room for a ballot. */
+/** Maximum body size of a sealed request on the client port. Large enough for a ballot. */
 export const SEALED_BODY_BYTES_MAX = 576 * KIB;
 /** A sealed request with its path, signature and encryption. */
 export const SEALED_REQUEST_BYTES_MAX = SEALED_BODY_BYTES_MAX + 9 * KIB;
-/** A sealed answer, with its frame and all encryption, is longer than its body by at most this. */
+/** Maximum overhead that framing and encryption add to the body of a sealed answer. */
 export const SEAL_BYTES_MAX = 256;
-/** Sealed requests without an answer on one connection. A client that sends more is disconnected. */
+/** Maximum unanswered sealed requests per connection. A client that sends more is disconnected. */
 export const SEALED_PER_CONNECTION_MAX = 2;
-/** How these time-outs fit each other: docs/reference/limits.md, "Timeouts". A client looks at its connections this often. */
+/** How often a client checks its connections. "Timeouts" in docs/reference/limits.md explains how these timeouts relate. */
 export const CLIENT_LOOK_MS = 1_000;
-/** A client gives up a silent connection after this time, even if no new one can be opened. */
+/** A client abandons a silent connection after this time, even if no new one can be opened. */
 export const CLIENT_SILENCE_MS_MAX = 15_000;
 /** A gateway closes a connection from which nothing arrives for this long, not even the answer to its ping. */
 export const IDLE_CONNECTION_MS_MAX = 30_000;
 
-/** A STOP names clients whose requests its sender could not check. */
+/** A STOP lists up to this many clients whose requests its sender could not authenticate. */
 export const STOP_CLIENTS_MAX = 64;
-/** Clients that must sign; the oldest is evicted. */
+/** Maximum number of clients that are required to sign; the oldest is evicted. */
 export const MUST_SIGN_MAX = 4_096;
 
-/** Requests that one HAVE names, and that its receiver remembers for each member. */
+/** Maximum request digests in one HAVE, and per member at the receiver. */
 export const HAVE_DIGESTS_MAX = 4_096;
 /** Pending requests that are *unseen*: too few other members have them (cautious mode). */
 export const UNSEEN_MAX = 4_096;
 export const UNSEEN_BYTES_MAX = 32 * MIB;
 
-/** Size and batches of one HISTORY message. */
+/** Maximum size and batch count of a HISTORY message. */
 export const HISTORY_BYTES_MAX = 4 * MIB;
 export const HISTORY_BATCHES_MAX = 1_024;
 
@@ -374,7 +354,7 @@ export const MANIFEST_BYTES_MAX = 36 * CHUNKS_MAX;
 /** Checkpoints and roots in one OFFER. */
 export const OFFERED_CHECKPOINTS_MAX = 4;
 export const OFFERED_ROOTS_MAX = 32;
-/** Roots that a replica remembers of itself, and of each other member. */
+/** Number of roots that a replica remembers for itself and for each other member. */
 export const ROOTS_KEPT = 16;
 /** The default of P, the number of instances between two checkpoints of one replica. */
 export const CHECKPOINT_PERIOD = 120_000;
@@ -383,17 +363,17 @@ export const CHECKPOINT_PERIOD = 120_000;
  * them.
  */
 export const COMMON_ROOT_PERIODS = 16;
-/** A larger log causes a checkpoint before the period ends. */
+/** A larger log triggers a checkpoint before the period ends. */
 export const LOG_BYTES_MAX = 1024 * MIB;
 
 export const REPLICA_ID_MAX = 65_535;
 export const HOST_BYTES_MAX = 255;
-/** The age of the state that a READY names, when it is ordered. This is the default period of checkpoints. */
+/** Maximum age of the state that a READY refers to, when it is ordered. Equal to the default checkpoint period. */
 export const READY_AGE_INSTANCES_MAX = 120_000;
 /** A larger batch with a RECONFIGURE does not change the view, so that every view link stays small. */
 export const LINK_BATCH_BYTES_MAX = 8 * KIB;
 export const LINK_BYTES_MAX = 16 * KIB;
-/** The receiver asks again for the rest. */
+/** The receiver requests any remaining view links separately. */
 export const LINKS_PER_ANSWER_MAX = 16;
 /** Enough for the view links of thousands of views. */
 export const ADDRESS_FILE_BYTES_MAX = 64 * MIB;

@@ -1,4 +1,4 @@
-/** Places in the history of instances (protocol section 1). */
+/** Positions in the history of instances (protocol section 1). */
 import type { Digest } from "./bytes.ts";
 
 /** An instance and its history digest h(instance), which covers all batches up to it. */
@@ -7,7 +7,7 @@ export interface HistoryPoint {
   readonly digest: Digest;
 }
 
-/** With the time of the instance's batch. */
+/** A history point with the timestamp of its batch. */
 export interface Position extends HistoryPoint {
   readonly timestampMs: number;
 }

@@ -19,7 +19,7 @@ export function compressionOf(bytes: Uint8Array): Compression | null {
   return FORMATS.find(({ magic }) => magic.some((start) => head.startsWith(start))) ?? null;
 }
 
-/** Follows the name of the file in a message. Null if the bytes are not compressed. */
+/** The text that follows the file name in an error message, or null if the bytes are not compressed. */
 export function compressedText(bytes: Uint8Array): string | null {
   const format = compressionOf(bytes);
   return format && `is compressed with ${format.name}; decompress it first (${format.unpack} FILE)`;

@@ -84,7 +84,7 @@ export function exactFileText(bytes: Uint8Array): string | null {
   }
 }
 
-/** Keys and ids, also with capital hexadecimal digits. */
+/** Matches keys and ids, including those with uppercase hex digits. */
 const CAPITAL_KEYS = /"(?:[0-9a-fA-F]{64}){1,2}"/g;
 
 /** @throws the result of `invalid` if the text is not JSON, or exceeds a limit */
@@ -136,7 +136,9 @@ export function hasSecretKey(text: string): boolean {
   return /"signSeed"\s*:|PRIVATE KEY-----/.test(text);
 }
 
-/** Messages quote paths, and end up in logs. `source` names the argument. @throws QuorateError KEY_FILE_UNREADABLE */
+/**
+ * Refuses a secret key given as a path, because paths end up in logs. `source` names the argument. @throws QuorateError KEY_FILE_UNREADABLE
+ */
 export function refuseKeyAsPath(path: string, source: string): void {
   if (!hasSecretKey(path)) return;
   throw new QuorateError("KEY_FILE_UNREADABLE", `${source} is a secret key itself; give the path of its file instead`);

@@ -1,4 +1,4 @@
-/** Tells a user what is wrong in a file: where it breaks the syntax of JSON, and which setting has a value that is not allowed. */
+/** Describes errors in a JSON file for the user: syntax errors with their line, and settings with invalid values. */
 import type { z } from "zod";
 
 const SHOWN_CHARACTERS = 40;
@@ -16,7 +16,7 @@ const EXPECTED = {
 
 export interface JsonFaults {
   /**
-   * For example `line 3: a value belongs here, not "/"`, or null for valid JSON. It never quotes what could be a
+   * For example `line 3: expected a value, not "/"`, or null for valid JSON. It never quotes what could be a
    * secret.
    */
   readonly syntax: string | null;

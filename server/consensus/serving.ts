@@ -2,7 +2,7 @@
  * Answers other replicas' requests for batches, log, offers and their own votes (protocol sections 4 and 6).
  * Former and future members get answers too; membership/audience.ts limits them.
  *
- * Invariant: nobody gets the same answer more often than a correct replica would ask, because answers are large.
+ * Invariant: no peer gets the same answer more often than a correct replica would ask for it, because answers are large.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
@@ -40,7 +40,7 @@ export class Serving {
     this.#synchronization = synchronization;
   }
 
-  /** For an OFFER to a non-member. */
+  /** The core's part of an OFFER to a non-member. */
   get offerFacts(): OfferFacts {
     const { id: view } = this.#context.view;
     const { number: regency } = this.#regency;

@@ -1,10 +1,10 @@
 /**
- * The timeout for one large answer (protocol section 6, "Slow links"). Silence ends it after a fixed time. Arriving
+ * The timeout for one large answer (protocol section 6, "Slow links"). It expires after a fixed period of silence. Arriving
  * bytes extend it, but only up to the size of the largest correct answer.
  */
 import type { BulkType, Progress } from "../../protocol/ordering/progress.ts";
 
-/** TCP shares a link unevenly, and proposals use it too. */
+/** The assumed share of the link: TCP shares it unevenly, and proposals use it too. */
 const RATE_SHARE = 1 / 2;
 
 export interface AnswerClock {
@@ -25,7 +25,7 @@ interface Expected {
 
 export class AnswerTimeout {
   readonly sinceUs: number;
-  /** Of the answer, so far. */
+  /** Bytes of the answer received so far. */
   bytes = 0;
   readonly #clock: AnswerClock;
   readonly #expected: Expected;
@@ -38,7 +38,7 @@ export class AnswerTimeout {
     this.#heardUs = this.sinceUs;
   }
 
-  /** Returns the bytes that count. */
+  /** Returns how many of the bytes count toward the answer. */
   onProgress({ type, bytes }: Progress): number {
     if (type !== null && type !== this.#expected.type) return 0;
     const counted = Math.min(bytes, this.#expected.bytesMax - this.bytes);

@@ -5,7 +5,7 @@
  * 1. The state is *believed* only when f members besides the donor confirm it: each has signed a root at or above the
  *    checkpoint, and the state has the same root there, after executing proven log.
  * 2. Until then, batches are executed only up to the next instance for which a member has a root, so none is skipped.
- * 3. Chunks or batches that trickle in cannot prolong the attempt without bound while there is another donor.
+ * 3. Chunks or batches that trickle in cannot prolong the attempt without bound while another donor exists.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -29,7 +29,7 @@ import { Witnesses } from "./witnesses.ts";
 
 /** After this long without log to execute, another donor is tried, if there is one. */
 const LOG_STALL_US = 10_000_000;
-/** Likewise, without a root to compare. */
+/** The same timeout for waiting for a root to compare. */
 const ROOT_STALL_US = 60_000_000;
 const STARVED_US = 1_000_000;
 const REPLAY_BYTES = 4 * 1024 * 1024;
@@ -56,7 +56,7 @@ export type Ending =
   | { readonly type: "dropped"; readonly code: string }
   /** The chunks or the log arrive, but too slowly. */
   | { readonly type: "slow" }
-  /** The missing log can be fetched instead. */
+  /** No checkpoint is needed, because the missing log can be fetched instead. */
   | { readonly type: "needless" };
 
 export class Attempt {
@@ -66,7 +66,7 @@ export class Attempt {
   readonly trial: Trial;
   readonly #options: AttemptOptions;
   readonly #root: Digest;
-  /** No chunks of an earlier donor or process were staged. */
+  /** True if no chunks were staged by an earlier attempt or process. */
   readonly #startedEmpty: boolean;
   readonly #witnesses: Witnesses;
   /** "busy" while batches are executed on the staged state or its root is computed, "ready" between such steps. */
@@ -75,11 +75,11 @@ export class Attempt {
   #believed = false;
   readonly #startedUs: number;
   #progressUs: number;
-  /** The bytes of log that had arrived by then. */
+  /** Bytes of log received at `#progressUs`. */
   #progressBytes = 0;
   /** How much of `#logWaitUs` a slow link explains. */
   #logAllowedUs = 0;
-  /** The total time in which only log was missing. Unlike `#progressUs`, no batch resets it. */
+  /** The total time spent waiting only for log. Unlike `#progressUs`, it is not reset by a batch. */
   #logWaitUs = 0;
   #logWaitSinceUs: number | null = null;
   /** The last proven instance, once no member has sent more log for a long time. Then a trial can begin (trial.ts). */
@@ -130,7 +130,7 @@ export class Attempt {
     return this.#believed;
   }
 
-  /** All chunks have arrived, and the log keeps the attempt waiting. */
+  /** True if all chunks have arrived and the attempt is waiting for log. */
   get starved(): boolean {
     return this.#logWaitUs >= STARVED_US;
   }
@@ -158,7 +158,7 @@ export class Attempt {
     this.#progressBytes = this.#options.logFetch.receivedBytes;
   }
 
-  /** Log that only faulty members may have earns no time, because they would set the pace. */
+  /** Log that only faulty members may have earns no extra time, or they would control the pace. */
   onLog(bytes: number): void {
     const { logFetch, port } = this.#options;
     this.progressed();
@@ -201,7 +201,7 @@ export class Attempt {
     const { base, baseDigest, first: next } = this.#options.log;
     if (baseDigest !== null && base === executed.instance && baseDigest !== executed.digest)
       return "CHECKPOINT_HISTORY";
-    // The voters of the next batch checked that time does not go back. So a later time of the checkpoint is false.
+    // The next batch's voters checked that time does not move backward, so a later checkpoint timestamp must be false.
     if (base !== header.instance) return null;
     return next && timestampMsOf(next) < header.timestampMs ? "CHECKPOINT_TIME" : null;
   }
@@ -214,7 +214,7 @@ export class Attempt {
       return null;
     }
     fetch.ask();
-    // Gone even if there is no other donor: waiting for one that is down is useless.
+    // Give up even if there is no other donor: waiting for one that is down is useless.
     if (fetch.stalled) return { type: "gone", code: "STALLED" };
     if (!fetch.slow) return null;
     const { donors, port } = this.#options;
@@ -256,7 +256,7 @@ export class Attempt {
     else if (!this.#replay(next) && this.#provenEnd === instance) this.#towardsTrial(instance);
   }
 
-  /** Executes as much of the log up to `to` as has arrived. False if that is nothing. */
+  /** Executes as much of the log up to `to` as has arrived. Returns false if none has. */
   #replay(to: number): boolean {
     const { log, offers, emit } = this.#options;
     const batches = log.take(to, REPLAY_BYTES);
@@ -279,13 +279,13 @@ export class Attempt {
     const needsRoots = view.rootWitnesses > 0;
     const forLog = this.#witnesses.next(instance, this.#reachable) !== null;
     const other = donors.other(this.donor);
-    // Do not wait for roots if the log would do: the members without one may be fetching a state too, a deadlock.
+    // Do not wait for roots if the log would suffice: members without a root may be fetching state too, which would deadlock.
     if (!forLog && !other && donors.logMayDo) return { type: "needless" };
     // Roots take time to compute, so they get longer than the log, unless another donor's checkpoint has enough.
     if (needsRoots && !forLog && !other?.witnessed && stalledUs < ROOT_STALL_US) return null;
     if (other) return { type: "dropped", code: forLog ? "LOG_MISSING" : "ROOTS_MISSING" };
-    // No other donor, and nobody sends the log above this state. Without root witnesses (crash mode, or f = 0) nobody
-    // lies, so the state is accepted as it is: the others may be waiting for this replica's votes.
+    // There is no other donor, and no member sends the log above this state. Without root witnesses (crash mode, or f = 0) no member lies,
+    // so the state is accepted as it is: the others may be waiting for this replica's votes.
     if (!needsRoots) this.#believe();
     else {
       this.#provenEnd = instance;

@@ -1,7 +1,7 @@
 /**
  * Fetches missing decided batches from the logs of other members (protocol sections 4.7 and 6, "Small gap"):
- * 1. The STATUS of the others shows that this replica is behind (claims.ts).
- * 2. Several members are asked at once, each for another range (`#ask`, log-requests.ts).
+ * 1. Peers' STATUS messages show that this replica is behind (claims.ts).
+ * 2. Several members are asked at once, each for a different range (`#ask`, log-requests.ts).
  * 3. An answer is a segment: consecutive batches. Its certificate, if any, is verified (`onHistory`).
  * 4. The segment waits for the history below it (`#keep`). Then its proven batches are *learned*: decided without votes
  *    (`#advance`).
@@ -10,7 +10,7 @@
  * that name i and h(i). Who sent the batches does not matter. If no member has the next batch any more, a checkpoint is
  * needed (`#isBeyondReach`).
  *
- * Invariants, besides those of log-requests.ts
+ * Invariants, in addition to those of log-requests.ts
  * 1. Batches are learned in order, and only with a verified proof.
  * 2. The bytes that wait to be learned are bounded.
  */
@@ -39,7 +39,7 @@ import {
   statusChecks,
 } from "./segments.ts";
 
-/** A gap this small is usually closed by votes, so it is fetched only after `PATIENCE_US` without a decision. */
+/** A gap this small is usually closed by votes, so it is fetched only after `SMALL_GAP_WAIT_US` without a decision. */
 const SMALL_GAP = 8;
 const PATIENCE_US = 300_000;
 /** How long an empty replica waits for the STATUS of 2f+1 members (`#awaitsClaims`). */
@@ -48,9 +48,9 @@ const CLAIMS_PATIENCE_US = 5_000_000;
 const SCARCE_PATIENCE_US = 10_000_000;
 /** How far above the last decided instance batches are requested. */
 const AHEAD_MAX = 4 * RANGE_INSTANCES;
-/** With more bytes waiting, only the very next batches are requested. */
+/** With more bytes than this buffered, only the very next batches are requested. */
 const WAITING_BYTES_MAX = 16 * 1024 * 1024;
-/** For each instance: PROPOSE, WRITE and ACCEPT. */
+/** Leader messages per instance: PROPOSE, WRITE and ACCEPT. */
 const LEADER_MESSAGES = 3;
 /** Instances that may have been proposed before this replica was connected. */
 const UNDER_WAY = 1;
@@ -60,7 +60,7 @@ type CatchUpEffect =
   | { readonly type: "misbehaved"; readonly replica: ReplicaId; readonly code: string }
   | { readonly type: "transfer"; readonly reason: string };
 
-/** What catching up needs of the core's context (consensus/state/context.ts), which this folder may not import. */
+/** The part of the core's context (consensus/state/context.ts) that catch-up needs. This folder may not import it. */
 export interface CatchUpContext {
   readonly view: View;
   readonly viewAt: ViewAt;
@@ -74,12 +74,12 @@ export interface CatchUpContext {
   emit(effect: CatchUpEffect): void;
 }
 
-/** The same of its decided history (consensus/ordering/chain.ts). */
+/** The part of the decided history (consensus/ordering/chain.ts) that catch-up needs. */
 export interface CatchUpChain {
   readonly lastDecided: HistoryPoint;
   readonly durableUpTo: number;
   readonly executionLags: boolean;
-  /** The next batch is already on its way. */
+  /** True if the next batch is already in transit. */
   awaitsBatch?(): boolean;
   learn(batches: readonly ProvenBatch[], certificate: Certificate | null): void;
 }
@@ -88,7 +88,7 @@ export interface CatchUpChain {
 interface Segment extends Received {
   readonly source: ReplicaId;
   readonly bytes: number;
-  /** Verified. Null if the member sent none that belongs to one of the batches. */
+  /** The verified certificate for one of the batches, or null if the member sent none. */
   certificate: Certificate | null;
   proven: number;
 }
@@ -113,7 +113,7 @@ export class CatchUp {
   #learning = false;
   #unreachableSinceUs: number | null = null;
   #scarceSinceUs: number | null = null;
-  /** When the empty replica first heard that it is more than `emptyLagMax` behind. */
+  /** When the empty replica first learned that it is more than `emptyLagMax` behind. */
   #claimedUs: number | null = null;
   /** Begins when many instances are missing, and ends when these are decided and few others are missing. */
   #course: Course | null = null;
@@ -137,12 +137,12 @@ export class CatchUp {
     return this.#requests.open.size > 0 || this.#verifying.size > 0 || this.#segments.size > 0;
   }
 
-  /** Of any one member, so it may be a lie. */
+  /** The highest instance that any one member claims to have decided. It may be false. */
   get highestClaim(): number {
     return this.#claims.highest;
   }
 
-  /** W members, and so a correct one, claim to be far ahead. */
+  /** True if W members, and therefore a correct one, claim to be far ahead. */
   get behind(): boolean {
     return this.#claims.credible > this.#chain.lastDecided.instance + SMALL_GAP;
   }
@@ -211,7 +211,7 @@ export class CatchUp {
     this.#end = end;
   }
 
-  /** These members have decided everything below `instance`. Asks them at once, without waiting for votes. */
+  /** Reports that these members have decided everything below `instance`. Asks them immediately, without waiting for votes. */
   historyAt(instance: number, replicas: readonly ReplicaId[]): void {
     if (instance - 1 <= this.#chain.lastDecided.instance) return;
     for (const replica of replicas) if (replica !== this.#context.self) this.#claims.raise(replica, instance - 1);
@@ -219,7 +219,7 @@ export class CatchUp {
     this.#ask();
   }
 
-  /** After each executed instance: continues learning that `busy` had held up. */
+  /** Call after each executed instance, to resume learning that execution lag had paused. */
   resume(): void {
     if (this.#segments.size > 0) this.#advance();
   }
@@ -247,11 +247,11 @@ export class CatchUp {
     }
     const nowUs = this.#context.nowUs;
     this.#course ??= { from: instance, to: this.#claims.credible, sinceUs: nowUs, bytes: 0, pace: new GapPace() };
-    // Before the first batch nothing tells how large they are.
+    // Batch sizes are unknown until the first batch has arrived.
     if (instance > this.#course.from) this.#course.pace.sample(nowUs, this.#missing(this.#course));
   }
 
-  /** In instances. What has arrived in part counts, or the estimate would jump with each large answer. */
+  /** Missing instances. Partly received answers count, or the estimate would jump with each large answer. */
   #missing({ from, bytes }: Course): number {
     const { instance } = this.#chain.lastDecided;
     let arrived = bytes > 0 ? (this.#requests.partialBytes * (instance - from)) / bytes : 0;
@@ -261,7 +261,7 @@ export class CatchUp {
   }
 
   /**
-   * Instances that began during catching up arrive as proposals. While these should fit into the buffer for future
+   * Instances that began during catch-up arrive as proposals. As long as these are likely to fit into the buffer for future
    * messages, they are fetched only if they are still missing at the end.
    */
   get #horizon(): number {
@@ -327,7 +327,7 @@ export class CatchUp {
     return this.#requests.eligible(sparesLeader ? followers : able)[0] ?? null;
   }
 
-  /** A member has the digest `theirs` at an instance where this replica has `ours`. */
+  /** Reports that a member has the digest `theirs` at an instance where this replica has `ours`. */
   compared(member: ReplicaId, theirs: HistoryPoint, ours: Digest): void {
     this.#others.heard(member, theirs, ours);
   }
@@ -347,12 +347,12 @@ export class CatchUp {
   /**
    * A checkpoint is needed in three cases:
    * - The state is empty, and too many instances are missing.
-   * - W members, and so a correct one, lack the next batch, and no other member serves it.
+   * - W members, and therefore a correct one, lack the next batch, and no other member serves it.
    * - W members lack the log, and the rest have not closed the gap in time.
    */
   #isBeyondReach(instance: number): boolean {
     if (this.#beyondReach) return true;
-    // A checkpoint would replace this replica's history, although nobody can tell which of the two is right.
+    // A checkpoint would replace this replica's history, although it is unknown which of the two is right.
     if (this.#others.evidence) return false;
     const { view } = this.#context;
     const { emptyLagMax, outOfReachMs = 0 } = this.#context.options;
@@ -376,7 +376,7 @@ export class CatchUp {
     return true;
   }
 
-  /** Batches from the remaining members do not extend the time, because a faulty one could send them one by one. */
+  /** Batches from the remaining members do not extend the wait, because a faulty one could send them one by one. */
   #isScarceForLong(outOfReachMs: number): boolean {
     const { view, nowUs } = this.#context;
     const course = this.#course;

@@ -1,12 +1,12 @@
 /**
  * Fetches the chunks that the donor's manifest lists (protocol section 6). If they arrive slowly, *secondary* sources
- * send those that their own checkpoints have too, so the donor's link does not set the pace.
+ * send the chunks that their own checkpoints share, so the donor's link does not set the pace.
  *
  * Invariants
  * 1. Only verified chunks of the donor's manifest are staged.
  * 2. The chunks that are requested, have arrived, or are being written are bounded.
  * 3. Chunks are identified by digest. A staged chunk is not fetched again, even from another donor or after a restart.
- * 4. A chunk is requested from a second source only if that is idle and far quicker.
+ * 4. A chunk is requested from a second source only if that source is idle and much faster.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
@@ -16,7 +16,7 @@ import { ChunkSource, type FetchFailure, type OfferedCheckpoint, type SourceCont
 import type { VerifiedChunk } from "./transfer-contract.ts";
 
 const MIB = 1024 * 1024;
-/** No more chunks are asked for while this many bytes are not on disk. */
+/** No more chunks are requested while this many bytes are waiting to be written. */
 const UNSTAGED_BYTES_MAX = 8 * MIB;
 /** Chunks are written together once they have this many bytes. */
 const STAGE_BYTES = 4 * MIB;
@@ -24,20 +24,20 @@ const STAGE_BYTES = 4 * MIB;
 const REVIEW_US = 5_000_000;
 const REVIEW_BYTES = 40 * MIB;
 const SLOW_WINDOW_US = 60_000_000;
-/** A donor that alone delivers less per window is slow, and is replaced if there is another. */
+/** A donor that delivers fewer bytes per window on its own is slow, and is replaced if there is another. */
 const SLOW_WINDOW_BYTES = 32 * MIB;
 
 export interface CheckpointFetchOptions extends SourceContext {
   readonly donor: OfferedCheckpoint;
   /** The checkpoints of the other members, best first. */
   readonly others: () => readonly OfferedCheckpoint[];
-  /** With the donor, so many must include a correct member. */
+  /** This many sources and the donor must include a correct member. */
   readonly secondariesMax: number;
   /** The staged chunks by digest. */
   readonly held: ReadonlyMap<Digest, number>;
   readonly retain: (digests: ReadonlySet<Digest>) => void;
   readonly stage: (chunks: readonly VerifiedChunk[]) => void;
-  /** Only for secondary sources. */
+  /** Reports a secondary source that sent false data. */
   readonly lied: (member: ReplicaId, code: string) => void;
 }
 
@@ -51,7 +51,7 @@ export class CheckpointFetch {
   bytes = 0;
   readonly #options: CheckpointFetchOptions;
   readonly #donor: ChunkSource;
-  /** Including the donor. */
+  /** All sources, including the donor. */
   readonly #sources = new Map<ReplicaId, ChunkSource>();
   readonly #addedUs = new Map<ReplicaId, number>();
   /** The sizes of the chunks that have not arrived. */
@@ -76,7 +76,7 @@ export class CheckpointFetch {
     return this.#donor.manifest !== null && this.#missing.size + this.#arrived.length + this.#staging.size === 0;
   }
 
-  /** Unlike `bytes`, without the chunks that were staged before. */
+  /** Bytes received. Unlike `bytes`, excludes chunks that were already staged. */
   get receivedBytes(): number {
     return this.#receivedBytes;
   }
@@ -85,7 +85,9 @@ export class CheckpointFetch {
     return [...this.#sources.values()].reduce((sum, source) => sum + source.partialBytes, 0);
   }
 
-  /** Not while all secondary sources deliver too: then this replica's link is slow. Reading this may begin a new window. */
+  /**
+   * Whether the donor is slow. False if all secondary sources deliver too, since the local link is then at fault. May start a new window.
+   */
   get slow(): boolean {
     const { sinceUs, bytes } = this.#window;
     const nowUs = this.#options.port.nowUs();
@@ -202,7 +204,7 @@ export class CheckpointFetch {
     }
   }
 
-  /** Writes all chunks that have arrived, so that they outlast this donor. */
+  /** Writes all chunks that have arrived, so that they are kept if the donor changes. */
   flush(): void {
     const chunks = this.#arrived;
     if (chunks.length === 0) return;

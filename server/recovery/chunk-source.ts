@@ -3,7 +3,7 @@
  *
  * Invariants
  * 1. A request is repeated only on a new connection, or while nothing arrives.
- * 2. Two chunks are requested at a time, plus those that the link carries in `WINDOW_US`. So a member that is given up
+ * 2. Two chunks are requested at a time, plus those that the link carries in `WINDOW_US`. So an abandoned source
  *    has little left to send.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -37,7 +37,7 @@ export interface SourceContext {
   readonly port: TransferPort;
 }
 
-/** "gone": the member has dropped the checkpoint or does not answer. "lied": its bytes prove that it lied. */
+/** "gone": the member has dropped the checkpoint or does not answer. "lied": its data is provably false. */
 export type FetchFailure = { readonly type: "gone" | "lied"; readonly code: string };
 
 const GONE: FetchFailure = { type: "gone", code: "CHECKPOINT_GONE" };
@@ -49,14 +49,14 @@ function lie(code: string): FetchFailure {
 export class ChunkSource {
   readonly checkpoint: OfferedCheckpoint;
   manifest: readonly ChunkSummary[] | null = null;
-  /** Of verified chunks. */
+  /** Bytes of verified chunks. */
   receivedBytes = 0;
   readonly #context: SourceContext;
   readonly #asked = new Map<Digest, { readonly index: number; readonly atUs: number }>();
   /** The next index to consider. */
   #next = 0;
   #recentUs: number[] = [];
-  /** From request to arrival, for the last chunk. */
+  /** The last chunk's time from request to arrival. */
   #tookUs = Number.POSITIVE_INFINITY;
   #timeout: AnswerTimeout;
   /** Null if the open requests must be sent at once. */
@@ -80,7 +80,7 @@ export class ChunkSource {
     return !this.idle && this.#timeout.expired;
   }
 
-  /** Of the chunk that is arriving; not verified. */
+  /** Unverified bytes of the chunk that is arriving. */
   get partialBytes(): number {
     return this.#asked.size > 0 ? this.#timeout.bytes : 0;
   }
@@ -89,7 +89,7 @@ export class ChunkSource {
     return this.#asked.has(digest);
   }
 
-  /** Makes `ask` consider the chunks again that it has passed over. */
+  /** Makes `ask` reconsider the chunks that it skipped. */
   rewind(): void {
     this.#next = 0;
   }
@@ -115,7 +115,7 @@ export class ChunkSource {
     return [...this.#asked].flatMap(([digest, { atUs }]) => (atUs <= beforeUs ? [digest] : []));
   }
 
-  /** Also sends the first request for the manifest. */
+  /** Resends open requests when they are due. Also sends the first request for the manifest. */
   repeat(): void {
     const nowUs = this.#context.port.nowUs();
     if (this.#repeatedUs !== null && Math.min(nowUs - this.#repeatedUs, this.#timeout.silentUs) < REPEAT_US) return;
@@ -143,7 +143,7 @@ export class ChunkSource {
     if (isRejection(chunks)) return lie("MANIFEST_MALFORMED");
     const bytes = chunks.reduce((sum, chunk) => sum + chunk.bytes, 0);
     if (chunks.length !== header.chunks || bytes !== header.bytes) return lie("MANIFEST_SIZE");
-    // No two chunks of a correct manifest are equal, because the keys rise.
+    // No two chunks of a correct manifest are equal, because keys are strictly ascending.
     if (new Set(chunks.map((chunk) => chunk.digest)).size !== chunks.length) return lie("MANIFEST_TWICE");
     this.manifest = chunks;
     return null;
@@ -180,7 +180,7 @@ export class ChunkSource {
     return instance === this.checkpoint.header.instance && root === this.checkpoint.root;
   }
 
-  /** Null stands for the manifest. */
+  /** A null `index` requests the manifest. */
   #request(index: number | null): void {
     const { view, port } = this.#context;
     const { member, header, root } = this.checkpoint;

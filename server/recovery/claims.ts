@@ -1,4 +1,4 @@
-/** How far each member claims to be (protocol section 4.7), by its unverified STATUS and its other messages. */
+/** Tracks the progress that each member claims (protocol section 4.7), from its unverified STATUS and other messages. */
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
@@ -42,7 +42,7 @@ export class Claims {
     return Math.max(this.statuses.get(replica)?.decided ?? 0, this.#known.get(replica) ?? 0);
   }
 
-  /** How many members have said since `sinceUs` that they have decided nothing above this instance. */
+  /** How many members have reported since `sinceUs` that they have decided nothing above this instance. */
   countUpTo(instance: number, sinceUs: number): number {
     let count = 0;
     for (const [replica, { decided }] of this.statuses) {
@@ -61,7 +61,7 @@ export class Claims {
     return this.#sorted()[0] ?? 0;
   }
 
-  /** The highest instance that W members, and so a correct one, claim to have decided. */
+  /** The highest instance that W members, and therefore a correct one, claim to have decided. */
   get credible(): number {
     return this.#sorted()[this.#view.weakQuorum - 1] ?? 0;
   }

@@ -1,5 +1,5 @@
 /**
- * Chooses the member whose checkpoint is fetched (protocol section 6), from the offers alone. f liars can neither make
+ * Chooses the member whose checkpoint is fetched (protocol section 6), from the offers alone. f faulty members can neither make
  * this replica fetch unbounded data nor keep it from finding a donor that works.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -9,9 +9,9 @@ import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
 /** Less log than this is not worth a newer checkpoint, even on a slow link. */
 const STALE_BYTES = 2 * 1024 * 1024;
-/** A checkpoint may claim this many times the W-th largest size, a bound that f liars cannot raise. */
+/** A checkpoint may claim this many times the W-th largest size, a bound that f faulty members cannot raise. */
 const SIZE_TOLERANCE = 1.25;
-/** Always allowed, because a small state can grow severalfold in one instance. */
+/** This size is always allowed, because a small state can grow severalfold in one instance. */
 const SIZE_BYTES_ALWAYS = 8 * 1024 * 1024;
 
 export interface DonorOffer {
@@ -29,11 +29,11 @@ export interface DonorQuestion {
   readonly position: number;
   /** The highest instance known to be decided. */
   readonly target: number;
-  /** As far as is known. */
+  /** False if the member is known not to serve the log from `from` on. */
   servesLog(member: ReplicaId, from: number): boolean;
-  /** The member lied, or does not have this checkpoint any more. */
+  /** True if the member lied, or no longer has this checkpoint. */
   excluded(member: ReplicaId, header: ImageHeader): boolean;
-  /** Its uplink is the busiest, so it is avoided among equals. */
+  /** The leader's uplink is the busiest, so it loses ties. */
   readonly leader?: ReplicaId;
   /** Earlier donors. They are chosen again only after all others. */
   readonly tried: ReadonlySet<ReplicaId>;
@@ -46,7 +46,7 @@ export interface DonorChoice {
   readonly witnessed: boolean;
 }
 
-/** Whether waiting for a newer checkpoint beats executing the log above this one, by the donor's claims. */
+/** Whether waiting for a newer checkpoint beats executing the log above this one, according to the donor's claims. */
 export function isStale(
   header: ImageHeader,
   offer: { readonly logFirst: number; readonly logBytes: number; readonly decided: number },
@@ -99,7 +99,7 @@ function witnesses(question: DonorQuestion, donor: ReplicaId, instance: number, 
   }).length;
 }
 
-/** A member serves the log above `instance`, or there is none yet. */
+/** True if a member serves the log above `instance`, or if there is no such log yet. */
 function logReachable({ view, self, offers, target, servesLog }: DonorQuestion, instance: number): boolean {
   if (instance >= target) return true;
   return view.members.some(({ id }) => {

@@ -10,16 +10,16 @@ import type { OfferedCheckpoint } from "./chunk-source.ts";
 import { chooseDonor, type DonorChoice, isStale } from "./donor-choice.ts";
 import type { Offer, Offers } from "./offers.ts";
 
-/** How long to wait for the OFFERs of all members before choosing among those that came. */
+/** How long to wait for the OFFERs of all members before choosing among those received. */
 const OFFERS_PATIENCE_US = 1_000_000;
 /** After this long without a usable checkpoint, the members are asked for one at the newest decided instance. */
 const NO_DONOR_US = 5_000_000;
-/** How long the search lasts if the missing log may do instead. */
+/** How long the search lasts if fetching the log is an alternative. */
 const OPTIONAL_US = 20_000_000;
 /** How long to wait for a newer checkpoint before using a stale one, plus the time to compute it at this rate. */
 const YOUNGER_PATIENCE_US = 10_000_000;
 const IMAGE_BYTES_PER_US = 20;
-/** How long a trickle is endured. It doubles with each slow attempt, so a transfer over a slow link ends too. */
+/** How long a slow donor is tolerated. It doubles with each slow attempt, so a transfer over a slow link still finishes. */
 const SLOW_PATIENCE_US = 60_000_000;
 
 export interface DonorSearchOptions {
@@ -30,7 +30,7 @@ export interface DonorSearchOptions {
   readonly crypto: Crypto;
   readonly offers: Offers;
   readonly nowUs: () => number;
-  /** As far as is known. */
+  /** False if the member is known not to serve the log from `from` on. */
   readonly servesLog: (member: ReplicaId, from: number) => boolean;
 }
 
@@ -74,12 +74,12 @@ export class DonorSearch {
     return this.#searchedUs < NO_DONOR_US ? above : Math.max(above, this.#options.offers.target);
   }
 
-  /** No donor was dropped yet, and one can be expected soon. */
+  /** True if no donor has been dropped yet, and one can be expected soon. */
   get beginning(): boolean {
     return this.#tried.size === 0 && this.#options.nowUs() - this.#startedUs < YOUNGER_PATIENCE_US;
   }
 
-  /** The W-th highest claim, which f liars cannot raise. */
+  /** The W-th highest claim, which f faulty members cannot raise. */
   #credible(claim: (offer: Offer) => number): number {
     const { offers, view } = this.#options;
     return [...offers.all.values()].map(claim).sort((a, b) => b - a)[view.weakQuorum - 1] ?? 0;
@@ -117,7 +117,7 @@ export class DonorSearch {
   }
 
   /**
-   * Whether to go on without a checkpoint. The wait must end: members that need this replica's votes to decide anything
+   * Whether to continue without a checkpoint. The wait must end: members that need this replica's votes to decide anything
    * make no newer checkpoint.
    */
   get needless(): boolean {
@@ -128,7 +128,7 @@ export class DonorSearch {
     return this.#searchedUs >= OPTIONAL_US || nothingNewer;
   }
 
-  /** A member offers the whole log above the current state. */
+  /** True if a member offers the whole log above the current state. */
   get logMayDo(): boolean {
     const next = this.#position + 1;
     const { offers, servesLog } = this.#options;
@@ -144,18 +144,18 @@ export class DonorSearch {
     return other !== null && !this.#tried.has(other.donor) ? other : null;
   }
 
-  /** Whether to give up a slow attempt for any other donor, even one that was tried: it may have failed only once. */
+  /** Whether to abandon a slow attempt for any other donor, even one that was tried: it may have failed only once. */
   outwaited(donor: ReplicaId, waitedUs: number): boolean {
     return waitedUs >= this.#slowPatienceUs && this.#choose(donor) !== null;
   }
 
-  /** The next donor is another one, even if all were tried. */
+  /** Ensures that the next donor is a different one, even if all have been tried. */
   wasSlow(donor: ReplicaId): void {
     this.#slowPatienceUs *= 2;
     if (!this.other(donor)) this.#tried.clear();
   }
 
-  /** Other donors are tried first from now on. */
+  /** Moves the donor behind all untried ones. */
   dropped(donor: ReplicaId): void {
     this.#tried.add(donor);
     this.#sinceUs = this.#options.nowUs();
@@ -208,7 +208,7 @@ export class DonorSearch {
     return true;
   }
 
-  /** All other members have sent an OFFER, or have had time for it. */
+  /** True if all other members have sent an OFFER, or have had time to. */
   #offersAreIn(): boolean {
     const { view, offers, nowUs } = this.#options;
     if (nowUs() - this.#startedUs < OFFERS_PATIENCE_US) return offers.all.size >= view.n - 1 && !offers.checking;

@@ -2,7 +2,7 @@
  * Fetches the log above a checkpoint from several members at once (protocol section 6). A segment is buffered only when
  * its own certificate or W signed STATUS messages prove it.
  *
- * Invariants, besides those of log-requests.ts
+ * Invariants, in addition to those of log-requests.ts
  * 1. The donor is busy sending chunks, so it is asked only for log that no other member sends in time.
  * 2. A member whose segment contradicts its own proof is not asked again.
  */
@@ -38,7 +38,7 @@ export interface LogFetchOptions {
   readonly port: TransferPort;
   readonly offers: Offers;
   readonly log: ProvenLog;
-  /** An answer has proven something new: missing batches, or the history digest of the state's last instance. */
+  /** Called when an answer proves something new: missing batches, or the history digest of the state's last instance. */
   readonly proven: (from: ReplicaId, bytes: number) => void;
 }
 
@@ -50,7 +50,7 @@ export class LogFetch {
   /** The instance below which a member has shown that it lacks the log. */
   readonly #lacksBelow = new Map<ReplicaId, number>();
   readonly #liars = new Set<ReplicaId>();
-  /** The mean in the last proven segment. */
+  /** The mean batch size in the last proven segment. */
   #batchBytes = 0;
 
   constructor(options: LogFetchOptions) {
@@ -58,7 +58,7 @@ export class LogFetch {
     this.#requests = new LogRequests(options.port);
   }
 
-  /** As far as is known. */
+  /** False if the member has lied, or is known to lack the log from `from` on. */
   serves(member: ReplicaId, from: number): boolean {
     return !this.#liars.has(member) && from >= (this.#lacksBelow.get(member) ?? 0);
   }
@@ -67,13 +67,13 @@ export class LogFetch {
     return this.#requests.receivedBytes;
   }
 
-  /** An estimate. */
+  /** Estimated bytes of log still to fetch. */
   get missingBytes(): number {
     const { offers, log } = this.#options;
     return Math.max(0, (offers.target - log.base - log.size) * this.#batchBytes - this.#requests.partialBytes);
   }
 
-  /** W members, and so a correct one, offer the next batch. */
+  /** True if W members, and therefore a correct one, offer the next batch. */
   get plentiful(): boolean {
     const { offers, log, view } = this.#options;
     const next = log.base + 1;
@@ -95,7 +95,7 @@ export class LogFetch {
     this.#requests.disconnected(peer);
   }
 
-  /** `donor` is null once it is to be asked like any member. */
+  /** Pass a null `donor` once the donor may be asked like any other member. */
   ask(target: number, donor: ReplicaId | null): void {
     const { view, log } = this.#options;
     this.#requests.expire();
@@ -112,7 +112,7 @@ export class LogFetch {
     }
   }
 
-  /** The member claims to have the log from `from` on, and may be asked now. */
+  /** True if the member claims to have the log from `from` on, and may be asked now. */
   #willing(id: ReplicaId, from: number): boolean {
     const { self, offers } = this.#options;
     const offer = offers.of(id);

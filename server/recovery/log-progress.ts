@@ -27,7 +27,7 @@ interface Sample {
 /** Where and when catching up began, and the bytes learned since. */
 export interface Course {
   readonly from: number;
-  /** What W members had decided by then. */
+  /** The instance that W members had decided when catch-up began. */
   readonly to: number;
   readonly sinceUs: number;
   bytes: number;

@@ -1,10 +1,10 @@
 /**
  * Sends forwarded requests (protocol section 5, "Forwarding by digest"). A large one is announced by its digest, and its
- * body goes only to members that ask for it. Members of earlier releases get the whole request.
+ * body goes only to members that ask for it. Members on earlier releases get the whole request.
  *
  * Invariants
- * 1. An ANNOUNCE says what a FORWARD says: its sender has the request, and it is late.
- * 2. A member can fetch only what was announced, and each request once in T.
+ * 1. An ANNOUNCE means the same as a FORWARD: the sender has the request, and it is overdue.
+ * 2. A member can fetch only what was announced, and each request once per T.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
@@ -17,7 +17,7 @@ import type { PendingRequest, RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
 
-/** A smaller request fits into the packet that its digest would need. */
+/** A smaller request is sent whole: it fits in the packet that its digest would need. */
 const ANNOUNCED_BYTES_MIN = 512;
 
 export function isAnnounced({ bytes }: Request): boolean {
@@ -29,7 +29,7 @@ export class Announcer {
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
   readonly #chain: Chain;
-  /** For each announced request, when its body last went to which member. */
+  /** For each announced request, when its body was last sent to each member. */
   readonly #sentUs = new WeakMap<PendingRequest, Map<ReplicaId, number>>();
 
   constructor(context: CoreContext, queue: RequestQueue, regency: Regency, chain: Chain) {
@@ -67,7 +67,7 @@ export class Announcer {
     return isAnnounced(request) && this.#context.links()?.knows(member, "ANNOUNCE") === true;
   }
 
-  /** Tells a member that these requests, for which it still waits, are decided or settled here. */
+  /** Notifies a member that these requests, which it is still waiting for, are already decided or settled here. */
   echo(member: ReplicaId, digests: readonly Digest[]): void {
     this.#announce(member, digests, { echo: true });
   }

@@ -1,10 +1,10 @@
 /**
  * Cautious mode (protocol section 4, "Cautious mode"). After *partly authenticated* requests, which only some
- * replicas can check, have done harm, a leader proposes only requests that 2f other members have (HAVE or FORWARD).
+ * replicas can verify, have caused a disruption, a leader proposes only requests that 2f other members have (HAVE or FORWARD).
  * Refusing single clients would not help, because identities are free.
  *
  * Invariants
- * 1. What a correct cautious leader proposes is proven to W correct replicas. The others hold the proposal for one ASK
+ * 1. A correct cautious leader's requests are proven to W correct replicas. The others hold the proposal for one ASK
  *    and its answers (vouching.ts).
  * 2. A replica is cautious only while 2f other members answer its ASKs. The first release does not answer.
  * 3. Each replica decides alone whether it is cautious. Agreement does not depend on it.
@@ -42,12 +42,12 @@ export class Caution implements Listener {
     return this.#queue.cautious;
   }
 
-  /** Cautious mode began in this step. The replaced leader could not know of it, and is not blamed. */
+  /** True if cautious mode began in this step. The replaced leader could not have known, so it is not blamed. */
   get begins(): boolean {
     return this.#sinceUs === this.#context.nowUs;
   }
 
-  /** Partly authenticated requests have cost a leader its regency, or honest clients their place in the queue. */
+  /** Call when partly authenticated requests have caused a leader change, or have crowded honest clients out of the queue. */
   begin(): void {
     const { nowUs, view } = this.#context;
     if (view.mode === "cft") return;
@@ -73,7 +73,7 @@ export class Caution implements Listener {
       if (this.active) this.#queue.demandMembers(1);
       return;
     }
-    // Cautious mode came from the previous view, so the time for the first answers starts now.
+    // Cautious mode was inherited from the previous view, so the wait for the first answers starts now.
     if (this.#sinceUs === Number.NEGATIVE_INFINITY) this.#sinceUs = nowUs;
     const enough = nowUs - this.#sinceUs < FIRST_ANSWERS_US || this.#vouching.enoughAnswer;
     this.#queue.demandMembers(enough ? view.witnesses : 1);

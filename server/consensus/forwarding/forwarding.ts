@@ -1,12 +1,11 @@
 /**
- * Forwards overdue requests to all members (protocol sections 4.2 and 5, "Timer"). So every replica gets a request
- * whose client reached only some, and knows who else has it.
- *
+ * Forwards overdue requests to all members (protocol sections 4.2 and 5, "Timer"). Every replica thus receives a request that its client
+ * sent to only some, and knows which members have it.
  * Invariants
- * 1. A forwarded request is taken if its origin is proven here, or if W members forward it.
- * 2. One member can cause only a bounded use of memory and a bounded number of signature checks.
- * 3. f members cannot have a request ordered twice: one that may leave no trace in the state needs W members.
- * 4. A leader is blamed only for a request that W correct members have forwarded. So it has taken that request, and
+ * 1. A forwarded request is accepted if it is authenticated here, or if W members forward it.
+ * 2. The memory and the signature checks that one member can consume are bounded.
+ * 3. f members cannot get a request ordered twice: one that may leave no trace in the state needs W members.
+ * 4. A leader is blamed only for a request that W correct members have forwarded. It has then accepted that request, and
  *    treats it as urgent (client-queue.ts).
  */
 
@@ -31,16 +30,16 @@ import { Announcer, isAnnounced } from "./announcer.ts";
 import { MissingRequests } from "./missing-requests.ts";
 import type { Vouching } from "./vouching.ts";
 
-/** For each member; the oldest is evicted. */
+/** Digests kept per member; the oldest is evicted. */
 const DIGESTS_KEPT_MAX = 4_096;
 /** Signature checks in flight for one member. Further FORWARDs are dropped. */
 const VERIFYING_MAX = 256;
 const PER_TICK_MAX = 256;
-/** An unseen request is forwarded once, after this part of T. */
+/** An unseen request is forwarded once, after this fraction of T. */
 const UNSEEN_SHARE = 1 / 8;
-/** How often a member is told that a request that it forwards is executed. */
+/** How many times a member is notified that a request it forwards has already been executed. */
 const ANSWERS_MAX = 3;
-/** After so many T, a request that too few members have is dropped: no leader could order it. */
+/** After this many T, a request that too few members have is dropped, because no leader could order it. */
 const HOPELESS_TIMEOUTS = 8;
 const SETTLED_CHECKS_MAX = 256;
 
@@ -55,7 +54,7 @@ class Correspondent {
   readonly answered = new Map<Digest, number>();
   verifying = 0;
 
-  /** Counts the answer, too. */
+  /** Also records the answer if it returns true. */
   mayAnswer(digest: Digest): boolean {
     const count = this.answered.get(digest) ?? 0;
     if (count >= ANSWERS_MAX) return false;
@@ -67,7 +66,7 @@ class Correspondent {
   }
 }
 
-/** The instances of the large requests that were decided last, in two generations. */
+/** The instances of recently decided large requests, kept in two generations. */
 class RecentlyDecided {
   #newer = new Map<Digest, number>();
   #older = new Map<Digest, number>();
@@ -77,7 +76,7 @@ class RecentlyDecided {
     for (const request of requests) if (isAnnounced(request)) this.#newer.set(request.digest, instance);
   }
 
-  /** 0 if it is unknown. */
+  /** Returns 0 if the request is unknown. */
   instanceOf(digest: Digest): number {
     return this.#newer.get(digest) ?? this.#older.get(digest) ?? 0;
   }
@@ -87,7 +86,7 @@ export class Forwarding implements Listener {
   readonly announcer: Announcer;
   readonly missing: MissingRequests;
   readonly #decided = new RecentlyDecided();
-  /** Stay in `missing` until all parts have heard of the decision. */
+  /** These digests stay in `missing` until all listeners have processed the decision. */
   readonly #arrivedInBatch: Digest[] = [];
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
@@ -119,7 +118,7 @@ export class Forwarding implements Listener {
     this.#members = new Map(context.view.members.map(({ id }) => [id, new Correspondent()]));
   }
 
-  /** Takes a request whose origin is proven. */
+  /** Queues a request whose origin is proven. */
   add(request: Request, envelope: Uint8Array, replier: number, source?: Source): void {
     if (this.#isOverdueUpgrade(request)) return;
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source)) return;
@@ -196,8 +195,8 @@ export class Forwarding implements Listener {
       return null;
     }
     this.#holders.add({ replica: from, kind: "forwarded" }, digest);
-    // Some requests leave no trace in the state, such as a RESOLVE. Two followers that are nearer to the leader than to each other
-    // would hand one back and forth for ever. The leader takes it, because its client may have sent it again.
+    // Some requests, such as a RESOLVE, leave no trace in the state. Two followers that are closer to the leader than to each other would
+    // pass one back and forth forever. The leader accepts it, because the client may have resent it.
     if (this.#queue.hasExecutedForward(digest) && this.#ordering.chain.leader !== this.#context.self) return null;
     const confirmed = this.#holders.count(digest) >= view.weakQuorum;
     if (!confirmed && mayRepeat(request, this.#context.wallMs)) return null;
@@ -217,8 +216,8 @@ export class Forwarding implements Listener {
   }
 
   /**
-   * A client may equivocate: another request with the same sequence for each replica. One that W members have replaces
-   * a copy that no batch can take, or the leader would order neither. Any other copy becomes urgent in its place.
+   * A client may equivocate, sending each replica a different request with the same sequence. A version that W members have replaces a
+   * local copy that cannot be proposed, or the leader would order neither. Any other local copy becomes urgent instead.
    */
   #isReplaced(pending: PendingRequest, digest: Digest, from: ReplicaId, envelope: Uint8Array): boolean {
     const { state, request } = pending;

@@ -3,8 +3,8 @@
  *
  * Invariants
  * 1. Only members that announced a request are asked for it, and each only once.
- * 2. T/4 after the first, a leader has requests open at W of them, so a faulty one cannot make it late.
- * 3. One member can cause only a bounded use of memory.
+ * 2. T/4 after its first fetch, a leader is fetching from W of them, so a faulty one cannot delay it.
+ * 3. The memory that one member can consume is bounded.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
@@ -15,17 +15,17 @@ import type { Regency } from "../state/regency.ts";
 import type { Vouching } from "./vouching.ts";
 
 const ANSWER_SHARE = 1 / 4;
-/** A request that is still late by then is announced again. */
+/** How long an announcement is kept. A request that is still overdue by then is announced again. */
 const KEPT_US = 60_000_000;
 
 interface Missing {
   readonly heardUs: number;
   readonly announcers: Set<ReplicaId>;
   readonly asked: Set<ReplicaId>;
-  /** Their bodies came, but could not be taken yet. */
+  /** Members that sent the body before it could be accepted. */
   readonly answered: Set<ReplicaId>;
   askedUs: number;
-  /** When W members had announced it. */
+  /** When the W-th member announced the request. */
   urgentUs: number | null;
 }
 
@@ -35,7 +35,7 @@ export class MissingRequests {
   readonly #ordering: Ordering;
   readonly #vouching: Vouching;
   readonly #missing = new Map<Digest, Missing>();
-  /** Oldest first. */
+  /** The digests that each member announced, oldest first. */
   readonly #announcedBy: ReadonlyMap<ReplicaId, Set<Digest>>;
   #proposed: { readonly batch?: Digest | undefined; readonly requests: ReadonlySet<Digest> } = { requests: new Set() };
 
@@ -82,7 +82,7 @@ export class MissingRequests {
     this.#context.arrivals.completed(from, "FORWARD");
   }
 
-  /** The request is not needed any more. Returns the members that had announced it. */
+  /** Stops fetching the request. Returns the members that announced it. */
   forget(digest: Digest): Iterable<ReplicaId> {
     const announcers = this.#missing.get(digest)?.announcers ?? [];
     for (const member of announcers) this.#announcedBy.get(member)?.delete(digest);
@@ -113,13 +113,13 @@ export class MissingRequests {
       this.#context.send(source, { type: "FETCH_REQUESTS", ...place, digests: list });
   }
 
-  /** Whom to ask now. Null if nobody will send it. */
+  /** The members to ask now, or null if no member will send the request. */
   #nextSources({ heardUs, announcers, asked, answered, askedUs }: Missing): readonly ReplicaId[] | null {
     const { nowUs, view, options, arrivals, self } = this.#context;
     const { leader } = this.#ordering.chain;
     if (nowUs - heardUs > KEPT_US) return null;
     if (nowUs - askedUs < options.requestTimeoutMs * 1_000 * ANSWER_SHARE) return [];
-    // The request will probably come with a PROPOSE, unless a cautious leader waits until more members have it.
+    // The request will probably come with a PROPOSE, unless a cautious leader is waiting until more members have it.
     const isNeeded = this.#vouching.listens(leader);
     if (!isNeeded && arrivals.delivers(leader, "PROPOSE", heardUs)) return [];
     const left = [...announcers].filter((member) => !asked.has(member) && (isNeeded || member !== leader));

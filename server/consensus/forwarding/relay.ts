@@ -1,8 +1,8 @@
 /**
- * Gets requests to the leader that their client could not send there (protocol section 5, "Relay"). A request that the leader seems
+ * Relays requests from clients that cannot reach the leader (protocol section 5, "Relay"). A request that the leader seems
  * to have missed is forwarded to all members long before T. For a while, further requests of its session go to the leader as they arrive.
  *
- * Invariant: a mistake, such as after a pause of the leader, causes a bounded number of messages.
+ * Invariant: a false alarm, such as after a leader pause, causes a bounded number of messages.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -14,12 +14,12 @@ import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Announcer } from "./announcer.ts";
 
-/** A request is missed if it has been due for this part of T plus `MISSED_INSTANCES` times the duration of the last instance. */
+/** A request is missed if it has been due for this fraction of T plus `MISSED_INSTANCES` times the duration of the last instance. */
 const MISSED_SHARE = 1 / 20;
 const MISSED_INSTANCES = 2;
 const RELAYED_US = 2_000_000;
 const SESSIONS_MAX = 256;
-/** In one tick, one request each of so many clients goes to all members. The last request of a tick may exceed the bytes. */
+/** Per tick, one request each from at most this many clients is broadcast. The last request may exceed the byte limit. */
 const TICK_CLIENTS_MAX = 16;
 const TICK_BYTES_MAX = 256 * 1024;
 
@@ -29,7 +29,7 @@ export class Relay implements Listener {
   readonly #regency: Regency;
   readonly #announcer: Announcer;
   readonly #ordering: Ordering;
-  /** For each session whose requests are relayed: until when. Sessions of two clients rarely share a number, and that does no harm. */
+  /** When relaying ends for each session. Two clients rarely share a session number, and a collision is harmless. */
   readonly #untilUs = new Map<number, number>();
   #instanceUs = 0;
 
@@ -60,7 +60,7 @@ export class Relay implements Listener {
     const { nowUs, options } = this.#context;
     for (const [session, untilUs] of this.#untilUs) if (untilUs <= nowUs) this.#untilUs.delete(session);
     const { arrival, proposal } = this.#ordering.chain.running.round;
-    // A batch that is still arriving may hold any of the requests.
+    // A batch that is still arriving may contain any of the requests.
     if (!this.#follows || (arrival && !proposal)) return;
     const missedUs = options.requestTimeoutMs * 1_000 * MISSED_SHARE + MISSED_INSTANCES * this.#instanceUs;
     const clients = new Set<Digest>();

@@ -1,11 +1,11 @@
 /**
- * Requests that not every replica can check (protocol section 4, "Who vouches"). A replica that holds a proposal
+ * Handles requests that not every replica can verify (protocol section 4, "Who vouches"). A replica that holds a proposal
  * because of one asks the members which requests they would vote for (ASK), and they answer with HAVE.
  *
  * Invariants
- * 1. HAVE names only requests that were checked here, or for which W other members vouch. So the first correct replica
- *    that names a request has checked it itself.
- * 2. A replica votes for every request that it named, even if it has dropped the request since.
+ * 1. HAVE lists only requests that were verified here, or for which W other members vouch. So the first correct replica
+ *    that lists a request has verified it itself.
+ * 2. A replica votes for every request that it listed, even if it has dropped the request since.
  * 3. Only FORWARDs, never HAVEs, are a reason to blame a leader (lateness.ts).
  * 4. While no proposal is held and no replica is cautious, vouching causes no messages.
  */
@@ -21,12 +21,12 @@ import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import type { BatchProposal } from "../state/running-instance.ts";
 
-/** For this long after its ASK, a member is told of newly proven requests. */
+/** For this long after its ASK, a member is notified of newly proven requests. */
 const ASK_LASTS_US = 1_000_000;
 const ANSWER_LASTS_US = 1_000_000;
-/** A rate limit for answers about one proposal, because an ASK is short and its answer long. */
+/** Minimum interval between answers about one proposal, because an ASK is short and its answer is long. */
 const ANSWERS_APART_US = 25_000;
-/** Named requests that are remembered (invariant 2); the oldest is evicted. */
+/** Number of vouched-for requests that are remembered (invariant 2); the oldest is evicted. */
 const SAID_MAX = 4 * HAVE_DIGESTS_MAX;
 
 interface Asker {
@@ -44,7 +44,7 @@ export class Vouching implements Listener {
   readonly #asking = new Map<ReplicaId, Asker>();
   readonly #answered = new Map<ReplicaId, number>();
   readonly #said = new Set<Digest>();
-  /** Proven since the last tick. */
+  /** Requests proven since the last tick. */
   readonly #news = new Set<Digest>();
   #askedUs = Number.NEGATIVE_INFINITY;
 
@@ -56,7 +56,7 @@ export class Vouching implements Listener {
     this.#ordering = ordering;
   }
 
-  /** With this replica 2f+1 members answer, so W correct ones do. */
+  /** True if 2f+1 members (including this replica) are answering, and therefore W correct ones. */
   get enoughAnswer(): boolean {
     const sinceUs = this.#context.nowUs - ANSWER_LASTS_US;
     let answering = 1;
@@ -70,7 +70,7 @@ export class Vouching implements Listener {
     this.#context.broadcast({ type: "ASK", view: view.id, regency: this.#regency.number });
   }
 
-  /** Even an empty answer is sent, to show who answers. A first answer lists all pending requests too. */
+  /** Even an empty answer is sent, to show that this replica responds. The first answer also lists all pending requests. */
   onAsk(from: ReplicaId): void {
     const { nowUs } = this.#context;
     const about = this.#ordering.proposal?.candidate.digest ?? null;
@@ -133,12 +133,12 @@ export class Vouching implements Listener {
     this.#news.clear();
   }
 
-  /** The next `tick` has something to say. */
+  /** True if the next `tick` has a HAVE to send. */
   get hasNews(): boolean {
     return this.#asking.size > 0 && this.#news.size > 0;
   }
 
-  /** The member has asked recently: it is cautious, or holds a proposal. */
+  /** True if the member sent an ASK recently: it is cautious, or is holding a proposal. */
   listens(member: ReplicaId): boolean {
     return this.#context.nowUs - (this.#asking.get(member)?.askedUs ?? Number.NEGATIVE_INFINITY) <= ASK_LASTS_US;
   }

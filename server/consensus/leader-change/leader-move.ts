@@ -3,9 +3,9 @@
  * The rest is an ordinary leader change, so nothing here can affect agreement.
  *
  * Invariants
- * 1. A replica acts on a MOVE only in the regency in which it got the batch in a PROPOSE. So all that act ask for the same
- *    regency, and a MOVE from the journal, from the log of others or from a SYNC has no effect.
- * 2. The chosen member gets one regency and no favour: it is judged and replaced like any leader.
+ * 1. A replica acts on a MOVE only in the regency in which it got the batch in a PROPOSE. So all replicas that act ask for the same
+ *    regency, and a MOVE from the journal, from a peer's log or from a SYNC has no effect.
+ * 2. The chosen member gets one regency and no special treatment: it is monitored and replaced like any leader.
  * 3. A replica asks only for a member that it knows to be alive and nearly up to date.
  */
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -16,7 +16,7 @@ import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Synchronization } from "./synchronization.ts";
 
-/** In instances. The STATUS of a distant member is some hundreds behind when the others are near each other and busy. */
+/** Maximum lag in instances. A distant member's STATUS can be hundreds behind when the others are close together and busy. */
 const LAG_MAX = 1_000;
 
 export interface MoveParts {
@@ -24,7 +24,7 @@ export interface MoveParts {
   readonly chain: Chain;
   readonly synchronization: Synchronization;
   readonly catchUp: {
-    /** The member's last decided instance by its own word; null unless it has sent a STATUS since `sinceUs`. */
+    /** The last decided instance that the member reported; null unless it has sent a STATUS since `sinceUs`. */
     heightOf(replica: ReplicaId, sinceUs: number): number | null;
   };
 }
@@ -55,7 +55,7 @@ export class LeaderMove implements Listener {
     if (observes || instance <= this.#staleUpTo || leader === chain.leader) return;
     const hindrance = leader === self ? null : this.#hindrance(leader, instance);
     this.#context.emit({ type: "move", leader, hindrance });
-    // The leader only joins the others. They would follow a first STOP of it into the very next regency.
+    // The leader waits for the others' STOPs. If it sent one first, they would follow it into the very next regency.
     if (hindrance !== null || chain.leader === self) return;
     const next = view.members.map((_, ahead) => regency.number + ahead);
     const chosen = next.find((number) => leaderOf(view, number, instance) === leader);

@@ -1,6 +1,6 @@
 /**
- * Asks for another leader when the acting replica fails, or when this replica acts and will soon stop (protocol section
- * 5, "Timer" and "Leaders in turn"). It collects the facts, and suspicion.ts judges them.
+ * Requests a leader change when the acting leader fails, or when this replica is the acting leader and is shutting down (protocol section
+ * 5, "Timer" and "Leaders in turn"). It collects the observations, and suspicion.ts evaluates them.
  */
 
 import type { Batch } from "../../../protocol/ordering/batch.ts";
@@ -48,12 +48,12 @@ export class LeaderWatch implements Listener {
     this.#backlog = new Backlog(context.options.requestTimeoutMs);
   }
 
-  /** Turns of leaders that have ended since the start. */
+  /** Number of leader turns that have ended since startup. */
   get handovers(): number {
     return this.#handovers;
   }
 
-  // ---- asking for another leader
+  // ---- requesting a leader change
 
   onTimers(): void {
     const { nowUs, view, self } = this.#context;
@@ -64,7 +64,7 @@ export class LeaderWatch implements Listener {
     if (this.#leaving) return;
     const unproven = ordering.unprovenClients.length > 0;
     const doubtUs = this.#context.options.requestTimeoutMs * 1_000;
-    // On probation no witnesses are awaited: that would take the time that probation is meant to save.
+    // For a leader on probation, do not wait for witnesses: that would cost the time that probation is meant to save.
     const witnesses = this.#suspicion.isOnProbation(acting) ? 1 : view.witnesses;
     const oldestDueUs = queue.lateness.oldestDueUs(witnesses, doubtUs);
     const fetchedUs =
@@ -90,7 +90,7 @@ export class LeaderWatch implements Listener {
     if (reason) this.onLeaderFailed(reason);
   }
 
-  /** A SYNC carries one of the last two batches. The synchronizer may first have to fetch it, which nobody else sees. */
+  /** A SYNC carries one of the last two batches. The synchronizer may first have to fetch it, which other replicas cannot observe. */
   get #transfer(): Period | null {
     const { ordering, regency } = this.#parts;
     const { running, previous } = ordering.chain;
@@ -124,7 +124,7 @@ export class LeaderWatch implements Listener {
     if (this.#parts.ordering.acting === this.#context.self) this.#parts.synchronization.leaveRegency();
   }
 
-  // ---- what leaders did
+  // ---- observing leaders
 
   /** Delays measured while catching up say nothing about the leader. */
   onDecided(led: LedInstance | null, batch: Batch): void {
@@ -133,7 +133,7 @@ export class LeaderWatch implements Listener {
     this.#suspicion.decided(this.#context.nowUs, this.#parts.catchUp.behind ? null : led);
   }
 
-  /** By cost. What this replica has forwarded may be urgent at the leader before it is here. */
+  /** The urgent fraction of the batch, by cost. A request forwarded from here may become urgent at the leader before it does here. */
   #shareUrgentBy(us: number, { requests }: Batch): number {
     const { queue, missing } = this.#parts;
     let all = 0;
@@ -157,7 +157,7 @@ export class LeaderWatch implements Listener {
     if (this.#draining) this.#resign();
   }
 
-  /** `failed` acted in the previous regency. Partly authenticated requests excuse it once. */
+  /** `failed` was the acting leader in the previous regency. It is excused once if partly authenticated requests were the cause. */
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
     this.#regencySinceUs = this.#context.nowUs;

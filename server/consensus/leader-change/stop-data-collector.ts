@@ -20,7 +20,7 @@ import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
 import { checkable, keepersOf, selected, synchronizerOf } from "../state/selection.ts";
 
-/** The rate limit of SYNCs to one member, and of those for higher regencies from one member. */
+/** Minimum interval between SYNCs sent to one member, and between SYNCs for higher regencies accepted from one member. */
 export const SYNC_INTERVAL_US = 200_000;
 
 /** `selection` is null if the STOPDATAs have no accept record. */
@@ -33,16 +33,16 @@ export interface VerifiedSync {
 
 /** Implemented by recovery/catch-up.ts. */
 export interface HistorySource {
-  /** A verified certificate proves the history up to this instance. */
+  /** Reports that a verified certificate proves the history up to this instance. */
   anchor(anchor: { readonly instance: number; readonly digest: Digest; readonly batchDigest: Digest }): void;
-  /** `sources` have all batches below `instance`. */
+  /** Reports that `sources` have all batches below `instance`. */
   historyAt(instance: number, sources: readonly ReplicaId[]): void;
 }
 
 interface Gathered {
   readonly stopData: Map<ReplicaId, StopData>;
   readonly verifying: Set<ReplicaId>;
-  /** Members that reported a batch that nobody sends. */
+  /** Members that reported a batch that could not be fetched. */
   readonly excluded: Set<ReplicaId>;
   selectedAtUs: number | null;
 }
@@ -66,7 +66,7 @@ export class StopDataCollector {
   readonly #onGathered: () => void;
   /** Null unless this replica is the synchronizer and has not sent its SYNC. */
   #gathered: Gathered | null = null;
-  /** The newest of each member, for regencies that are not installed yet. */
+  /** Each member's newest STOPDATA for a regency that is not installed yet. */
   readonly #early = new Map<ReplicaId, MessageOf<"STOPDATA">>();
   #ownSync: MessageOf<"SYNC"> | null = null;
   readonly #syncSentUs = new Map<ReplicaId, number>();
@@ -127,7 +127,7 @@ export class StopDataCollector {
     if (!gathered || gathered.stopData.has(from) || gathered.verifying.has(from)) return null;
     const data: StopData = { replica: from, record, signature };
     const [found] = checkable(view, regency, [data]);
-    // Some versions of Node.js refuse a signature with a point of small order, so a member of an earlier release might
+    // Some versions of Node.js refuse a signature with a point of small order, so a member on an earlier release might
     // refuse the whole SYNC. No correct replica makes one.
     if (!found || isSmallOrder(signature)) return reject("ignore", "STOPDATA_INVALID");
     gathered.verifying.add(from);
@@ -142,7 +142,7 @@ export class StopDataCollector {
     return null;
   }
 
-  /** For a member that installed the regency late. */
+  /** Resends the SYNC to a member that installed the regency late. */
   #repeatSync(to: ReplicaId, sync: MessageOf<"SYNC">): void {
     const { nowUs } = this.#context;
     if (nowUs - (this.#syncSentUs.get(to) ?? Number.NEGATIVE_INFINITY) < SYNC_INTERVAL_US) return;
@@ -183,7 +183,7 @@ export class StopDataCollector {
     return this.#ordering.chain.lastDecided.instance < this.#context.firstInstance ? this.#ordering.freeBatch() : null;
   }
 
-  /** Null while it is missing. The history below it is fetched first, then the batch. */
+  /** Returns null while the batch is missing. The preceding history is fetched first, then the batch. */
   #selectedBatch(
     selection: Certificate,
     chosen: readonly StopData[],
@@ -203,9 +203,7 @@ export class StopDataCollector {
     return null;
   }
 
-  /**
-   * If nobody sends the selected batch in time, ignores the STOPDATAs that name it, provided that n-f others remain.
-   */
+  /** If the selected batch does not arrive in time, ignores the STOPDATAs that name it, provided that n-f others remain. */
   giveUpSelection(patienceUs: number): void {
     const { view, nowUs } = this.#context;
     const gathered = this.#gathered;

@@ -1,6 +1,6 @@
 /**
- * The leader change: STOP, the regency on disk, signed STOPDATA, SYNC (protocol section 5). The SYNC shows with which
- * batch to continue; every replica verifies it and repeats the selection.
+ * The leader change: STOP, the regency on disk, signed STOPDATA, SYNC (protocol section 5). The SYNC shows which batch to continue with;
+ * every replica verifies it and repeats the selection.
  *
  * Invariants
  * 0. A STOP is sent only once its regency is in the journal. So Q members remember an installed regency even after a
@@ -47,12 +47,12 @@ export class Synchronization implements Listener {
   readonly #suspicion: Suspicion;
   readonly #stops = new Stops();
   #wanted = 0;
-  /** As recorded on disk. */
+  /** The highest requested regency that is recorded on disk. */
   #askedFor: number;
   #stopSentUs = 0;
   readonly #collector: StopDataCollector;
   #stopDataSentUs = 0;
-  /** Waits for its regency to reach the disk, or for the history below its instance. */
+  /** A verified SYNC that is waiting for its regency to reach the disk, or for the preceding history. */
   #verified: VerifiedSync | null = null;
   readonly #verifying = new Map<ReplicaId, number>();
   readonly #pausedUntilUs = new Map<ReplicaId, number>();
@@ -88,7 +88,7 @@ export class Synchronization implements Listener {
     return Math.max(this.#askedFor, this.wanted);
   }
 
-  /** The synchronizer has done its part, even if this replica still lacks history. */
+  /** True once the synchronizer has delivered its SYNC, even if this replica still lacks history. */
   get delivered(): boolean {
     return this.#regency.isSynced || this.#verified?.regency === this.#regency.number;
   }
@@ -109,7 +109,7 @@ export class Synchronization implements Listener {
     if (number > 0 && !isSynced && !this.#ordering.permission.forgetful) this.#onDisk();
   }
 
-  /** For the clean-stop record. An accept record of the same regency proves the SYNC as well, and replaces it. */
+  /** Returns the messages for the clean-stop record. An accept record of the same regency also proves the SYNC, so it is then omitted. */
   stop(): readonly Message[] {
     const accepted = this.#ordering.chain.newestAccepted?.regency === this.#regency.number;
     const { ownSync } = this.#collector;
@@ -177,7 +177,7 @@ export class Synchronization implements Listener {
       return;
     }
     // A leader's own STOP is followed at once. Where leaders take turns, its first STOP may have come before its turn,
-    // so a repeated one counts too, unless a batch is proposed.
+    // so a repeated one counts too, unless a proposal is in progress.
     const idle = this.#ordering.proposedSinceUs === null;
     if ((news || idle) && this.#ordering.acts(from)) this.leaveRegency();
     // The sender may still need a STOP that this replica sent before a restart.
@@ -214,7 +214,7 @@ export class Synchronization implements Listener {
     });
   }
 
-  /** Did partly authenticated requests cause this change (caution.ts)? Late STOPs count too. */
+  /** Enters cautious mode if partly authenticated requests caused this leader change (caution.ts). Late STOPs count too. */
   #lookWhy(): void {
     if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum) this.#caution.begin();
   }
@@ -379,7 +379,7 @@ export class Synchronization implements Listener {
 
   // ---- time
 
-  /** Repeats messages that may be lost. A synchronizer gives up a selected batch that nobody sends. */
+  /** Resends messages that may have been lost. A synchronizer abandons a selected batch that it cannot fetch. */
   onTimers(): void {
     const { timeoutUs } = this.#suspicion;
     const { nowUs } = this.#context;
@@ -411,13 +411,13 @@ interface Stop {
 }
 
 /**
- * Which members want which regency (protocol section 5). A STOP counts for all lower regencies too, so only the newest
+ * Tracks the regency that each member has requested (protocol section 5). A STOP counts for all lower regencies too, so only the newest
  * of each member is kept. It *names* the clients whose unproven requests kept its sender from voting.
  */
 export class Stops {
   readonly #newest = new Map<ReplicaId, Stop>();
 
-  /** False if the STOP is not news. */
+  /** Returns false if the sender has already requested this regency or a higher one. */
   add(sender: ReplicaId, stop: Stop): boolean {
     const known = this.#newest.get(sender);
     if (known && known.regency >= stop.regency) return false;

@@ -1,5 +1,5 @@
 /**
- * Agreed time is the timestamp of the newest decided batch (protocol section 4, "Agreed time"). It never goes back. If
+ * Agreed time is the timestamp of the newest decided batch (protocol section 4, "Agreed time"). It never moves backward. If
  * wrong clocks were ahead and are corrected, it is slewed: it runs at half speed until the clocks have caught up.
  *
  * Invariants
@@ -24,13 +24,13 @@ type Times = Pick<CoreContext, "nowUs" | "wallMs" | "clockCorrectionMs" | "optio
 export class AgreedTime {
   readonly #context: Times;
   #lastMs: number;
-  /** Agreed time if it had advanced at `AHEAD_SPEED` since the last batch, with fractions of a millisecond. */
+  /** What agreed time would be if it had advanced at `AHEAD_SPEED` since the last batch. Not rounded. */
   #movedMs: number;
-  /** The latest timestamp that gets a vote. */
+  /** The latest timestamp that this replica votes for. */
   #limitMs: number;
   #atUs: number | null = null;
   #leader: ReplicaId | null = null;
-  /** If positive: by how much more the last leader should have advanced agreed time. */
+  /** If positive, how much further the last leader should have advanced agreed time. */
   #owedMs = 0;
   #decidedUs = 0;
 
@@ -46,7 +46,7 @@ export class AgreedTime {
     return this.#lastMs - this.#context.wallMs;
   }
 
-  /** Roughly what a batch decided now would carry. */
+  /** The approximate timestamp of a batch decided now. */
   get nowMs(): number {
     return Math.max(this.#lastMs, this.#context.wallMs);
   }
@@ -60,7 +60,7 @@ export class AgreedTime {
     return Math.max(this.#context.wallMs, Math.floor(this.#movedMs));
   }
 
-  /** While agreed time is ahead and `wantedMs` more than a step away: the time until the next step. */
+  /** The time until `wantedMs` can be proposed, or until the next step if agreed time is ahead and `wantedMs` is over a step away. */
   msUntil(wantedMs: number): number {
     this.#moveOn();
     const leftMs = wantedMs - this.#context.wallMs;
@@ -76,8 +76,8 @@ export class AgreedTime {
   }
 
   /**
-   * A timestamp that is too late may be allowed later. Too early is judged from when the instance began, because a
-   * paused leader's batch arrives late; but from now if the clock was set back since.
+   * A timestamp that is too far ahead may be allowed later. The lower bound is measured from the start of the instance, because a paused
+   * leader's batch arrives late, or from now if the clock has since been set back.
    */
   allows(timestampMs: number, at: { readonly sinceWallMs: number; readonly leader: ReplicaId }): boolean {
     this.#moveOn();
@@ -90,7 +90,7 @@ export class AgreedTime {
     return leader === this.#leader && this.#owedMs > 0;
   }
 
-  /** `leader` is null for the first release, which does not advance agreed time while that is ahead. */
+  /** `leader` is null if it runs the first release, which does not advance agreed time while it is ahead of the clock. */
   decided(timestampMs: number, leader: ReplicaId | null): void {
     this.#moveOn();
     this.#account(timestampMs - this.#lastMs, leader);

@@ -2,7 +2,7 @@
  * Votes overtake a large message, so a follower may learn of a decision while the batch is still arriving. It then waits
  * instead of fetching a second copy (protocol section 4, "Limited bandwidth").
  *
- * Invariant: waits for a member that the size of the batches does not justify take at most about a fifth of the time.
+ * Invariant: at most about a fifth of the time is spent waiting for one member longer than the batch sizes justify.
  */
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { PACED_BATCH_BYTES_MIN } from "../../../protocol/ordering/progress.ts";
@@ -11,13 +11,13 @@ import type { CoreContext } from "../state/context.ts";
 import type { RunningInstance } from "../state/running-instance.ts";
 
 const PENALTY_TIMES = 5;
-/** Forgives a second of such waits, because the link to a correct member can pause too. */
+/** Tolerates one second of unjustified waiting, because the link to a correct member can also stall. */
 const TOLERANCE_US = PENALTY_TIMES * 1_000_000;
 
 interface Wait {
   readonly sinceUs: number;
   untilUs: number;
-  /** Proposals of instances that were fetched meanwhile may be queued in front. */
+  /** Bytes of proposals that were queued ahead of this one, for instances that have since been fetched. */
   proposedBytes: number;
 }
 
@@ -25,7 +25,7 @@ export class AwaitedBatch {
   readonly #context: Pick<CoreContext, "nowUs" | "arrivals">;
   /** The instance of each member's last large PROPOSE. These arrive in order. */
   readonly #last = new Map<ReplicaId, number>();
-  /** In the running instance. */
+  /** Waits in the running instance, by member. */
   readonly #waits = new Map<ReplicaId, Wait>();
   readonly #distrustedUntilUs = new Map<ReplicaId, number>();
 

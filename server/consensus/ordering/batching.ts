@@ -1,8 +1,8 @@
 /**
- * When the leader proposes, and what (protocol section 4.1). An idle leader proposes at once. Under load it waits for
- * most sessions and clients of the last two batches, because clients that were answered together come back together. It
- * waits at most two durations of an instance, or up to four while that fills the batches; but not where leaders take
- * turns, because others would blame it (leader-record.ts). Over distance it waits only for a closed loop (closed-loop.ts).
+ * Decides when the leader proposes, and what (protocol section 4.1). An idle leader proposes immediately. Under load it waits for most
+ * sessions and clients of the last two batches, because clients that were answered together return together. It waits at most two instance
+ * durations, or four if that fills the batches and leaders do not take turns (where it would be blamed: leader-record.ts). Over distance it
+ * waits only for a closed loop (closed-loop.ts).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, SINCE } from "../../../protocol/base/levels.ts";
@@ -23,25 +23,25 @@ import { Distance } from "./distance.ts";
 const WAIT_INSTANCES_MIN = 2;
 const WAIT_INSTANCES_MAX = 4;
 const WAIT_STEP = 0.25;
-/** One client may come later than the others by this part of an instance. */
+/** A single client may trail the others by this fraction of an instance. */
 const LATE_SHARE = 1 / 4;
 const RETURNS_KEPT = 7;
-/** The longest wait for a closed loop, as a part of T. After a longer one the leader could seem slow. */
+/** The longest wait for a closed loop, as a fraction of T. A longer wait could make the leader seem slow. */
 const LOOP_WAIT_SHARE = 1 / 4;
-/** How long an urgent request stays within its client's share, as a part of T: half the time until the leader is blamed. */
+/** How long an urgent request stays within its client's share, as a fraction of T: half the time until the leader is blamed. */
 const URGENT_SHARE = 1 / 2;
 const URGENT_SHARE_IN_TURNS = 1 / 4;
-/** A batch may fill the links' window so often, so that they idle only briefly during the votes. */
+/** Maximum batch size in send windows, so that the links are idle only briefly during voting. */
 const BATCH_WINDOWS = 3;
-/** Over distant or slow links, the clients may together fill so many windows, even if some of them send little. */
+/** Over distant or slow links, the clients may together fill this many windows, even if some of them send little. */
 const SHARED_WINDOWS = 2;
-/** With slower syncs, a client that just misses a batch waits twice as long. So the leader waits for this part of a sync. */
+/** With slower syncs, a client that just misses a batch waits twice as long. So the leader waits for this fraction of a sync. */
 const SLOW_SYNC_US = 500_000;
 const SYNC_WAIT_SHARE = 1 / 10;
 /** The links are the bottleneck if a batch of this size took this many times as long as executing it. */
 const BULK_BYTES_MIN = 64 * 1024;
 const LINK_BOUND_TIMES = 4;
-/** Every wait then leaves them idle. This one is enough for a nearby client. */
+/** If links are the bottleneck, waiting leaves them idle. This wait is enough for a nearby client. */
 const LINK_BOUND_WAIT_US = 2_000;
 
 type BatchPosition = Pick<Batch, "instance" | "timestampMs" | "elapsedMs">;
@@ -59,7 +59,7 @@ export class Batching {
   readonly #returning: Returning;
   /** Null where leaders take turns. */
   readonly #closedLoop: ClosedLoop | null;
-  /** How long after the last decision all clients but one were back; null while they are not. */
+  /** Time from the last decision until all clients but one had returned; null until then. */
   #othersBackUs: number | null = null;
   #backUs: number[] = [];
   #decidedUs = 0;
@@ -95,7 +95,7 @@ export class Batching {
     this.#emptyWanted = true;
   }
 
-  /** The pace of a new leader is not known yet. */
+  /** Resets the measurements, because a new leader's pace is unknown. */
   forget(): void {
     this.#founding.leaderChanged();
     this.#proposedUs = 0;
@@ -136,7 +136,7 @@ export class Batching {
     return helps && !this.#capacity.congested() && this.#capacity.syncUs() < SLOW_SYNC_US;
   }
 
-  /** When to propose: 0 means now, null that there is nothing. */
+  /** When to propose: 0 for now, or null if there is nothing to propose. */
   due(nowUs: number, sinceUs: number, level = FOUNDING_LEVEL): number | null {
     if (this.#founding.waits) return 0;
     const readyUs = this.#queue.readyUs(nowUs, sinceUs + this.#debtorWaitUs(level));
@@ -154,8 +154,8 @@ export class Batching {
   }
 
   /**
-   * Over distance, a batch for a debtor alone would make the others wait for a whole instance. So it waits for one of
-   * theirs. Followers of older releases would count that against the leader.
+   * Over distance, a batch for a debtor alone would delay other clients by a whole instance, so the debtor waits for their next request.
+   * Followers on older releases would count that wait against the leader.
    */
   #debtorWaitUs(level: number): number {
     if (!this.distance.far || level < SINCE.metering) return 0;
@@ -177,7 +177,7 @@ export class Batching {
     return Math.min(this.#waitInstances * this.#instanceUs, this.#options.batchWaitUs);
   }
 
-  /** One client gets little more time than clients usually need. Otherwise all others would write at its pace. */
+  /** A single late client gets little more than the usual time. Otherwise it would set the pace for all others. */
   get #waitForOneUs(): number {
     if (this.#othersBackUs === null) return Number.POSITIVE_INFINITY;
     return Math.max(this.#othersBackUs, lowerMedian(this.#backUs) ?? 0) + LATE_SHARE * this.#instanceUs;
@@ -186,9 +186,9 @@ export class Batching {
   #measureReturn(nowUs: number): void {
     const othersUs = this.#othersBackUs ?? 0;
     const allUs = nowUs - this.#decidedUs;
-    // One client must not move the usual time, neither by coming early nor by coming a little later each time.
+    // One client must not be able to shift the usual time, whether by arriving early or a little later each time.
     const usualUs = this.#returning.back(nowUs) ? Math.min(allUs, lowerMedian(this.#backUs) ?? 0) : 0;
-    // Requests that were there at the decision say nothing about the time that a client needs to come back.
+    // Requests that were already pending at the decision do not show how long a client takes to return.
     const backUs = othersUs > LATE_SHARE * this.#instanceUs ? Math.max(othersUs, usualUs) : allUs;
     this.#backUs.push(Math.min(backUs, this.#longestWaitUs));
     if (this.#backUs.length > RETURNS_KEPT) this.#backUs.shift();
@@ -247,7 +247,7 @@ class Returning {
   #last: ReadonlyMap<Digest, ReadonlySet<number>> = new Map();
   #sessions = 0;
   #clients = 0;
-  /** The clients without which no batch is full, each with the number of its sessions. They are at most four. */
+  /** The clients (at most four) that a full batch must include, each with its session count. */
   #needed: (readonly [client: Digest, sessions: number])[] = [];
 
   constructor(queue: RequestQueue) {
@@ -281,7 +281,7 @@ class Returning {
     return enough && this.#needed.every(([client]) => this.#queue.eligibleOf(client, nowUs) > 0);
   }
 
-  /** Other clients wait for one client only. */
+  /** True if all expected clients but one have returned. */
   backButOne(nowUs: number): boolean {
     const { waiting, clients } = this.#queue.eligible(nowUs);
     return this.#needed.some(([client, sessions]) => {
@@ -305,7 +305,7 @@ export interface Taken {
 
 /**
  * The UPGRADEs that a new cluster's leader proposes before anything else (protocol section 9). They are not in the
- * queue, so no leader is blamed for them. After `leadersMax` leader changes they are given up, and the level stays.
+ * queue, so no leader is blamed for them. After `leadersMax` leader changes they are abandoned, and the level is unchanged.
  */
 export class Founding {
   #left: readonly Request[];

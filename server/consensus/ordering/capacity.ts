@@ -1,14 +1,14 @@
 /**
- * What the leader's disk, and its links to a quorum, can carry (protocol section 4, "Limited bandwidth").
+ * The capacity of the leader's disk and of its links to a quorum (protocol section 4, "Limited bandwidth").
  *
  * Invariant: no f members can make batches smaller than the links to the correct members do.
  */
 import type { CoreContext } from "../state/context.ts";
 
 export interface Capacity {
-  /** About 100 ms plus one and a half round trips (server/network/links/send-window.ts). */
+  /** The bytes sent in about 100 ms plus 1.5 round trips (server/network/links/send-window.ts). */
   windowBytes(): number;
-  /** Too few links could begin to send another batch at once. */
+  /** True if too few links could start sending another batch now. */
   congested(): boolean;
   syncUs(): number;
 }
@@ -21,7 +21,7 @@ export const UNLIMITED: Capacity = {
 
 export function capacityOf(context: CoreContext): Capacity {
   const { view, self } = context;
-  /** The value that the followers of a quorum reach. A link without flow control has an infinite window. */
+  /** The highest value that a quorum's followers all reach. A link without flow control has an infinite window. */
   const ofQuorum = (measure: (windowBytes: number, queuedBytes: number) => number): number => {
     const links = context.links();
     const values: number[] = [];

@@ -41,7 +41,7 @@ import { ElapsedTime } from "./elapsed-time.ts";
 import { allowsEarly, candidateOf, type Known, viewAfter } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 
-/** A batch that the log of other replicas proves to be decided. */
+/** A batch that a peer's log proves to be decided. */
 export interface LearnedBatch {
   readonly instance: number;
   readonly digest: Digest;
@@ -50,11 +50,11 @@ export interface LearnedBatch {
 }
 
 export interface ChainPort {
-  /** The next instance is already running. `below` is the history digest before `decided`. */
+  /** Called once the next instance is running. `below` is the history digest before `decided`. */
   onDecided(decided: RunningInstance, candidate: Candidate, below: Digest): void;
-  /** An accept record is on disk, and its certificate valid. */
+  /** Called when an accept record is on disk and its certificate is valid. */
   onAccepted(certificate: Certificate): void;
-  /** A batch has arrived, or the journal or the execution has advanced. */
+  /** Called when a batch arrives, or the journal or execution advances. */
   progress(): void;
 }
 
@@ -73,7 +73,7 @@ export class Chain {
   readonly awaited: AwaitedBatch;
   readonly agreedTime: AgreedTime;
   readonly elapsedTime: ElapsedTime;
-  /** The member from whose log an instance is being fetched. Set once catching up exists. */
+  /** The member whose log is being fetched for an instance. Set once catch-up is constructed. */
   logSourceOf: (instance: number) => ReplicaId | null = () => null;
   #executionUs = 0;
   #upgradedAt = 0;
@@ -120,7 +120,7 @@ export class Chain {
     return leaderOf(this.#context.view, this.#regency.number, this.#running.instance);
   }
 
-  /** The member that must do the next step: the leader, or the synchronizer until its SYNC. */
+  /** The member that must act next: the leader, or the synchronizer until it sends its SYNC. */
   get acting(): ReplicaId {
     const { number, isSynced } = this.#regency;
     return isSynced ? this.leader : synchronizerOf(this.#context.view, number);
@@ -142,7 +142,7 @@ export class Chain {
     return this.#milestones.executedUpTo;
   }
 
-  /** Of the last batch. The leader needs about as long, which delays its next proposal. */
+  /** Execution time of the last batch. The leader needs about as long, which delays its next proposal. */
   get executionUs(): number {
     return this.#executionUs;
   }
@@ -151,7 +151,7 @@ export class Chain {
     return this.#milestones.settled;
   }
 
-  /** The level of the next instance is not known before the UPGRADE is executed. */
+  /** True until a decided UPGRADE is executed. Until then, the next instance's level is unknown. */
   get upgrading(): boolean {
     return this.#upgradedAt > this.executedUpTo;
   }
@@ -166,7 +166,7 @@ export class Chain {
     return this.agreedTime.allows(candidate.batch.timestampMs, { sinceWallMs, leader: this.leader });
   }
 
-  /** A SYNC may be about the last instance that was decided before the start. */
+  /** A SYNC may refer to the last instance that was decided before the start. */
   #previousOf({ lastRecord, lastDecided, regency }: Start): RunningInstance | null {
     if (!lastRecord) return null;
     const { instance, timestampMs } = lastDecided;
@@ -200,7 +200,7 @@ export class Chain {
     return instance === this.lastDecided.instance ? this.#lastBatch.find(digest) : null;
   }
 
-  /** For the running or the last decided instance. `sources` are asked in turn. */
+  /** Fetches the batch of the running or last decided instance, asking `sources` in turn. */
   fetchBatch(instance: number, digest: Digest, sources: readonly ReplicaId[]): void {
     const running = this.#running;
     const regency = this.#regency.number;
@@ -227,7 +227,7 @@ export class Chain {
     this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
   }
 
-  /** The running instance's batch is on its way, so catching up would fetch a second copy. */
+  /** True if the running instance's batch is in transit, so that catching up would fetch a second copy. */
   awaitsBatch(): boolean {
     const { fetch } = this.#running;
     return this.#awaitsProposal() || (fetch !== null && this.awaited.waits(fetch.source, "BATCH"));
@@ -255,7 +255,7 @@ export class Chain {
     return null;
   }
 
-  /** The message may bring the last decided batch, which a SYNC may need. */
+  /** The message may contain the last decided batch, which a SYNC may need. */
   onHistory(message: MessageOf<"HISTORY">): void {
     if (this.#lastBatch.onHistory(message, this.lastDecided)) this.#context.tell((part) => part.onBatches?.());
   }
@@ -296,8 +296,8 @@ export class Chain {
   }
 
   /**
-   * Since when, on the wall clock, the batch after `decided` may exist. An early one follows Q WRITEs for `decided`, so W correct
-   * members allow its timestamp however long the decision took, and vouch for it.
+   * The earliest wall-clock time at which the batch after `decided` may exist. An early proposal follows Q WRITEs for `decided`, so W
+   * correct members allow its timestamp however long the decision took, and vouch for it.
    */
   #proposableSinceMs({ instance, round: { proposal } }: RunningInstance, timestampMs: number): number {
     const { nowUs, wallMs, view, level } = this.#context;
@@ -307,8 +307,8 @@ export class Chain {
   }
 
   /**
-   * Must this leader advance agreed time while that is ahead of the clocks? The first release does not. A later one
-   * tells its clock, and above level 0 the first release cannot vote.
+   * Whether this leader must advance agreed time while it is ahead of the clocks. The first release does not. Later releases report their
+   * clock, and above level 0 the first release cannot vote.
    */
   #movesTime(leader: ReplicaId): boolean {
     const { self, clocks, level } = this.#context;
@@ -369,7 +369,7 @@ export class Chain {
     this.journaled(running);
   }
 
-  /** A record is on disk. If it holds the decided batch, that may be executed, and the next instance voted on. */
+  /** Call when a record is on disk. If it holds the decided batch, the batch may be executed and the next instance voted on. */
   journaled(running: RunningInstance): void {
     const { instance, digest } = this.#milestones.lastDecided;
     const { lastRecord } = running;
@@ -394,7 +394,7 @@ export class Chain {
 
 /**
  * Fetches the last decided batch, which a replica lacks if its state came from a checkpoint, and which a SYNC may have
- * to carry (protocol section 5). With the history digest before it, it must hash to the decided digest.
+ * to carry (protocol section 5). Together with the preceding history digest, the batch must hash to the decided digest.
  */
 class LastBatch {
   readonly #context: CoreContext;
@@ -421,7 +421,7 @@ class LastBatch {
     this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
   }
 
-  /** True if the answer had the batch. */
+  /** True if the answer contained the batch. */
   onHistory(message: MessageOf<"HISTORY">, last: Position): boolean {
     const { instance, digest } = last;
     const [bytes] = message.batches;

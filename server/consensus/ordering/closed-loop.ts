@@ -1,30 +1,28 @@
 /**
- * Notices a *closed loop*: a fixed number of callers, each of which sends its next command when it has the answer (protocol section 4,
- * "Distance"). In two batches each group waits for the other's instance, and in one batch nobody waits. So the leader waits for all of them.
- * With random arrivals, or with more callers than a batch holds, a wait would only lose time.
- *
- * The *population* is the number of commands that are ordered or pending at a decision. That of a closed loop has a maximum which it
- * reaches again and again. That of random arrivals has none.
- *
+ * Detects a *closed loop*: a fixed number of callers, each sending its next command when it gets a reply (protocol section 4, "Distance").
+ * Split over two batches, each group waits for the other's instance, so the leader waits to put all in one batch. With random arrivals, or
+ * more callers than a batch holds, waiting would only waste time.
+ * The *population* is the number of commands that are ordered or pending at a decision. In a closed loop it repeatedly reaches a maximum;
+ * with random arrivals it has none.
  * Invariant: whatever clients send, the wait ends one instance after the decision, or half an instance after the first request.
  */
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
 import type { ConsensusOptions } from "../state/contract.ts";
 
-/** A closed loop has reached its population so often, and never exceeded it. */
+/** A closed loop is assumed once the population has reached the same maximum this many times. */
 const REACHED_MIN = 5;
 const REACHED_SUSPECTED = 3;
-/** After so many smaller populations in a row, callers have left. Before that, they may be on their way. */
+/** After this many smaller populations in a row, the missing callers are assumed to have left. */
 const MISSED_MAX = 3;
-/** The answers to a large batch take a while, so its callers come back over this part of an instance. */
+/** Replying to a large batch takes time, so its callers return over this fraction of an instance. */
 const SPREAD_SHARE = 1 / 2;
-/** So many instances after a decision, the leader counts as idle. */
+/** This many instances after a decision, the leader counts as idle. */
 const IDLE_INSTANCES = 2;
-/** After so many waits in a row for which at most half of the missing callers came back, the leader does not wait for some instances. */
+/** The leader stops waiting for a while after this many consecutive waits in which at most half of the missing callers returned. */
 const IN_VAIN_MAX = 2;
 const PAUSE_INSTANCES = 32;
-/** About what a request needs in a PROPOSE besides its own bytes. */
+/** Approximate per-request overhead in a PROPOSE. */
 const ENVELOPE_BYTES = 256;
 
 type Pending = Pick<RequestQueue, "pending" | "pendingBytes" | "pendingCommands">;
@@ -34,7 +32,7 @@ export class ClosedLoop {
   readonly #queue: Pending;
   readonly #limits: Limits;
   #population = 0;
-  /** One batch can hold the population. */
+  /** True if the population fits in one batch. */
   #fits = false;
   #reached = 0;
   #missed = 0;
@@ -50,12 +48,12 @@ export class ClosedLoop {
     this.#limits = limits;
   }
 
-  /** Several callers may be a closed loop. Their population shows in full only while one instance runs at a time. */
+  /** True if the callers may form a closed loop. Its full population is visible only while one instance runs at a time. */
   get suspected(): boolean {
     return this.#population > 1 && this.#reached >= REACHED_SUSPECTED;
   }
 
-  /** `requests` have left the queue. */
+  /** Call after `requests` have left the queue. */
   decided(requests: readonly Pick<Request, "commands" | "bytes">[]): void {
     this.#firstUs = null;
     this.#left = this.#queue.pendingCommands;
@@ -74,7 +72,7 @@ export class ClosedLoop {
     this.#missed = 0;
   }
 
-  /** The wait, if there was one, is over. */
+  /** Ends the wait, if any. */
   proposed(): void {
     if (this.#firstUs === null) return;
     const back = this.#queue.pendingCommands - this.#left;
@@ -82,7 +80,7 @@ export class ClosedLoop {
     if (this.#inVain >= IN_VAIN_MAX) this.#pausedFor = PAUSE_INSTANCES;
   }
 
-  /** Asked while a request is ready. The wait, like `waitedUs`, counts from the last decision. */
+  /** Call while a request is ready. The result, like `waitedUs`, is measured from the last decision. */
   waitUs({ waitedUs, instanceUs }: { readonly waitedUs: number; readonly instanceUs: number }): number {
     if (this.#reached < REACHED_MIN || !this.#fits || this.#queue.pendingCommands >= this.#population) return 0;
     if (this.#pausedFor > 0) return 0;

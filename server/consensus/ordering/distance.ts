@@ -1,20 +1,20 @@
 /**
- * What a leader measures to choose between saving CPU time and saving message delays (protocol section 4, "Distance"; decision 093).
+ * Measurements by which a leader chooses between saving CPU time and saving message delays (protocol section 4, "Distance"; decision 093).
  *
  * Invariants
  * 1. Only the leader's own clock and its decided batches count. No f members can make an instance slower than the correct ones make it.
- * 2. Whoever forges a quick instance or a high load gets the ways that save CPU time, which cost others a bounded delay.
+ * 2. Faking a quick instance or a high load only selects the CPU-saving mode, which adds a bounded delay.
  */
 import type { Request } from "../../../protocol/ordering/request.ts";
 
-/** The quickest instance fades over about this many, because the quorum may have lost its near members. */
+/** The minimum duration decays over about this many instances, because the quorum may have lost its nearby members. */
 const QUICKEST_KEPT = 256;
-/** At so many requests a second, a follower that receives and answers each of them needs about a tenth of a core for it. */
+/** At this many requests per second, a follower that receives and answers each one uses about a tenth of a core. */
 const BUSY_REQUESTS = 1_000;
-/** So many bytes count as one more request. */
+/** This many bytes count as one more request. */
 const REQUEST_BYTES = 16 * 1024;
 const LOAD_KEPT_US = 1_000_000;
-/** Hysteresis: a state ends below this part of its threshold. Each change is sent to all clients. */
+/** Hysteresis: a state ends below this fraction of its threshold. Each change is sent to all clients. */
 const ENDS_BELOW = 3 / 4;
 
 export class Distance {
@@ -30,17 +30,17 @@ export class Distance {
     this.#farUs = farUs;
   }
 
-  /** Even the quickest recent instance took long, so instances mostly wait for messages. */
+  /** True if even the quickest recent instance was slow, so that message delays dominate. */
   get far(): boolean {
     return this.#far;
   }
 
-  /** Collecting replies costs a message delay, and saves CPU time that nobody lacks. */
+  /** True if replies should go directly to clients: collecting them costs a message delay, and CPU time is not scarce. */
   get wantsDirect(): boolean {
     return this.#far && !this.#busy;
   }
 
-  /** Of a batch that this replica has proposed. */
+  /** Records a decided batch that this replica proposed. */
   decided(requests: readonly Pick<Request, "bytes">[], { tookUs, nowUs }: { tookUs: number; nowUs: number }): void {
     const quickestUs = Math.min(this.#quickestUs, tookUs);
     this.#quickestUs = quickestUs + (tookUs - quickestUs) / QUICKEST_KEPT;

@@ -1,13 +1,12 @@
 /**
- * From level 6 on, a batch says how much time has elapsed since the batch before it, and leases end by the sum of these times
- * (protocol section 4, "Elapsed time"). Each replica compares the sum with its monotonic clock, so timestamps and the clocks of the
- * day have no effect on it.
+ * From level 6 on, a batch reports the time elapsed since the previous batch, and leases expire by the sum of these times
+ * (protocol section 4, "Elapsed time"). Each replica compares the sum with its monotonic clock, so timestamps and wall clocks have no effect on it.
  *
  * Invariants
  *  1. Not early: in any period, a replica approves at most the length of this period plus its largest credit and spare (9 s if T is 1 s).
  *  2. Not late: a leader whose batches leave more than `LAG_MS_MAX` unreported is overdue. The next leader reports the missing time, so
  *     delays do not add up.
- *  3. A correct leader reports at most `UNSTATED_MS_MAX` for a standstill.
+ *  3. A correct leader reports at most `UNSTATED_MS_MAX` for a stall.
  *  4. A batch that reports 0 is always approved, so some leader always gets votes.
  */
 
@@ -16,13 +15,13 @@ import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/orde
 import type { CoreContext } from "../state/context.ts";
 
 const LAG_MS_MAX = 2_000;
-/** A correct leader leaves this much of its credit, because the credits of the voters differ a little from it. */
+/** A correct leader leaves this much credit unused, because the voters' credits differ slightly from its own. */
 const RESERVE_MS = 1_000;
 /** After a start, a replica does not know how much credit the others have. */
 const FIRST_CREDIT_MS = 2_000;
 /**
- * A replica that catches up uses up its credit on old batches, and would then hold every proposal for a moment. So it keeps some of the
- * time that its full credit could not hold. It takes one dose of it a second, so that old proposals do not use that up, too.
+ * A replica that is catching up spends its credit on old batches, and would then briefly hold every proposal. So it saves some of the
+ * overflow from a full credit, and draws one dose per second so that old proposals cannot spend that too.
  */
 const SPARE_MS_MAX = 1_000;
 const DOSE_MS = 125;
@@ -36,7 +35,7 @@ type Times = Pick<CoreContext, "nowUs" | "options" | "level" | "wakeMs" | "execu
 export class ElapsedTime {
   readonly #context: Times;
   #atUs: number | null = null;
-  /** The most that this replica approves in the next batch. */
+  /** The most elapsed time that this replica approves in the next batch. */
   #creditMs = FIRST_CREDIT_MS;
   #spareMs = SPARE_MS_MAX;
   #nextDoseUs = 0;
@@ -44,7 +43,7 @@ export class ElapsedTime {
   #lagMs = 0;
   #sinceDecisionMs = 0;
   #stoodStill = false;
-  /** The lag includes excused time of own batches, which neither the followers nor the next leader have counted. */
+  /** True if the lag includes excused time of this replica's batches, which neither the followers nor the next leader counted. */
   #ledSlowly = false;
   #overdueSinceUs: number | null = null;
 
@@ -56,7 +55,7 @@ export class ElapsedTime {
     return this.#counts ? this.#overdueSinceUs : null;
   }
 
-  /** A leader should then report the missing time without waiting for another reason to propose. */
+  /** True if the leader should propose a batch just to report the missing time. */
   get lags(): boolean {
     return this.overdueSinceUs !== null;
   }
@@ -103,13 +102,13 @@ export class ElapsedTime {
     this.#overdueSinceUs = overUs > 0 ? Math.min(this.#overdueSinceUs ?? sinceUs, sinceUs) : null;
   }
 
-  /** Only while batches follow each other closely. In a long quiet time, a pause of the leader alone would look like a lie. */
+  /** Elapsed time counts only while batches are frequent. In a long idle period, a leader's pause would look like a lie. */
   get #counts(): boolean {
     const { level, wakeMs, executedMs } = this.#context;
     return level() >= SINCE.elapsedTime && (wakeMs() ?? Number.POSITIVE_INFINITY) <= executedMs() + UNSTATED_MS_MAX;
   }
 
-  /** One liar cannot keep a quorum from deciding for longer than this. A longer time without a decision is a standstill. */
+  /** One faulty member cannot keep a quorum from deciding for longer than this. A longer gap counts as a stall. */
   get #gapMsMax(): number {
     return 4_000 + 3 * this.#context.options.requestTimeoutMs;
   }

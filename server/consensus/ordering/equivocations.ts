@@ -1,11 +1,11 @@
 /**
- * Notices a member that signs two different WRITEs for one round (protocol section 12, "Evidence from votes"). It has
+ * Detects a member that signs two different WRITEs for one round (protocol section 12, "Evidence from votes"). It has
  * no influence on which votes count.
  *
  * Invariants
  * 1. A member is reported only after both signatures were verified here.
  * 2. No signature is verified for a correct member, whose WRITEs of one round are equal byte for byte.
- * 3. A liar causes at most `CHECKS_PER_WINDOW` verifications in a window, and one report in `REPORTED_PAUSE_US`.
+ * 3. A faulty member causes at most `CHECKS_PER_WINDOW` verifications in a window, and one report in `REPORTED_PAUSE_US`.
  */
 import { sameBytes } from "../../../protocol/base/bytes.ts";
 import { type MessageOf, writeStatement } from "../../../protocol/ordering/messages.ts";
@@ -16,11 +16,11 @@ type Write = MessageOf<"WRITE">;
 
 const WINDOW_US = 1_000_000;
 export const CHECKS_PER_WINDOW = 16;
-/** A liar that goes on is reported again, because an operator may have removed the file. */
+/** A member that keeps equivocating is reported again, because an operator may have removed the evidence file. */
 export const REPORTED_PAUSE_US = 60_000_000;
 
 interface Voter {
-  /** One WRITE for each of the two instances in which votes are taken, by the instance's lowest bit. */
+  /** One WRITE for each of the two instances open for voting, indexed by the instance's lowest bit. */
   readonly kept: (Write | undefined)[];
   /** The kept WRITE whose signature was last found valid. */
   verified: Write | null;
@@ -39,7 +39,7 @@ export class Equivocations {
     }
   }
 
-  /** For a member's WRITE in the installed regency, of the running or the last decided instance. */
+  /** Call with a member's WRITE for the running or last decided instance in the installed regency. */
   saw(from: ReplicaId, write: Write): void {
     const voter = this.#voters.get(from);
     if (!voter) return;
@@ -52,7 +52,7 @@ export class Equivocations {
     const same = kept.digest === write.digest;
     if ((same && sameBytes(kept.signature, write.signature)) || !this.#mayCheck(voter)) return;
     if (!this.#isSigned(from, voter, write)) return;
-    // A first WRITE with a false signature gives way, or it would hide all later ones.
+    // A first WRITE with an invalid signature is replaced, or it would hide all later ones.
     if (same || (voter.verified !== kept && !this.#isSigned(from, voter, kept))) {
       voter.kept[slot] = write;
       voter.verified = write;

@@ -1,6 +1,6 @@
 /**
- * Buffers messages for instances or regencies that are not reached yet, with a limit per sender (protocol section 4.6).
- * The lowest instance is evicted first, because the logs of others have it.
+ * Buffers messages for future instances or regencies, with a limit per sender (protocol section 4.6).
+ * The lowest instance is evicted first, because it can be fetched from peers' logs.
  */
 import { FUTURE_BYTES_PER_SENDER_MAX, FUTURE_MESSAGES_PER_SENDER_MAX } from "../../../protocol/base/limits.ts";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
@@ -56,7 +56,7 @@ export class FutureMessages {
     const held = this.#byInstance.get(instance);
     if (!held) return [];
     this.#remove(instance, () => true);
-    // Votes overtake a large proposal. Replayed first, they would make the replica fetch the batch that it has.
+    // Votes overtake a large proposal. Replayed first, they would make the replica fetch a batch that it already has.
     return held.sort((a, b) => Number(b.message.type === "PROPOSE") - Number(a.message.type === "PROPOSE"));
   }
 

@@ -1,6 +1,6 @@
 /**
  * The normal case of Mod-SMaRt: PROPOSE, WRITE, ACCEPT, one instance at a time (protocol section 4). `progress` shows
- * the order of the steps. permission.ts says what may be sent, voting.ts takes a round from proposal to ACCEPT, and
+ * the order of the steps. permission.ts decides what may be sent, voting.ts takes a round from proposal to ACCEPT, and
  * chain.ts keeps the decisions.
  *
  * Invariants
@@ -57,7 +57,7 @@ import { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
 import { Voting } from "./voting.ts";
 
-/** A proposal that is not decided after this time may lack the vote of a member that still waits for an ACCEPT of the instance before. */
+/** A proposal still undecided after this time may lack the vote of a member that is waiting for an ACCEPT of the previous instance. */
 const STUCK_US = 10_000;
 
 export class Ordering implements Listener {
@@ -76,7 +76,7 @@ export class Ordering implements Listener {
   readonly #equivocations: Equivocations;
   readonly chain: Chain;
   readonly permission: Permission;
-  /** The SYNC is about the last decided instance, which is therefore voted on again. */
+  /** True if the SYNC selected the last decided instance, which is therefore voted on again. */
   #revoting = false;
 
   constructor(
@@ -131,7 +131,7 @@ export class Ordering implements Listener {
     return replica === this.acting || replica === next;
   }
 
-  /** This replica must act, but may have done so before a restart and forgotten it. */
+  /** True if this replica must act next, but may have done so before a restart and forgotten it. */
   get obstructs(): boolean {
     return this.acting === this.#context.self && this.permission.obstructs(this.#running);
   }
@@ -158,7 +158,7 @@ export class Ordering implements Listener {
     return accepted !== undefined && (candidates.get(accepted)?.next ?? null) !== null;
   }
 
-  /** For a link whose instance is decided here. */
+  /** Call with a view link whose instance is decided here. */
   takeViewLink(link: Link): void {
     this.#viewEnd.take(link);
   }
@@ -183,7 +183,7 @@ export class Ordering implements Listener {
     this.#own.resume(start);
   }
 
-  /** For the clean-stop record; null if none may be written. */
+  /** The messages for the clean-stop record, or null if no record may be written. */
   stop(): readonly OrderingMessage[] | null {
     return this.#own.atStop(this.#voted());
   }
@@ -203,7 +203,7 @@ export class Ordering implements Listener {
     this.progress();
   }
 
-  /** More is allowed in the installed regency, so early messages may count now. */
+  /** Call when more is allowed in the installed regency, so that buffered messages may now count. */
   regencyOpened(): void {
     this.#replay();
     this.progress();
@@ -211,7 +211,7 @@ export class Ordering implements Listener {
 
   /**
    * Votes on the batch that a SYNC selected for the running or the last decided instance. Its requests and timestamp
-   * are not judged again, because the members that accepted it have done so.
+   * are not validated again, because the members that accepted it have done so.
    */
   voteOnSelected(instance: number, candidate: Candidate): void {
     const revoting = instance === this.chain.lastDecided.instance;
@@ -224,7 +224,7 @@ export class Ordering implements Listener {
     running.round.proposal ??= unquestioned(this.#context, null, candidate);
   }
 
-  /** A SYNC without accept records carries the synchronizer's own batch, which is judged like a PROPOSE. */
+  /** A SYNC without accept records carries the synchronizer's own batch, which is validated like a PROPOSE. */
   voteOnFree(batch: Uint8Array, envelopes: readonly Uint8Array[]): Rejection | null {
     return this.#consider(null, batch, envelopes);
   }
@@ -251,7 +251,7 @@ export class Ordering implements Listener {
 
   receive(from: ReplicaId, message: OrderingMessage): Rejection | null {
     if (this.#viewEnd.ended && message.instance >= this.#running.instance) return null;
-    // Those of later regencies wait below. Otherwise one member could evict the others' ACCEPTs with them.
+    // Signed ACCEPTs of later regencies are buffered below. Otherwise one member could use them to evict the others' ACCEPTs.
     if (message.type === "SIGNED_ACCEPT" && this.#viewEnd.ended && message.regency <= this.#regency.number) {
       this.#viewEnd.receive(from, message);
       return null;
@@ -297,7 +297,7 @@ export class Ordering implements Listener {
   }
 
   /**
-   * Counts a member's claim to have decided the running instance as its ACCEPT (section 4.4). A liar could as well have
+   * Counts a member's claim to have decided the running instance as its ACCEPT (section 4.4). A faulty member could just as well have
    * sent the ACCEPT.
    */
   onStatus(from: ReplicaId, { decided, digest }: MessageOf<"STATUS">): void {
@@ -309,7 +309,7 @@ export class Ordering implements Listener {
     this.progress();
   }
 
-  /** The last instance was decided without this replica's ACCEPT, which the others may still need. */
+  /** True if the last instance was decided without this replica's ACCEPT, which the others may still need. */
   get owesAccept(): boolean {
     const round = this.chain.previous?.round;
     const { proposal } = this.#running.round;
@@ -345,7 +345,7 @@ export class Ordering implements Listener {
     return rejection?.code === "PROPOSE_TIMESTAMP" && !proposed ? null : rejection;
   }
 
-  /** Judges the first proposal of the running round, from a PROPOSE or a SYNC. */
+  /** Validates the first proposal of the running round, from a PROPOSE or a SYNC. */
   #consider(
     message: MessageOf<"PROPOSE"> | null,
     batch: Uint8Array,
@@ -388,7 +388,7 @@ export class Ordering implements Listener {
     return null;
   }
 
-  /** The request's origin is proven: it came from its client, or W replicas vouch for it. */
+  /** Marks a request's origin as proven: it came from its client, or W replicas vouch for it. */
   vouched(digest: Digest): void {
     if (this.#running.round.proposal?.unproven.delete(digest)) this.progress();
   }
@@ -536,12 +536,12 @@ export class Ordering implements Listener {
     this.progress();
   }
 
-  /** A waiting request would now be proposed for the instance after the running one. */
+  /** True if a waiting request would now be proposed for the instance after the running one. */
   get wantsEarly(): boolean {
     return this.permission.mayProposeEarly(this.#running) && !this.#own.proposedEarly && this.#batching.wantsEarly;
   }
 
-  /** The times continue those of the `running` batch. The others keep the message until they have decided that one. */
+  /** The batch's times follow on from those of `running`. Followers buffer the message until they have decided `running`. */
   #proposeEarly(running: Batch): void {
     const { nowUs, level, view } = this.#context;
     const { agreedTime, elapsedTime, lastDecided } = this.chain;
@@ -558,14 +558,14 @@ export class Ordering implements Listener {
     this.#own.sendEarly({ type: "PROPOSE", view: view.id, regency, instance, batch, envelopes }, requests);
   }
 
-  /** For a member that abstains until more is decided, or for the service (wake-time.ts). */
+  /** Requests an empty batch, for a member that abstains until more is decided or for the service (wake-time.ts). */
   wantEmptyBatch(): void {
     this.#batching.wantEmpty();
   }
 
-  // ---- checks at regular intervals, and resending
+  // ---- periodic checks and resending
 
-  /** Repeats a fetch, or looks at a held proposal again: time has passed, or a client's keys may be known now. */
+  /** Retries a fetch, or re-examines a held proposal: time has passed, or a client's keys may be known now. */
   onTimers(): void {
     this.#quorumFirst.onTimers();
     const { proposal, answered } = this.#running.round;

@@ -1,5 +1,5 @@
 /**
- * The own messages of unfinished rounds, which are sent again unchanged after a restart or on a new link (protocol
+ * This replica's messages in unfinished rounds, which are resent unchanged after a restart or on a new link (protocol
  * section 4, "Restart rules").
  *
  * Invariants
@@ -30,13 +30,13 @@ export class OwnMessages {
   readonly #viewEnd: ViewEnd;
   readonly #permission: Permission;
   readonly #voteRecovery: VoteRecovery;
-  /** For the last decided instance. Others may still need it. */
+  /** The ACCEPT for the last decided instance, which others may still need. */
   #lastAccept: Accept | null = null;
-  /** PROPOSE and WRITE of that instance. A member that missed them may be the one whose ACCEPT the others lack. */
+  /** The PROPOSE and WRITE for the last decided instance. A member that missed them may be the one whose ACCEPT the others lack. */
   #lastVotes: readonly OrderingMessage[] = [];
-  /** From the clean-stop record. */
+  /** Messages restored from the clean-stop record. */
   #restored: readonly OrderingMessage[] = [];
-  /** For the instance after the running one. */
+  /** The early proposal for the instance after the running one. */
   #early: { readonly message: MessageOf<"PROPOSE">; readonly requests: readonly Request[] } | null = null;
 
   constructor(
@@ -87,7 +87,9 @@ export class OwnMessages {
     this.#context.broadcast(message);
   }
 
-  /** After a decision. If that was for another batch than the leader's own, Q members have left the regency, and no vote in it matters. */
+  /**
+   * Call after a decision. If the leader's own batch was not the one decided, Q members have left the regency, so its votes do not matter.
+   */
   resumeEarly(): void {
     if (this.#early) this.#takeUp(this.#early.message, this.#early.requests);
     this.#early = null;

@@ -1,5 +1,5 @@
 /**
- * What this replica may send now (protocol section 4.5, and section 4, "Restart rules"). Every PROPOSE, vote, STOPDATA
+ * Decides what this replica may send (protocol section 4.5, and section 4, "Restart rules"). Every PROPOSE, vote, STOPDATA
  * and SYNC is checked here first.
  *
  * Invariants
@@ -33,9 +33,9 @@ export class Permission {
   readonly #voteRecovery: VoteRecovery;
   readonly #until: number;
   readonly #startRegency: number;
-  /** After a crash: what was sent up to `#until` is not known. */
+  /** True after a crash: the messages sent up to `#until` are unknown. */
   readonly #forgetful: boolean;
-  /** The clean-stop record is erased. Before that, a start after a crash would trust it and miss new messages. */
+  /** True once the clean-stop record is erased. Until then, a restart after a crash would trust it and miss new messages. */
   #started: boolean;
 
   constructor(
@@ -73,15 +73,15 @@ export class Permission {
     if (!this.mayVote || this.#viewEnd.ended || this.#chain.executionLags) return false;
     if (this.#abstains(running)) return false;
     if (this.#mayHaveProposedEarly(running)) return false;
-    // A certificate ends being forgotten, and may be for a forgotten early PROPOSE.
+    // A certificate ends the forgotten state, but may be for an early PROPOSE that this leader has forgotten.
     if (running.round.certification && !running.round.proposal) return false;
     // In the instance of a SYNC, the SYNC is the proposal.
     return journaled && syncInstance !== null && (number === 0 || running.instance > syncInstance);
   }
 
   /**
-   * For the instance after `running`, and besides `mayPropose`. The accept record makes a restarted leader abstain there. The view and
-   * the level of the next instance must be known, and from level 6 on no release without invariant 6 can take over this journal.
+   * Checked in addition to `mayPropose`, for the instance after `running`. The accept record makes a restarted leader abstain there. The
+   * next instance's view and level must be known, and from level 6 on no release without invariant 6 can take over this journal.
    */
   mayProposeEarly({ round: { proposal, ownAccept } }: RunningInstance): boolean {
     if (!proposal?.message || ownAccept?.digest !== proposal.candidate.digest || !this.#leadsEarly) return false;
@@ -123,14 +123,14 @@ export class Permission {
 
   // ---- what may be forgotten
 
-  /** A PROPOSE or SYNC of this regency may be forgotten. */
+  /** True if this replica may have forgotten a PROPOSE or SYNC of this regency. */
   get forgetful(): boolean {
     return this.#forgetful && this.#regency.number === this.#startRegency;
   }
 
   /**
-   * If this replica must act here, all others would wait in vain. With a lost journal that holds only once it has
-   * caught up: nobody waits for it in instances that are decided.
+   * True if the others would wait in vain for this replica to act in this instance. With a lost journal, this applies only once it has
+   * caught up, because no replica waits for it in decided instances.
    */
   obstructs(running: RunningInstance): boolean {
     if (this.forgetful && running.instance <= this.#until) return true;
@@ -140,19 +140,19 @@ export class Permission {
     return heard && running.instance >= until - 1 && this.#silent(running);
   }
 
-  /** The last instance without a vote, or 0. STATUS reports it. */
+  /** The last instance in which this replica abstains, or 0. STATUS reports it. */
   get abstainingUntil(): number {
     const over = this.#chain.executedUpTo >= this.#until || this.#regency.number !== this.#startRegency;
     const { mode } = this.#context.view;
     return Math.max(over || mode === "cft" ? 0 : this.#until, this.#voteRecovery.abstainingUntil);
   }
 
-  /** A clean-stop record would lack a message that was sent in this round and forgotten. */
+  /** True if a clean-stop record could lack a message that was sent in this round and forgotten. */
   hides(running: RunningInstance): boolean {
     return this.#forgetful && (this.#abstains(running) || this.#mayHaveProposedEarly(running));
   }
 
-  /** After a crash, too: a disk that was restored by one instance looks like a crash. */
+  /** Also applies after a crash, because a disk that was rolled back by one instance looks like a crash. */
   #mayHaveProposedEarly({ instance }: RunningInstance): boolean {
     const isNext =
       (this.forgetful && this.#until === instance - 1) || this.#voteRecovery.forgotten?.until === instance - 1;
@@ -164,7 +164,7 @@ export class Permission {
     return running.round.regency === this.#startRegency && running.instance <= this.#until;
   }
 
-  /** The record of an ACCEPT may be lost, so not even an ACCEPT may be sent. */
+  /** True if an accept record may be lost, so that not even an ACCEPT may be sent. */
   #silent(running: RunningInstance): boolean {
     return this.#voteRecovery.silent(running.instance, running.round.regency);
   }

@@ -1,5 +1,5 @@
 /**
- * Judges a proposed batch (protocol section 4.2): whether it is well formed and continues the history, whether it
+ * Validates a proposed batch (protocol section 4.2): whether it is well formed and continues the history, whether it
  * breaks a rule, and which of its requests cannot be authenticated here.
  */
 
@@ -33,11 +33,11 @@ import type { BatchProposal, Candidate } from "../state/running-instance.ts";
 
 const COMPARED_BYTES_MIN = 16 * 1024;
 
-/** What need not be computed again. */
+/** Results that need not be recomputed. */
 export interface Known {
-  /** Of a batch that was just made here. */
+  /** The requests of a batch that this replica just built. */
   readonly own?: readonly Request[] | undefined;
-  /** From the check of another member's log. */
+  /** Digests computed while verifying another member's log. */
   readonly digests?: BatchDigests | undefined;
 }
 
@@ -87,7 +87,7 @@ export function viewAfter(crypto: Crypto, view: View, batch: Batch): View | null
   return "view" in next ? next.view : null;
 }
 
-/** Every correct replica comes to the same result. Not for use while `Chain.upgrading`: the level is not known then. */
+/** Why the proposal is invalid, or null; all correct replicas agree. Do not call while `Chain.upgrading`: the level is unknown then. */
 export function invalidity(
   context: CoreContext,
   position: Position,
@@ -101,19 +101,21 @@ export function invalidity(
   if (batch.upgrade !== undefined && !isSignedUpgrade(context, batch)) return reject("ignore", "PROPOSE_UPGRADE");
   if (batch.outlined && context.level() < SINCE.outlinedBatches) return reject("ignore", "PROPOSE_LEVEL");
   if (batch.elapsedMs !== undefined && context.level() < SINCE.elapsedTime) return reject("ignore", "PROPOSE_LEVEL");
-  // Without the mark the join would be refused, so a leader could prevent it and stay.
+  // Without the `attaches` flag the join would be refused, so a leader could block it and remain leader.
   const attaches =
     context.level() >= SINCE.joinByProposal && batch.requests.length === 1 && batch.requests.some(attachesReady);
   if ((batch.attaches ?? false) !== attaches) return reject("ignore", "PROPOSE_LEVEL");
   return null;
 }
 
-/** Of early proposals. In cft mode a second PROPOSE could break agreement, and leaders in turn do not own the next instance. */
+/**
+ * Whether early proposals are allowed. In cft mode a second PROPOSE could break agreement; a rotating leader does not own the next instance.
+ */
 export function allowsEarly(view: View): boolean {
   return view.mode === "bft" && view.rotation === 0;
 }
 
-/** For an own batch, or one that a SYNC selected. */
+/** A proposal that needs no checks: this replica's own batch, or one that a SYNC selected. */
 export function unquestioned(
   context: CoreContext,
   message: MessageOf<"PROPOSE"> | null,
@@ -169,7 +171,7 @@ export function approved(proposal: BatchProposal, timely: boolean): boolean {
   return proposal.selected || (proposal.unproven.size === 0 && timely);
 }
 
-/** The keys of the clients may be known by now. */
+/** Rechecks the unproven requests, because their clients' keys may be known by now. */
 export function examineAgain(context: CoreContext, queue: RequestQueue, proposal: BatchProposal): void {
   const { envelopes, candidate, unproven } = proposal;
   candidate.batch.requests.forEach((request, index) => {
@@ -182,8 +184,7 @@ export function examineAgain(context: CoreContext, queue: RequestQueue, proposal
 }
 
 /**
- * Where clients must sign, no correct leader proposes such a request. Must run before others vouch, because their word
- * does not replace a signature.
+ * Where clients must sign, no correct leader proposes such a request. Must run before others vouch, because vouching does not replace a signature.
  */
 export function lacksSignature({ candidate, envelopes, unproven }: BatchProposal): boolean {
   return candidate.batch.requests.some(

@@ -12,19 +12,19 @@ import type { CoreContext } from "../state/context.ts";
 import type { Chain } from "./chain.ts";
 
 const BYTES_MIN = 64 * 1024;
-/** An attempt fails after this part of the ordinary time. */
+/** An attempt fails after this fraction of the normal duration. */
 const TIME_SHARE = 0.9;
-/** After this many attempts, the ordinary time is measured again. */
+/** After this many attempts, the normal duration is measured again. */
 const ATTEMPTS_MAX = 16;
 const BACKOFF_BATCHES_MIN = 2;
 const BACKOFF_BATCHES_MAX = 256;
-/** The members that wait are this far ahead of the minimum rate. */
+/** Throttled members are kept this far ahead of the minimum rate. */
 const LEAD_US = 100_000;
 
 interface Sending {
   readonly bytes: number;
   readonly sinceUs: number;
-  /** Empty while the ordinary time is measured. */
+  /** Empty while the normal duration is measured. */
   readonly throttled: readonly ReplicaId[];
   grantedUs: number;
 }
@@ -43,7 +43,7 @@ export class QuorumFirst {
     this.#chain = chain;
   }
 
-  /** Before the PROPOSE is sent. `windowBytes` is that of the links to a quorum. */
+  /** Call before sending the PROPOSE. `windowBytes` is the send window of the links to a quorum. */
   proposing(bytes: number, windowBytes: number): void {
     if (bytes < Math.max(BYTES_MIN, windowBytes / 2)) return;
     const { nowUs } = this.#context;
@@ -94,7 +94,7 @@ export class QuorumFirst {
     for (const peer of sending.throttled) this.#context.emit({ type: "throttle", peer, bytes });
   }
 
-  /** Those that the last decision did not need, unless they lead next or already lag. */
+  /** The members that the last decision did not need, unless they lead next or already lag. */
   #spareMembers(bytes: number): ReplicaId[] {
     const { view, self, links } = this.#context;
     const { previous, lastDecided, running } = this.#chain;

@@ -18,7 +18,7 @@ import { VoteBox } from "../state/votes.ts";
 
 type SignedAccept = MessageOf<"SIGNED_ACCEPT">;
 
-/** Regencies whose ACCEPTs are kept. A decision may still come from each. */
+/** Number of regencies whose ACCEPTs are kept. Each may still produce a decision. */
 const REGENCIES_MAX = 8;
 
 const NONE = new VoteBox();
@@ -85,7 +85,7 @@ export class ViewEnd {
     this.#tryProve();
   }
 
-  /** Takes a complete, verified link, whoever made it. */
+  /** Adopts a complete, verified view link from any source. */
   take(link: Link): void {
     if (this.#proven || this.#last?.candidate.batch.instance !== link.instance) return;
     this.#proven = true;

@@ -1,21 +1,21 @@
 /**
- * Finds out after a start whether this replica has forgotten votes, and what it may still send (protocol section 4,
+ * Determines at startup whether this replica has forgotten votes, and what it may still send (protocol section 4,
  * "Lost journal"). It is *forgotten* if its journal is gone, or older than a vote that another replica shows.
  * 1. Every other member is asked for its newest certificate and the newest vote of this replica that it knows
  *    (`onOffer`). Until `heard`, no vote is sent and the journal is held.
- * 2. These votes are compared with the *horizon*, up to which the own votes are known. A credible vote above it shows
+ * 2. These votes are compared with the *horizon*, up to which this replica knows its votes. A credible vote above it shows
  *    that the replica is forgotten (`#isEvidence`, `#isCredible`).
  * 3. If it is not forgotten, or the bounds of step 4 are on disk from an earlier start, `heard` becomes true.
  * 4. Otherwise the answers give two bounds: `until`, the last instance in which it may have voted, and the *floor*, the
  *    lowest regency in which it may vote now. Once both are on disk, `heard` becomes true (`#bound`).
- * 5. More answers may show that a liar raised the floor (`#lowerFloor`).
+ * 5. More answers may show that a faulty member raised the floor (`#lowerFloor`).
  * 6. With a certificate above `until` and a regency at the floor, the forgotten votes are harmless (`#remember`).
  *
  * Why `until` is correct: a replica that voted in i+1 had i as decided, so Q members had accepted i, Q-f of them
  * correct. Any `view.rememberers` other members include one of these, which shows a certificate for i or later. So if C
  * is the newest certified instance, this replica has not voted above C+1.
  *
- * In cft mode nobody lies: one answer is evidence, and the floor is the highest regency that any member asked for. With
+ * In cft mode no member lies: one answer is evidence, and the floor is the highest regency that any member asked for. With
  * an intact journal only a leader's PROPOSEs can be forgotten there; with a lost one, ACCEPTs too.
  *
  * Invariants
@@ -42,10 +42,10 @@ type Offer = MessageOf<"OFFER">;
 type WrittenVote = NonNullable<Offer["yourWrite"]>;
 
 const ASK_INTERVAL_US = 500_000;
-/** The wait for further answers once there are enough. One more may expose a liar. */
+/** How long to wait for more answers once there are enough. One more may expose a faulty member. */
 const PATIENCE_US = 2_000_000;
 
-/** The wait for all answers before a STOP for the floor, which a liar may have raised. */
+/** How long to wait for all answers before sending a STOP for the floor, which a faulty member may have raised. */
 const FLOOR_PATIENCE_US = 10_000_000;
 
 interface Testimony {
@@ -82,7 +82,7 @@ export class VoteRecovery implements Listener {
     this.#milestones = milestones;
     this.#regency = regency;
     this.#consulted = start.hear;
-    // A WRITE may be sent before its instance has a record; an ACCEPT never.
+    // A WRITE may be sent before its instance has a record; an ACCEPT may not.
     const ahead = this.#crashOnly || start.fresh ? 0 : 1;
     this.#horizon = { instance: start.journaledUpTo + ahead, regency: start.regency };
     this.#forgotten = start.forgotten;
@@ -109,7 +109,7 @@ export class VoteRecovery implements Listener {
     return this.#forgotten;
   }
 
-  /** Another message may have been sent in this round and forgotten, so none may be sent now. */
+  /** True if no message may be sent in this round, because another may have been sent and forgotten. */
   silent(instance: number, regency: number): boolean {
     if (!this.#heard) return true;
     const forgotten = this.#forgotten;
@@ -117,7 +117,7 @@ export class VoteRecovery implements Listener {
     return instance <= (forgotten.until ?? Number.POSITIVE_INFINITY) || regency < forgotten.regency;
   }
 
-  /** The state is at least as new as every answer that clients got before the journal was lost. */
+  /** True if the state is at least as new as every reply that clients received before the journal was lost. */
   get current(): boolean {
     const until = this.#forgotten === null ? 0 : (this.#forgotten.until ?? Number.POSITIVE_INFINITY);
     return this.#heard && this.#milestones.executedUpTo >= until;
@@ -154,7 +154,7 @@ export class VoteRecovery implements Listener {
   factsFor(peer: ReplicaId): Pick<Offer, "newest" | "yourWrite"> | null {
     const newest = this.#milestones.newestAccepted;
     const until = this.#forgotten?.until;
-    // A certificate at or above `until` makes the lost records needless.
+    // A certificate at or above `until` makes the lost records unnecessary.
     const known = Math.min(this.#milestones.executedUpTo, newest?.instance ?? 0);
     if (until !== undefined && (until === null || known < until)) return null;
     let yourWrite = this.#votes.get(peer) ?? null;
@@ -177,7 +177,7 @@ export class VoteRecovery implements Listener {
     if (!this.#heard) this.viewOver();
   }
 
-  /** Nothing more is sent in this view, so earlier votes do not matter. */
+  /** Call when nothing more will be sent in this view, so earlier votes no longer matter. */
   viewOver(): void {
     this.#context.viewOver();
     if (this.#heard) return;
@@ -253,13 +253,13 @@ export class VoteRecovery implements Listener {
     this.#context.emit({ type: "misbehaved", replica, code });
   }
 
-  /** A vote that the journal should have, but lacks. */
+  /** True for a vote that is missing from the journal. */
   #isEvidence(write: WrittenVote | null): boolean {
     if (!write || (this.#forgotten && write.instance <= (this.#forgotten.until ?? write.instance))) return false;
     return write.instance > this.#horizon.instance || write.regency > this.#horizon.regency;
   }
 
-  /** False votes from a time when this replica was faulty must not keep it from voting after its repair. */
+  /** Bogus votes from a time when this replica was faulty must not keep it from voting after its repair. */
   #isCredible(write: WrittenVote | null, testimonies: readonly Testimony[]): boolean {
     if (!write || this.#crashOnly) return write !== null;
     return write.instance <= this.#certifiedBy(testimonies) + 1 && write.regency <= this.#floorOf(testimonies);
@@ -315,8 +315,8 @@ export class VoteRecovery implements Listener {
   }
 
   /**
-   * A liar may name too high a regency, so the highest of the `#needed` lowest counts. One of these comes from a
-   * correct replica that knows every regency that this one may have installed.
+   * A faulty member may report too high a regency, so take the highest of the `#needed` lowest. One of these comes from a correct replica
+   * that knows every regency that this replica may have installed.
    */
   #floorOf(testimonies: readonly Testimony[]): number {
     const wanted = testimonies.map((testimony) => testimony.wanted).sort((a, b) => a - b);
@@ -345,7 +345,7 @@ export class VoteRecovery implements Listener {
     this.#context.journal([{ type: "remembered" }], () => {
       this.#journaling = false;
       if (this.#forgotten !== forgotten) return;
-      // Members may still report votes up to `until`, which are no new evidence.
+      // Members may still report votes up to `until`, which are not new evidence.
       this.accountFor({ instance: forgotten.until ?? 0, regency: forgotten.regency });
       this.#forgotten = null;
       this.#context.emit({ type: "remembered" });

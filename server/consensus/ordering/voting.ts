@@ -1,5 +1,5 @@
 /**
- * From a proposal to the ACCEPT in one round: WRITE, write certificate, synced journal record, ACCEPT (protocol
+ * The steps of a voting round: WRITE, write certificate, synced journal record, ACCEPT (protocol
  * sections 4.2 and 4.3). In cft mode the record follows the proposal directly (section 4, "Crash mode").
  *
  * Invariants
@@ -7,7 +7,7 @@
  *    may send an ACCEPT, because an earlier one would be in its journal.
  * 2. The ACCEPT is sent and counted only once the certificate is verified and the record is on disk.
  * 3. An accept record replaces a record on disk only if its certificate is verified and its regency still installed.
- * 4. Whatever others say, no vote goes to an UPGRADE that the administrators did not sign, or whose level this release
+ * 4. Regardless of other members' votes, no vote is cast for an UPGRADE that the administrators did not sign, or whose level this release
  *    does not know (section 9).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
@@ -29,7 +29,7 @@ import type { Permission } from "./permission.ts";
 import { approved } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 
-/** Runs after the verification and after the journal write. Instance or regency may be over by then. */
+/** Runs after the verification and after the journal write. The instance or regency may be over by then. */
 export type CertificationEnded = (running: RunningInstance, round: VotingRound, certification: Certification) => void;
 
 export class Voting {
@@ -77,7 +77,7 @@ export class Voting {
     return round.accepts.count(candidate.digest) - (round.accepts.has(leader) ? 1 : 0);
   }
 
-  /** Among W members that vote for the proposal, a correct one has checked it. */
+  /** If W members vote for the proposal, at least one correct member has checked it. */
   #endorsed(proposal: BatchProposal, votes: number, running: RunningInstance): boolean {
     const vouched = votes >= this.#context.view.weakQuorum;
     return vouched || approved(proposal, this.#chain.isTimely(running, proposal));
@@ -100,7 +100,7 @@ export class Voting {
   }
 
   /**
-   * Makes a certificate of Q WRITEs. An instance's first record is written during the verification, later ones after
+   * Builds a certificate from Q WRITEs. An instance's first record is written during the verification, later ones after
    * it.
    */
   certify(running: RunningInstance): void {

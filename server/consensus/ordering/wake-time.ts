@@ -1,6 +1,6 @@
 /**
- * Empty batches for a service that wants one at an agreed time (`Service.wakeMs`), as for the end of a lease, and since
- * when the leader is late with it (protocol section 4, "Batches that the service wants").
+ * Orders an empty batch when the service needs one at an agreed time (`Service.wakeMs`), e.g. to expire a lease, and detects a leader that
+ * is late with it (protocol section 4, "Batches that the service wants").
  *
  * Invariants
  * 1. If the service names no time, there is no message, tick or suspicion.
@@ -10,7 +10,7 @@
  *    earlier batches left out (elapsed-time.ts).
  * 4. A correct leader never counts as late, whatever the clocks show (`AgreedTime.patienceMs`).
  * 5. A leader is blamed only for time in which Q members, this one included, show that they are alive and have decided
- *    nothing further. So a replica that was paused or missed a batch blames nobody.
+ *    nothing further. So a replica that was paused or missed a batch blames no leader.
  * 6. A cluster with a charter wants its first batch as soon as Q members are alive, because instance 0 has no checkpoint
  *    for a joining replica or a snapshot. A leader that proposed earlier would find its timestamp too old.
  */
@@ -18,11 +18,11 @@ import type { CoreContext } from "../state/context.ts";
 import { ALIVE_HEARTBEATS } from "./elapsed-time.ts";
 import type { Ordering } from "./ordering.ts";
 
-/** A later time needs no timer yet, because every heartbeat brings a tick. It could also be too far for a timer. */
+/** Later times need no timer yet, because every heartbeat triggers a tick. They could also overflow a timer. */
 const TIMER_MS_MAX = 60_000;
 
 export interface Heights {
-  /** Other members that have said since `sinceUs` that they decided nothing above this instance. */
+  /** Counts the other members that have reported since `sinceUs` that they decided nothing above this instance. */
   countUpTo(instance: number, sinceUs: number): number;
 }
 
@@ -47,7 +47,7 @@ export class WakeTime {
     return executedUpTo < lastDecided.instance ? null : this.#context.wakeMs();
   }
 
-  /** Until this replica must propose; null unless it is an idle leader and a batch is wanted. */
+  /** Time until this replica must propose; null unless it is an idle leader and a batch is wanted. */
   get #leftMs(): number | null {
     const { chain, proposal } = this.#ordering;
     if (chain.leader !== this.#context.self || proposal) return null;
@@ -70,7 +70,7 @@ export class WakeTime {
     else this.#wakeIn(leftMs);
   }
 
-  /** Only after the execution is the next wanted time known. */
+  /** The next wake time is known only after execution. */
   executed(): void {
     this.#wakeIn(this.#leftMs);
   }

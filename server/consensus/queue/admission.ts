@@ -6,7 +6,7 @@
  * 1. A client that uses at most a quarter of its share of the queue is accepted, whatever the others want.
  * 2. The queue is bounded by the time that serving it takes, not by memory alone.
  * 3. As far as possible only a request's bytes decide whether it is accepted, so that the replicas decide alike. A
- *    request that only some accept would wait there for nothing.
+ *    request that only some accept would wait there in vain.
  */
 import {
   BATCH_COST_EACH_MIN,
@@ -24,7 +24,7 @@ import {
   RESULTS_PACE,
 } from "../../../protocol/base/limits.ts";
 
-/** The windows of three moving figures, in instances: the pace, the shortest duration, the highest pace. */
+/** Smoothing windows in instances: for the pace, the shortest duration, and (below) the highest pace. */
 const SMOOTHED_OVER = 8;
 const SHORTEST_KEPT = 4_096;
 /** How full the queue should be at the end of an instance. */
@@ -32,10 +32,10 @@ const FILL_AIM = 0.75;
 /** After each instance, `shed` changes by this factor times the distance from `FILL_AIM`. */
 const SHED_GAIN = 0.1;
 const SHED_MAX = 0.98;
-/** A client that uses at most this part of its share is never shed. */
+/** A client that uses at most this fraction of its share is never shed. */
 const SHED_ABOVE = 0.25;
 const FASTEST_KEPT = 512;
-/** One of c clients may lengthen an instance by 1/c of the shortest recent one, and always by this part. */
+/** One of c clients may lengthen an instance by 1/c of the shortest recent one, and always by this fraction. */
 const LONGER_BY_MIN = 1 / 8;
 
 export function requestCost(bytes: number, commands: number): number {
@@ -45,7 +45,7 @@ export function requestCost(bytes: number, commands: number): number {
 export interface Standing {
   readonly cost: number;
   readonly count: number;
-  /** Roughly the part of the client's new requests that is refused: those whose lot is below it. */
+  /** Roughly the fraction of the client's new requests that is refused: those whose lot is below this value. */
   readonly shed: number;
 }
 
@@ -53,10 +53,10 @@ export interface Applicant extends Standing {
   /** The cost of the new request. */
   readonly wanted: number;
   readonly lot: number;
-  /** The client says that this is the only unfinished request of its session. */
+  /** The client claims that this is its session's only unfinished request. */
   readonly lone?: boolean;
   readonly total: number;
-  /** With pending requests, this one included. */
+  /** Number of clients with pending requests, including this one. */
   readonly clients: number;
 }
 
@@ -69,35 +69,34 @@ export class Admission {
   #requests = 0;
   #fastest = 0;
   #decidedAtUs = 0;
-  /** Requests waited after the last decision. Otherwise the time until the next one includes idle time. */
+  /** True if requests were waiting after the last decision. Otherwise the time until the next one includes idle time. */
   #backlog = false;
 
   /**
-   * Cost per microsecond, as a ratio of sums. On a shared processor decisions come in bursts, so a mean of the single
-   * paces would be far too high.
+   * Cost per microsecond, as a ratio of sums. On a shared processor decisions come in bursts, so a mean of the individual paces would be far too high.
    */
   get #pace(): number {
     return this.#us === 0 ? 0 : this.#cost / this.#us;
   }
 
-  /** The cost that may wait. A few requests always fit, or the leader would run dry after each batch of large ones. */
+  /** The total cost that may be pending. A few requests always fit, or the leader would run dry after each batch of large ones. */
   get capacity(): number {
     if (this.#us === 0) return QUEUE_COST_START;
     const us = Math.min(QUEUE_US_MAX, Math.max(QUEUE_US_MIN, 2 * this.#shortestUs));
     return Math.max(QUEUE_COST_MIN, this.#averageRequests(QUEUE_REQUESTS_MIN), us * this.#pace);
   }
 
-  /** What is divided among the clients. It may exceed `capacity`, because batches serve clients in turn. */
+  /** The cost that is divided among the clients. It may exceed `capacity`, because batches serve clients in turn. */
   get #shared(): number {
     return this.#us === 0 ? QUEUE_COST_START : Math.max(this.capacity, this.#averageRequests(QUEUE_SHARED_REQUESTS));
   }
 
-  /** Capped at what is served in `QUEUE_US_MAX`. */
+  /** The cost of `count` average requests, capped at what is served in `QUEUE_US_MAX`. */
   #averageRequests(count: number): number {
     return Math.min(QUEUE_US_MAX * this.#pace, (count * this.#cost) / this.#requests);
   }
 
-  /** What one client may put into a batch if the others want less. All of them wait for the whole batch. */
+  /** The cost that one client may put into a batch if the others want less. All of them wait for the whole batch. */
   extra(clients: number): number {
     const longerBy = Math.max(LONGER_BY_MIN, 1 / clients);
     // With the mean, a client that makes instances longer could make them longer still.

@@ -1,5 +1,5 @@
 /**
- * Chooses what kind of batch comes next (protocol section 8, "Fairness"). Usually it is a *fair* one, from all clients in
+ * Chooses the kind of the next batch (protocol section 8, "Fairness"). Usually it is a *fair* one, from all clients in
  * turn. If that leaves out overdue requests, the next one takes only these, in the order in which they became urgent.
  *
  * Invariants
@@ -13,11 +13,11 @@ import { type BatchLimits, fillBatch, type Shares } from "./batch-filling.ts";
 import type { ClientLane, ClientQueue, PendingRequest } from "./client-queue.ts";
 
 export class BatchChoice {
-  /** In the order of their turns. */
+  /** In round-robin order. */
   readonly #clients: Map<Digest, ClientQueue>;
   readonly #admission: Admission;
   readonly #shares: Shares;
-  /** Needs a batch of its own, and gets the next one. */
+  /** A request that needs a batch of its own, and gets the next one. */
   #alone: PendingRequest | null = null;
   #leftOverdue = false;
   #smallFirst = false;
@@ -52,7 +52,7 @@ export class BatchChoice {
     if (overdue.length > 0) return this.#oldestFirst(limits, overdue);
     const taken = this.#fair(limits, share);
     // A request above its client's share waits, unless the batch would be empty. Then only one is taken, so that other
-    // clients, which will soon come, do not wait for a long batch.
+    // clients, which will return soon, do not wait for a long batch.
     return taken.length > 0 ? taken : this.#fair({ ...limits, requestsMax: 1 }, () => null);
   }
 

@@ -17,7 +17,7 @@ import { type Lane, takeRoundRobin } from "./round-robin.ts";
 export interface BatchLimits {
   readonly requestsMax: number;
   readonly bytesMax: number;
-  /** What the clients may share in any case, as far as it is served within a short instance. */
+  /** Bytes that the clients may always share, provided that they can be served within a short instance. */
   readonly sharedBytes?: number;
   readonly overheadBytes: number;
   readonly nowUs: number;
@@ -67,7 +67,7 @@ export function fillBatch<L extends Lane<PendingRequest>>(
 
 /** Bounds what one client may put into a batch, because all others wait for the whole batch. */
 export class Shares {
-  /** The cost by client of the last two batches. */
+  /** Per-client cost in each of the last two batches. */
   #last: ReadonlyMap<Digest, number> = new Map();
   #before: ReadonlyMap<Digest, number> = new Map();
 
@@ -81,7 +81,7 @@ export class Shares {
   }
 
   /**
-   * The median of what the clients want, or null (no bound) for a single client. Clients of the last two batches count
+   * The clients' median demand, or null (no bound) for a single client. Clients of the last two batches count
    * too, because they will probably be back soon.
    */
   costMaxEach(clients: ReadonlyMap<Digest, ClientQueue>, admission: Admission, sharedBytes = 0): number | null {

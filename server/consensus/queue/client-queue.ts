@@ -1,4 +1,4 @@
-/** The pending requests of one account in order of arrival, and the limits of what may be pending (protocol sections 4.1 and 8). */
+/** The pending requests of one account in order of arrival, and the limits on pending requests (protocol sections 4.1 and 8). */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import {
   FORWARDED_BYTES_PER_CLIENT_MAX,
@@ -33,7 +33,7 @@ export interface PendingRequest {
   readonly source: Source;
   readonly cost: number;
   readonly arrivedUs: number;
-  /** From then on the leader can be blamed: the arrival, plus the time to serve what was queued before. */
+  /** When the leader can first be blamed: the arrival time plus the time to serve earlier requests. */
   readonly dueUs: number;
   /** The fair time (lateness.ts) at which it is this request's turn. */
   fairTime: number;
@@ -42,13 +42,13 @@ export interface PendingRequest {
   /** When it was first forwarded to all members, and when to the leader alone (relay.ts). */
   announcedUs: number | null;
   relayedUs: number | null;
-  /** Since when so many members have forwarded it that a correct leader can get it ordered. */
+  /** When enough members had forwarded the request for a correct leader to get it ordered. */
   witnessedUs: number | null;
-  /** Since when it is *urgent*: W members have forwarded it, so the leader may soon be blamed for it. */
+  /** When the request became *urgent*: W members have forwarded it, so the leader may soon be blamed for it. */
   urgentUs: number | null;
   /** When W members had announced it, if that was before it arrived. */
   announcedBeforeUs: number | null;
-  /** The client sent it again, so it still waits for the answer. */
+  /** The client resent the request, so it is still waiting for the reply. */
   asked: boolean;
   /** Members that forwarded it. */
   holders: ReadonlySet<ReplicaId>;
@@ -72,22 +72,22 @@ function emptyFills(): Readonly<Record<Source, Fill>> {
 
 export class ClientQueue implements Standing {
   readonly account: Digest;
-  /** The entries that are not of added clients. */
+  /** Number of entries from the account's own client, excluding added clients. */
   ownCount = 0;
-  /** The places before `head` are empty. */
+  /** The slots before `head` are empty. */
   readonly entries: (PendingRequest | undefined)[] = [];
   head = 0;
-  /** The urgent entries, in the order in which they became so. Null saves an allocation for most clients. */
+  /** The urgent entries, in the order in which they became urgent. Null saves an allocation for most clients. */
   urgent: Set<PendingRequest> | null = null;
   cost = 0;
   /** When the client's debts are paid (debts.ts); -Infinity if it had none. */
   paidUs: number;
-  /** The cost that each other client was served while this one paid its debts. The leader is not blamed for it. */
+  /** The cost served to each other client while this one paid its debts. The leader is not blamed for it. */
   passedOver = 0;
   servedUs = 0;
   /** Like `servedUs`, but also for requests that were not pending here. */
   orderedUs = Number.NEGATIVE_INFINITY;
-  /** Since when the oldest request has been the oldest; Infinity if that is not known. */
+  /** When the oldest request reached the head of the queue; Infinity if unknown. */
   headUs = Number.POSITIVE_INFINITY;
   /** Requests whose lot is below this are refused (admission.ts). */
   shed = 0;
@@ -133,7 +133,7 @@ export class ClientQueue implements Standing {
     this.#trim();
   }
 
-  /** The array is compacted only rarely, for amortized cost. */
+  /** Compacts the array only rarely, to amortize the cost. */
   #trim(): void {
     const { entries } = this;
     while (this.head < entries.length && entries[this.head]?.state === "decided") entries[this.head++] = undefined;
@@ -156,7 +156,9 @@ export class ClientQueue implements Standing {
     return new ClientLane(this, costMax !== null, exemptBeforeUs);
   }
 
-  /** Urgent for so long that it may exceed the budget. Time with debts does not count, because no leader is blamed for it. */
+  /**
+   * True if the request has been urgent long enough to exceed the budget. Time in debt does not count, because no leader is blamed for it.
+   */
   isExempt({ urgentUs }: PendingRequest, beforeUs: number): boolean {
     return urgentUs !== null && Math.max(urgentUs, this.paidUs) <= beforeUs;
   }
@@ -173,11 +175,11 @@ export class ClientQueue implements Standing {
 /** Offers the urgent requests first, then the others in order of arrival. */
 export class ClientLane implements Lane<PendingRequest> {
   readonly queue: ClientQueue;
-  /** The lane ends before a larger request. */
+  /** The lane ends at the first request above this size. */
   requestBytesMax = Number.POSITIVE_INFINITY;
   readonly #bounded: boolean;
   readonly #exemptBeforeUs: number;
-  /** The next one is last. */
+  /** In reverse order, so that `pop` returns the next request. */
   readonly #urgent: PendingRequest[] | null;
   #at: number;
 

@@ -1,7 +1,7 @@
 /**
  * The cost of work and large results is known only after execution, so clients pay afterwards (protocol section 8,
- * "Work and results"). A client with *debts* gets into no batch for the time in which the replicas could do as much for
- * every client, and at least `DEBT_TIMES_MIN` times as much.
+ * "Work and results"). A client with *debts* is left out of batches for as long as the same work would take for every client, and at least
+ * `DEBT_TIMES_MIN` times as long as its own work took.
  *
  * Invariants
  * 1. A single client waits only for its `pausesMs`, and none waits longer than `DEBT_MS_MAX`.
@@ -25,7 +25,7 @@ import {
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ResultCosts } from "../state/contract.ts";
 
-/** The cost of the request covers smaller results. */
+/** Smaller results are covered by the request's own cost. */
 const SMALL_RESULT_BYTES = 4 * 1024;
 
 export interface ExecutedBatch {
@@ -108,8 +108,8 @@ export class Debts {
 
   #delay(client: Digest, ms: number, { timestampMs, nowUs }: { timestampMs: number; nowUs: number }): void {
     const before = this.#debtors.get(client);
-    // Timestamps rise faster than the clock while catching up, and slower while agreed time is ahead. So the shorter
-    // rest of the earlier wait counts.
+    // Timestamps rise faster than the clock while catching up, and slower while agreed time is ahead. So the shorter remainder of the
+    // earlier wait is used.
     const left = before ? Math.min(before.paidMs - timestampMs, (before.paidUs - nowUs) / 1_000) : 0;
     const waitMs = Math.min(DEBT_MS_MAX, Math.max(0, left) + ms);
     // A wait of zero is recorded too, so that no leader is blamed for earlier delays (lateness.ts).
@@ -131,12 +131,12 @@ export class Debts {
     return { of, all };
   }
 
-  /** Also true until the batch after the debts were paid. */
+  /** Remains true until the first batch after the debt is paid. */
   owes(client: Digest): boolean {
     return (this.#debtors.get(client)?.waitMs ?? 0) > 0;
   }
 
-  /** May be in the past; -Infinity without recent debts. */
+  /** When the client's debt is paid, possibly in the past; -Infinity if it has no recent debt. */
   paidUs(client: Digest): number {
     return this.#debtors.get(client)?.paidUs ?? Number.NEGATIVE_INFINITY;
   }

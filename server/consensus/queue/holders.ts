@@ -1,12 +1,12 @@
 /**
- * Which members say that they have a request that this replica lacks (protocol section 4, "Who vouches"). Once the
+ * Tracks which members claim to have a request that this replica lacks (protocol section 4, "Who vouches"). Once the
  * request arrives, its entry in the queue takes over. The memory per member is bounded.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
 
-/** By FORWARD, which can be a reason to blame a leader, or only by HAVE. */
+/** How a member claimed a request: by FORWARD, which can be a reason to blame a leader, or only by HAVE. */
 export type Holding = "forwarded" | "named";
 
 export interface Holder {

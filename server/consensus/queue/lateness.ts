@@ -1,5 +1,5 @@
 /**
- * Which pending requests are late, and since when (protocol sections 4.1, 5 and 8). A request is *due* from the time at
+ * Determines which pending requests are late, and since when (protocol sections 4.1, 5 and 8). A request is *due* from the time at
  * which a leader can be blamed for it: while instances are decided, not before its client's turn and not during its
  * debts (debts.ts).
  *
@@ -9,16 +9,16 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { DEBT_MS_MAX } from "../../../protocol/base/limits.ts";
 import type { ClientQueue, PendingRequest } from "./client-queue.ts";
 
-/** So much of T counts against a leader although it may have lacked the request. It is half of what makes a leader slow. */
+/** This fraction of T counts against a leader even if it may have lacked the request. It is half the threshold for a slow leader. */
 export const DOUBT_SHARE = 1 / 8;
-/** A forwarded request of at most this size goes to the leader whole. A larger one it may have to fetch. */
+/** A forwarded request up to this size is sent to the leader whole. The leader may have to fetch a larger one. */
 export const PUSHED_BYTES_MAX = 4 * 1024;
-/** The most time that a leader gets for the requests that wait before a new one. */
+/** Maximum time that a leader is given for the requests queued ahead of a new one. */
 const DRAIN_US_MAX = 10_000_000;
 const OLDEST_SCAN_MAX = 1_024;
 /** The longest wait for a client's turn. */
 const TURN_US_MAX = 10_000_000;
-/** The same for a debtor, or more if serving all its requests may take longer. */
+/** The longest wait for a debtor's turn, extended if serving all its requests may take longer. */
 const DEBTOR_TURN_US_MAX = 60_000_000;
 
 export class Lateness {
@@ -65,7 +65,7 @@ export class Lateness {
     this.#usPerRequest = this.#usPerRequest === 0 ? usEach : 0.8 * this.#usPerRequest + 0.2 * usEach;
   }
 
-  /** A leader that had the request would have ordered it by now, however long the backlog. */
+  /** True if a leader that had the request would have ordered it by now, however long the backlog. */
   hadTurn({ queue, fairTime }: PendingRequest): boolean {
     return this.#served - queue.passedOver >= fairTime;
   }
@@ -93,8 +93,8 @@ export class Lateness {
   }
 
   /**
-   * Ignores a request that fewer than `witnesses` replicas have: even a correct leader might not get it ordered. At most
-   * `doubtUs` count from before they had forwarded it, because only that makes it urgent at the leader.
+   * Ignores a request that fewer than `witnesses` replicas have: even a correct leader might not get it ordered. Time before they forwarded
+   * it counts only up to `doubtUs`, because only forwarding makes it urgent at the leader.
    */
   oldestDueUs(witnesses: number, doubtUs = Number.POSITIVE_INFINITY, fetchUs?: Judging["fetchUs"]): number | null {
     let oldest: number | null = null;
@@ -105,7 +105,7 @@ export class Lateness {
     return oldest;
   }
 
-  /** Since when a client's oldest request has waited. A correct leader serves clients in turn, oldest request first. */
+  /** When the longest-waiting client's oldest request began to wait. A correct leader serves clients in turn, oldest request first. */
   neglectedSinceUs(witnesses: number): number | null {
     let since: number | null = null;
     for (const entry of this.witnessed(witnesses)) {
@@ -117,10 +117,7 @@ export class Lateness {
     return since;
   }
 
-  /**
-   * Unseen requests, and a debtor's other than its oldest, do not use up the scan: they wait long and would hide
-   * others.
-   */
+  /** Unseen requests, and all but a debtor's oldest, do not count toward the scan limit: they wait long and would hide others. */
   *witnessed(witnesses: number): Generator<PendingRequest> {
     let left = OLDEST_SCAN_MAX;
     for (const entry of this.#arrivals) {
@@ -135,10 +132,9 @@ export class Lateness {
 }
 
 /**
- * Since when the leader is to blame that a request waits, for judging its speed. A client decides who gets a request
- * with the right MAC, so at most `doubtUs` count from before enough members had forwarded it. None of that counts if it
- * had to be forwarded without having been relayed, which excuses a slow leader once in each period of relaying
- * (relay.ts).
+ * The time from which a request's wait is blamed on the leader, for rating its speed. A client controls which replicas get a valid MAC, so
+ * time before enough members forwarded the request counts only up to `doubtUs`. It does not count at all if the request had to be forwarded
+ * without having been relayed, which excuses a slow leader once per relay period (relay.ts).
  */
 export function blamedSinceUs(entry: PendingRequest, { nowUs, doubtUs, fetchUs }: Judging): number {
   const { arrivedUs, announcedUs, relayedUs, witnessedUs } = entry;

@@ -10,9 +10,9 @@ import { isIdle, type PendingRequest } from "./client-queue.ts";
 import { type Lateness, PUSHED_BYTES_MAX } from "./lateness.ts";
 
 const FORWARDED_PER_CLIENT_MAX = 64;
-/** A broken link loses messages, so a request is forwarded again after so many timeouts. */
+/** A broken link loses messages, so a request is forwarded again after this many timeouts. */
 const FORWARD_AGAIN_TIMEOUTS = 4;
-/** After this wait while others were served, a request that nobody else has is probably partly authenticated. */
+/** A request that no other member has after this long, while others were served, is probably partly authenticated. */
 const UNSEEN_AFTER_US = 1_000_000;
 
 interface Parts {
@@ -72,7 +72,7 @@ export class OverdueRequests {
     return late;
   }
 
-  /** Some clients are served and some refused, and most pending requests are old ones that nobody else has. */
+  /** True if some clients are served and some refused, and most pending requests are old ones that no other member has. */
   mostlyUnseen(nowUs: number, pending: number): boolean {
     if (!this.#crowded) return false;
     const { arrivals, lateness } = this.#parts;
@@ -88,9 +88,8 @@ export class OverdueRequests {
 }
 
 /**
- * UPGRADEs that are not proposed any more (protocol section 9.4). One whose level too few members know blocks all
- * decisions, so timestamps stand still and it would never expire. So it is also overdue once it has waited here for as
- * long as an UPGRADE is valid.
+ * Tracks UPGRADEs that must no longer be proposed (protocol section 9.4). An UPGRADE to a level that too few members support blocks all
+ * decisions, so agreed time stops and it would never expire. It is therefore also overdue once it has waited here for its validity period.
  */
 export class OverdueUpgrades {
   readonly #seenUs = new Map<Digest, number>();

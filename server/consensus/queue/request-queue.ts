@@ -1,5 +1,5 @@
 /**
- * The requests that wait to be ordered (protocol sections 4.1 and 8). Each client's requests are taken in order of
+ * The requests waiting to be ordered (protocol sections 4.1 and 8). Each client's requests are taken in order of
  * arrival, and the clients in turn, by cost (round-robin.ts). An entry is:
  * - `waiting`: a batch can take it.
  * - `unseen`: this replica is cautious, and too few other members have the request (unseen.ts).
@@ -13,9 +13,9 @@
  *    first one: no decision would remove it.
  * 3. There is at most one entry per (client, session, sequence): the first one.
  * 4. A client with few pending requests does not wait longer because other clients have many.
- * 5. An urgent request (client-queue.ts) waits for no backlog that the other members may not know of.
+ * 5. An urgent request (client-queue.ts) never waits behind a backlog that other members may not see.
  * 6. For fairness, a client is an account (section 8, "Accounts"). After each executed batch, every entry is in the queue
- *    of its present account, so replicas agree on whose debts delay it.
+ *    of its current account, so replicas agree on whose debts delay it.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -49,18 +49,18 @@ export interface Wanted {
   readonly bytes: number;
   readonly cost: number;
   readonly lot: number;
-  /** The only unfinished request of its session. */
+  /** True for a session's only unfinished request. */
   readonly lone?: boolean;
-  /** The pending bytes for which there is memory. A client without pending requests may exceed it by as much again. */
+  /** Pending bytes that fit in memory. A client without pending requests may go up to twice this limit. */
   readonly bytesMax?: number | undefined;
 }
 
-/** `version` changes whenever `of` may have. */
+/** `version` changes whenever the results of `of` may have changed. */
 export type Accounts = Readonly<{ of: (client: Digest) => Digest; version: () => number }>;
 
 const NOBODY: ReadonlySet<ReplicaId> = new Set();
 
-/** The limit for a client with debts, so that each of its requests is served in a bounded time. */
+/** Maximum pending requests of a client in debt, so that each is served in bounded time. */
 const DEBTOR_PENDING_MAX = 64;
 const EXECUTED_FORWARDS_MAX = 4_096;
 
@@ -72,7 +72,7 @@ export class RequestQueue {
   readonly #clients = new Map<Digest, ClientQueue>();
   /** Oldest first. */
   readonly #arrivals = new Set<PendingRequest>();
-  /** Decided before this replica received them, and not executed yet. */
+  /** Requests that were decided before this replica received them, and are not executed yet. */
   readonly #decidedUnseen = new Map<string, { asked: boolean }>();
   readonly #executedForwards = new Set<Digest>();
   readonly #mustSign = new Set<Digest>();
@@ -106,7 +106,7 @@ export class RequestQueue {
 
   /**
    * When a batch can take the first waiting request, which debts may delay. After a batch with other clients, a debtor
-   * also waits until `debtorsFromUs`. Null if none waits.
+   * also waits until `debtorsFromUs`. Null if no request is waiting.
    */
   readyUs(nowUs: number, debtorsFromUs = 0): number | null {
     if (this.#waiting === 0) return null;
@@ -134,7 +134,7 @@ export class RequestQueue {
     return this.#limits.bytes + this.#unseen.bytes;
   }
 
-  /** Unseen requests do not count. */
+  /** Number of clients with pending requests, excluding unseen ones. */
   get clients(): number {
     return this.#clientsSeen;
   }
@@ -171,14 +171,14 @@ export class RequestQueue {
     return this.#admission.capacity;
   }
 
-  /** Without room the caller answers BUSY. Each `Source` has its own limits. */
+  /** Whether the request fits; if not, the caller answers BUSY. Each `Source` has its own limits. */
   room(wanted: Wanted, source: Source): boolean {
     const account = this.accounts.of(wanted.client);
     const shared = this.#clients.get(account);
-    // Added clients cannot keep out their parent's only request, which may revoke them.
+    // Added clients cannot crowd out their parent's only request, which may revoke them.
     const queue = account === wanted.client && shared?.ownCount === 0 ? undefined : shared;
     const own = queue?.fills[source] ?? { count: 0, bytes: 0 };
-    // This concerns one client, and does not show that the queue is crowded.
+    // This limit is per client, so hitting it does not mean that the queue is crowded.
     if (source === "client" && own.count >= DEBTOR_PENDING_MAX && this.#debts.owes(account)) return false;
     const inMemory = this.pendingBytes + wanted.bytes <= (wanted.bytesMax ?? Infinity) * (own.count === 0 ? 2 : 1);
     if (
@@ -193,11 +193,11 @@ export class RequestQueue {
   }
 
   /**
-   * The source to which a forwarded request is charged; null without room. An urgent one may also use the room that
-   * admission control keeps free, because its client can fill that of forwarded requests through a single member.
+   * The source to charge a forwarded request to, or null if it does not fit. An urgent request may also use the room that admission control
+   * keeps free, because its client can fill the forwarding reserve through a single member.
    */
   roomForForwarded(request: Request, urgent: boolean): Source | null {
-    // Each member has at most one that is not settled.
+    // Each member has at most one unsettled space report.
     if (spaceReportIn(request) !== null) return "replica";
     const { client, bytes } = request;
     if (this.room({ client, bytes: bytes.length, cost: costOf(request), lot: 0 }, "replica")) return "replica";
@@ -281,7 +281,7 @@ export class RequestQueue {
     if (queue.seen === (sign === 1 ? 1 : 0)) this.#clientsSeen += sign;
   }
 
-  /** Requests of clients were refused recently. */
+  /** True if client requests were refused recently. */
   get crowded(): boolean {
     return this.#overdue.crowded;
   }
@@ -290,7 +290,7 @@ export class RequestQueue {
     return this.#unseen.needed > 1;
   }
 
-  /** Batches take only requests that so many members have, this replica included. */
+  /** Restricts batches to requests that this many members have, including this replica. */
   demandMembers(members: number): void {
     if (members === this.#unseen.needed) return;
     this.#unseen.needed = members;
@@ -328,7 +328,7 @@ export class RequestQueue {
     return entry !== undefined;
   }
 
-  /** The client sent the request here, and not only to the leader. Known only until it is executed. */
+  /** True if the client sent the request to this replica, not only to the leader. Known only until it is executed. */
   askedHere(key: string): boolean {
     const entry = this.#byKey.get(key);
     return entry ? entry.asked || entry.replier !== COLLECTOR : this.#decidedUnseen.get(key)?.asked === true;
@@ -339,7 +339,7 @@ export class RequestQueue {
     return known.state === "barred" && known.request.digest === request.digest && isSigned(envelope);
   }
 
-  /** False if the client had to sign already. */
+  /** Requires the client to sign its requests. Returns false if that was already required. */
   mustSign(client: Digest): boolean {
     if (this.#mustSign.has(client)) return false;
     remember(this.#mustSign, client, MUST_SIGN_MAX);
@@ -457,7 +457,7 @@ export class RequestQueue {
     }
   }
 
-  /** Another member had forwarded the request, and it was executed since. Only the newest ones are known. */
+  /** True if another member forwarded the request and it has since been executed. Only recent requests are remembered. */
   hasExecutedForward(digest: Digest): boolean {
     return this.#executedForwards.has(digest);
   }
@@ -485,14 +485,14 @@ export class RequestQueue {
     return this.#unseen.toForward(nowUs, { beforeUs, crowded: this.#overdue.crowded });
   }
 
-  /** Clients are refused because the queue is full of requests that nobody else has: a reason to be cautious. */
+  /** True if clients are refused because the queue is full of requests that no other member has: a reason for cautious mode. */
   keptOutByUnseen(nowUs: number): boolean {
     return !this.cautious && this.#overdue.mostlyUnseen(nowUs, this.pending) && !this.#isPlainOverload(nowUs);
   }
 
   /**
-   * Under overload a follower holds requests that the leader has shed. Clients that are being served could as well fill
-   * their shares with valid requests, so caution gains nothing while sessions that wait for each answer still have room.
+   * Under overload a follower holds requests that the leader has shed. Served clients could just as well fill their shares with valid
+   * requests, so cautious mode gains nothing while sessions that send one request at a time still have room.
    */
   #isPlainOverload(nowUs: number): boolean {
     let served = 0;
@@ -542,9 +542,8 @@ export class RequestQueue {
   }
 
   /**
-   * Since when this batch's requests have waited for the leader; null if none is pending here. Time with debts, or in
-   * which the leader may have lacked a request (`blamedSinceUs`), does not count. Nor does the time for which it may
-   * hold a debtor back after the last decision (batching.ts).
+   * When this batch's requests began to wait for the leader; null if none is pending here. Excludes time in debt, time in which the leader
+   * may have lacked a request (`blamedSinceUs`), and the time for which it may hold a debtor back after the last decision (batching.ts).
    */
   waitingSinceUs(requests: readonly Request[], judging: Judging, idleSinceUs = 0): number | null {
     let earliest: number | null = null;

@@ -8,13 +8,13 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { UNSEEN_BYTES_MAX, UNSEEN_MAX } from "../../../protocol/base/limits.ts";
 import type { PendingRequest } from "./client-queue.ts";
 
-/** Limits of what is forwarded together. */
+/** Limits on the requests forwarded at one time. */
 const FORWARDED_PER_CLIENT_MAX = 8;
 const FORWARDED_MAX = 32;
 const FORWARDED_BYTES_MAX = 512 * 1024;
 
 export class Unseen {
-  /** Members that must have a request, this replica included. */
+  /** Number of members that must have a request, including this replica. */
   needed = 1;
   readonly #entries = new Set<PendingRequest>();
   #bytes = 0;
@@ -47,7 +47,7 @@ export class Unseen {
   }
 
   /**
-   * Each is forwarded once, newest first so that old ones cannot delay them. While the queue is crowded, only those
+   * Each request is forwarded once, newest first so that old ones cannot delay them. While the queue is crowded, only those
    * that a client sent again: other members have refused the rest.
    */
   toForward(nowUs: number, { beforeUs, crowded }: { beforeUs: number; crowded: boolean }): PendingRequest[] {

@@ -9,7 +9,7 @@ import { leaderOf } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "./context.ts";
 import type { Candidate, RunningInstance, VotingRound } from "./running-instance.ts";
 
-/** A write may wait for the one before it, and the disks of a quorum differ. */
+/** Syncs allowed per instance: a write may wait for the previous one, and a quorum's disks vary in speed. */
 const SYNCS = 3;
 const CONGESTED_TIMES = 4;
 /** A batch that fits into one packet takes no longer than a vote. */
@@ -24,7 +24,7 @@ export function diskAllowanceUs({ writes, nowUs }: CoreContext): number {
   return SYNCS * writes.syncUs(nowUs);
 }
 
-/** While the round's batch may still be on its way, to this replica or to others. Null until its first piece. */
+/** The period in which the round's batch may still be in transit, here or to other replicas. Null until its first piece arrives. */
 export function transferOf({ arrivals }: CoreContext, { arrival, proposal }: VotingRound): Period | null {
   const fromUs = arrival?.sinceUs ?? proposal?.sinceUs;
   if (fromUs === undefined) return null;
@@ -54,7 +54,7 @@ export function overlapUs(period: Period | null, fromUs: number, untilUs: number
   return period ? Math.max(0, Math.min(period.untilUs, untilUs) - Math.max(period.fromUs, fromUs)) : 0;
 }
 
-/** For an instance that is decided now. A batch with no room for another request may take T, whatever its size. */
+/** The excused time of an instance that is decided now. A batch with no room for another request may take T, whatever its size. */
 export function excusedUs(context: CoreContext, running: RunningInstance, decided: Candidate): number {
   const { round, sinceUs } = running;
   const { nowUs, options, arrivals } = context;

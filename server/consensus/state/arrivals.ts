@@ -1,20 +1,20 @@
 /**
- * Which large messages the members are delivering, so that nothing in flight is requested again (protocol section 5,
+ * Tracks the large messages that are arriving from members, so that nothing in flight is requested again (protocol section 5,
  * "Slow links and disks").
  *
- * Invariant: whatever a member sends, nobody waits for it longer than the largest request takes at the minimum rate.
+ * Invariant: whatever a member sends, it is never awaited for longer than the largest request takes at the minimum rate.
  */
 import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import type { BulkType, Progress } from "../../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
-/** Allowed between two pieces. TCP pauses for at least 200 ms after a retransmission timeout. */
+/** Maximum gap between two pieces of a message. TCP pauses for at least 200 ms after a retransmission timeout. */
 const PAUSE_US = 1_000_000;
-/** Allowed between two messages. */
+/** Maximum gap between two messages. */
 const GAP_US = 250_000;
 
 export class Arrivals {
-  /** At the minimum rate of a link. */
+  /** Time per byte at the minimum link rate. */
   readonly usPerByte: number;
   readonly transferUsMax: number;
   readonly #clock: { readonly nowUs: number };

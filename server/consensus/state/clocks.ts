@@ -1,8 +1,8 @@
 /**
- * Members tell each other their clocks, and one that is far from the median uses the median (protocol section 4,
+ * Members exchange clock readings, and a member whose clock is far from the median uses the median (protocol section 4,
  * "Clocks").
  *
- * Invariant: with at most f liars or wrong clocks, the time in use is within the tolerance of correct clocks.
+ * Invariant: with at most f faulty members or clocks, the time in use is within the tolerance of correct clocks.
  */
 
 import type { ReplicaId, View } from "../../../protocol/ordering/view.ts";
@@ -10,7 +10,7 @@ import { lowerMedian } from "./median.ts";
 
 const TELL_US = 1_000_000;
 const SILENCE_US_MAX = 10_000_000;
-/** Of a member's last messages the one with the latest time counts, because a delay makes its clock seem behind. */
+/** Readings kept per member. The one with the latest time is used, because network delay makes a clock seem behind. */
 const WORDS_MAX = 4;
 /** How long a correction is cached, unless the clock jumps against the monotonic one. */
 const COMPUTED_US = 250_000;
@@ -49,7 +49,7 @@ export class Clocks {
     return true;
   }
 
-  /** The first release never does. */
+  /** Whether the member reports its clock. The first release never does. */
   tells(replica: ReplicaId): boolean {
     return this.#words.has(replica);
   }

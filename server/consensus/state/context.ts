@@ -1,5 +1,5 @@
 /**
- * What the parts of the core share: identity, time, and the effects of the running step. An asynchronous effect has a
+ * State shared by the parts of the core: identity, time, and the effects of the running step. An asynchronous effect has a
  * *ticket*; the input that answers it carries the same ticket and runs the continuation.
  */
 
@@ -26,7 +26,7 @@ import type {
 import { JournalWrites } from "./journal-writes.ts";
 import type { Listener } from "./listener.ts";
 
-/** All that a non-member may send. */
+/** The only messages that a non-member may send. */
 const OBSERVERS_SAY: ReadonlySet<Message["type"]> = new Set(["FETCH_BATCH", "FETCH_HISTORY", "FETCH_OFFER", "BATCH"]);
 
 const NO_EFFECTS: readonly Effect[] = [];
@@ -119,7 +119,7 @@ export class CoreContext {
     this.wallMs = wallMs + this.clockCorrectionMs;
   }
 
-  /** Leaves the correction out, because it comes from the clocks of the others. */
+  /** Sends the uncorrected clock, because the correction is derived from the other members' clocks. */
   tellClock(regency: number, to?: ReplicaId): void {
     const wallMs = Math.max(0, this.wallMs - this.clockCorrectionMs);
     const message: Message = { type: "CLOCK", view: this.view.id, regency, wallMs };
@@ -143,7 +143,7 @@ export class CoreContext {
     this.#effects.push(effect);
   }
 
-  /** A non-member only follows, and sends nothing that could influence a decision. */
+  /** True for a non-member, which only follows and sends nothing that could influence a decision. */
   get observes(): boolean {
     return this.#observes;
   }

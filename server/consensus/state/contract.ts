@@ -16,7 +16,7 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
 export type { SignatureCheck };
 
-/** Links an asynchronous effect to the input that answers it. */
+/** Links an asynchronous effect to the input that completes it. */
 export type Ticket = number;
 
 /** Has the shape of storage's records, which the core may not import. */
@@ -27,15 +27,15 @@ export interface JournaledInstance {
   readonly digest: Digest;
   readonly batchDigest: Digest;
   readonly batch: Uint8Array;
-  /** Null if the record says only that the batch is decided. */
+  /** Null if the record states only that the batch is decided. */
   readonly certificate: Certificate | null;
 }
 
 export type CoreRecord =
   | ({ readonly type: "instance" } & JournaledInstance)
-  /** On disk before anything is sent in this regency. */
+  /** Written before anything is sent in this regency. */
   | { readonly type: "regency"; readonly view: number; readonly regency: number }
-  /** On disk before the STOP is sent. A replica that lost its journal asks others for it (vote-recovery.ts). */
+  /** Written before the STOP is sent. A replica that lost its journal asks its peers for this regency (vote-recovery.ts). */
   | { readonly type: "wanted"; readonly view: number; readonly regency: number }
   /** Erases the clean-stop record. */
   | { readonly type: "started" }
@@ -49,11 +49,11 @@ export type ResultCosts = ReadonlyMap<Digest, number>;
 export type Input =
   | { readonly type: "message"; readonly from: ReplicaId; readonly message: MessageFor<"core"> }
   | { readonly type: "progress"; readonly from: ReplicaId; readonly progress: Progress }
-  /** Directly from its client, and authenticated (server/requests/intake.ts). */
+  /** An authenticated request that came directly from its client (server/requests/intake.ts). */
   | { readonly type: "request"; readonly request: Request; readonly envelope: Uint8Array; readonly replier: number }
   /** `nowUs` is monotonic. */
   | { readonly type: "tick"; readonly nowUs: number; readonly wallMs: number }
-  /** Comes before other inputs. It only sets the time, unless timers are due. */
+  /** Precedes other inputs. Only sets the time, unless timers are due. */
   | { readonly type: "time"; readonly nowUs: number; readonly wallMs: number }
   | { readonly type: "journaled"; readonly ticket: Ticket }
   | { readonly type: "verified"; readonly ticket: Ticket; readonly valid: readonly boolean[] }
@@ -63,7 +63,7 @@ export type Input =
       readonly tookUs: number;
       readonly timestampMs: number;
       readonly costs: ResultCosts;
-      /** Debts for which even a lone client waits. */
+      /** Pauses that apply even to a client that is alone. */
       readonly pausesMs?: ReadonlyMap<Digest, number> | undefined;
     }
   /** Administrators chose this leader in the instance that was just executed. */
@@ -80,7 +80,7 @@ export type Input =
   | { readonly type: "connected"; readonly peer: ReplicaId }
   /** The verified link to the next view. */
   | { readonly type: "viewLink"; readonly link: Link }
-  /** A clean stop is near, so a leader hands over. */
+  /** A clean stop is imminent, so a leader should hand over. */
   | { readonly type: "draining" }
   /** A clean stop: the core answers with `stopping`. */
   | { readonly type: "stop" };
@@ -91,7 +91,7 @@ export interface Decision {
   readonly instance: number;
   readonly digest: Digest;
   readonly batch: Batch;
-  /** As the leader proposed them. Empty if the batch came without a proposal. */
+  /** The envelopes that the leader proposed. Empty if the batch came without a proposal. */
   readonly envelopes: readonly Uint8Array[];
 }
 
@@ -106,7 +106,7 @@ export type Effect =
   | { readonly type: "verify"; readonly ticket: Ticket; readonly checks: readonly SignatureCheck[] }
   /** Execute in order, but only after `durable` has reached this instance. Answered by `executed`. */
   | { readonly type: "decide"; readonly decision: Decision }
-  /** The journal has all decisions up to here: they may be executed and answered. */
+  /** The journal has all decisions up to this instance, so they may be executed and answered. */
   | { readonly type: "durable"; readonly instance: number }
   /** Send a HISTORY, which is empty if the log lacks the batches. */
   | { readonly type: "serveHistory"; readonly to: ReplicaId; readonly from: number; readonly upTo: number }
@@ -114,9 +114,9 @@ export type Effect =
   /** Send an OFFER. `facts` is the part that the core knows. */
   | { readonly type: "offer"; readonly to: ReplicaId; readonly rootsFrom: number; readonly facts: OfferFacts }
   | { readonly type: "serveImage"; readonly to: ReplicaId; readonly message: ImageRequest }
-  /** Its signature is not verified yet. */
+  /** A ROOT message, whose signature is not verified yet. */
   | { readonly type: "root"; readonly from: ReplicaId; readonly message: MessageOf<"ROOT"> }
-  /** Fetch a checkpoint: nobody has the missing log, or the state is empty and the log too long. */
+  /** Fetch a checkpoint: no peer has the missing log, or the state is empty and the log too long. */
   | { readonly type: "transfer"; readonly reason: string }
   /** Compare a member's last decision with the journal, if that has the instance. Answered by `compared`. */
   | {
@@ -128,21 +128,21 @@ export type Effect =
   /** A quorum of other replicas has decided a different history. */
   | { readonly type: "otherHistory"; readonly instance: number; readonly replicas: readonly ReplicaId[] }
   | { readonly type: "forgotten"; readonly reason: string }
-  /** The forgotten votes can do no more harm. */
+  /** The forgotten votes can no longer cause harm. */
   | { readonly type: "remembered" }
-  /** An UPGRADE to a level that this release lacks is decided. The replica stops before it. */
+  /** An UPGRADE to a level that this release does not support was decided. The replica stops before executing it. */
   | { readonly type: "levelUnknown"; readonly error: QuorateError }
   /** Nothing more is decided in this view. */
   | { readonly type: "viewLink"; readonly link: Link }
   | { readonly type: "suspect"; readonly leader: ReplicaId; readonly reason: string }
   | { readonly type: "regency"; readonly regency: number; readonly leader: ReplicaId }
-  /** Administrators chose this leader just now. With a `hindrance`, this replica does not ask for it. */
+  /** Administrators just chose this leader. If `hindrance` is set, this replica does not request the leader change. */
   | { readonly type: "move"; readonly leader: ReplicaId; readonly hindrance: "silent" | "behind" | null }
   /** W members could not authenticate this client, so only its signed requests count from now on. */
   | { readonly type: "mustSign"; readonly client: Digest }
-  /** A member sent what no correct replica sends. */
+  /** A member sent a message that no correct replica would send. */
   | { readonly type: "misbehaved"; readonly replica: ReplicaId; readonly code: string }
-  /** Both signatures are verified. */
+  /** A member signed two conflicting WRITEs. Both signatures are verified. */
   | { readonly type: "equivocated"; readonly equivocation: Equivocation }
   /** Send a `tick` no later than this. */
   | { readonly type: "wake"; readonly atUs: number }
@@ -164,7 +164,7 @@ export type Authenticate = (request: Request, envelope: Uint8Array) => Authentic
 /** A request is settled once it is executed or cancelled. */
 export type Settled = (request: Request) => boolean;
 
-/** What the core may read of the links (server/network/base/contract.ts). Agreement does not depend on it. */
+/** The core's read-only access to the links (server/network/base/contract.ts). Agreement does not depend on it. */
 export interface LinkFacts {
   knows(peer: ReplicaId, type: Message["type"]): boolean;
   queuedBytes(peer: ReplicaId): number;
@@ -177,19 +177,19 @@ export interface ConsensusOptions {
   readonly batchBytesMax: number;
   /** The longest wait for more requests (batching.ts). */
   readonly batchWaitUs: number;
-  /** If no instance is quicker, the leader saves message delays instead of CPU time (distance.ts). */
+  /** If all instances take at least this long, the leader minimizes message delays instead of CPU time (distance.ts). */
   readonly farUs: number;
-  /** A proposal whose timestamp is further from the clock is held. */
+  /** A proposal whose timestamp is further than this from the local clock is held. */
   readonly clockDriftMs: number;
   /** T: a pending request is forwarded after T, and its leader suspected after 2 T. */
   readonly requestTimeoutMs: number;
   /** Timeouts allow for sites with this bandwidth. */
   readonly bandwidthMbitMin?: number | undefined;
   readonly statusIntervalMs: number;
-  /** Backpressure: no votes while more decided batches wait for execution. */
+  /** Backpressure: voting pauses while more decided batches than this await execution. */
   readonly executionLagMax: number;
-  /** A replica with an empty state that lacks more instances fetches a checkpoint. */
+  /** A replica with an empty state that is missing more instances than this fetches a checkpoint. */
   readonly emptyLagMax: number;
-  /** How long to wait for a log that nobody can send before fetching a checkpoint. Default: 0. */
+  /** How long to wait for a log that no peer can send before fetching a checkpoint. Default: 0. */
   readonly outOfReachMs?: number;
 }

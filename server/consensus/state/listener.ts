@@ -1,6 +1,6 @@
 /**
- * The events that the parts of the core tell each other (`CoreContext.tell`). Each part takes those that concern it.
- * server/replica/core.ts lists the parts in the order in which they hear an event.
+ * Events that the parts of the core send each other (`CoreContext.tell`). Each part implements the handlers it needs.
+ * server/replica/core.ts lists the parts in the order in which they are notified.
  */
 
 import type { Batch } from "../../../protocol/ordering/batch.ts";
@@ -8,10 +8,10 @@ import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { BatchProposal } from "./running-instance.ts";
 
-/** A decided instance, as the work of the leader that proposed it. */
+/** A decided instance, as a measurement of the leader that proposed it. */
 export interface LedInstance {
   readonly leader: ReplicaId;
-  /** When the leader could have proposed it; null if none of its requests waited here. */
+  /** When the leader could have proposed the batch; null if none of its requests were pending here. */
   readonly startedUs: number | null;
   readonly requests: number;
   readonly bytes: number;
@@ -21,21 +21,21 @@ export interface LedInstance {
 }
 
 export interface Listener {
-  /** Every 50 ms while anything is unfinished. */
+  /** Called every 50 ms while any work is pending. */
   onTimers?(): void;
   /** Part of a large message has arrived from a peer. */
   onProgress?(from: ReplicaId, progress: Progress): void;
   /** A proposal was examined, or the signatures of its requests were verified. */
   onExamined?(proposal: BatchProposal): void;
-  /** `led` is null if the batch came with a SYNC or from the log of others. */
+  /** `led` is null if the batch came with a SYNC or from a peer's log. */
   onDecided?(led: LedInstance | null, batch: Batch): void;
   /** Missing batches have arrived. */
   onBatches?(): void;
-  /** The leader broke a rule in a way that every correct replica notices, or its round can get no quorum. */
+  /** The leader broke a rule in a way that every correct replica notices, or its round cannot reach a quorum. */
   onLeaderFailed?(reason: string): void;
-  /** A leader's turn is over, and the next one leads. */
+  /** A leader's turn has ended, and the next leader has taken over. */
   onHandedOver?(): void;
-  /** Another regency is installed. `failed` was the acting replica of the previous one. */
+  /** A new regency was installed. `failed` was the acting replica in the previous one. */
   onRegency?(failed: ReplicaId): void;
   /** Vote recovery allows more messages than before. */
   onAllowed?(): void;

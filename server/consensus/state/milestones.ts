@@ -1,9 +1,9 @@
 /**
- * Which instance is accepted, decided, journaled and executed (protocol section 4.5).
+ * Tracks the last instance that was accepted, decided, journaled and executed (protocol section 4.5).
  *
  * Invariants
  * 1. There is no gap between decided instances.
- * 2. `durableUpTo` and `executedUpTo` never exceed the last decided instance and never fall.
+ * 2. `durableUpTo` and `executedUpTo` never exceed the last decided instance and never decrease.
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import type { Position } from "../../../protocol/base/position.ts";
@@ -27,7 +27,7 @@ export class Milestones {
     this.#newestAccepted = newestCertificate;
   }
 
-  /** Over all regencies of this view. A STOPDATA reports it. */
+  /** The newest accepted certificate in any regency of this view. A STOPDATA reports it. */
   get newestAccepted(): Certificate | null {
     return this.#newestAccepted;
   }
@@ -44,7 +44,7 @@ export class Milestones {
     return this.#executedUpTo;
   }
 
-  /** Every decision is in the journal, which is the condition for proposing or voting in the next instance. */
+  /** True if every decision is in the journal, which is required to propose or vote in the next instance. */
   get settled(): boolean {
     return this.#durableUpTo === this.#decided.instance;
   }
@@ -53,7 +53,7 @@ export class Milestones {
     return this.#decided.instance - this.#executedUpTo;
   }
 
-  /** The accept record is on disk, and its certificate valid. */
+  /** Call when the accept record is on disk and its certificate is valid. */
   accepted(certificate: Certificate): void {
     if (isNewer(certificate, this.#newestAccepted)) this.#newestAccepted = certificate;
   }

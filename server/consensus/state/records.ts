@@ -24,7 +24,7 @@ export function certificateOf(
   return { view, regency, instance, digest, votes: signed };
 }
 
-/** Must be on disk before the ACCEPT is sent. */
+/** The record that must be on disk before the ACCEPT is sent. */
 export function acceptRecord(
   { view, regency }: ViewAndRegency,
   candidate: Candidate,
@@ -36,14 +36,14 @@ export function acceptRecord(
   return { type: "instance", view, regency, instance, digest, batchDigest, batch: bytes, certificate };
 }
 
-/** Says only that the batch is decided. */
+/** A record without a certificate: it states only that the batch is decided. */
 export function decidedRecord({ view, regency }: ViewAndRegency, candidate: Candidate): CoreRecord {
   const { digest, batchDigest, bytes, batch } = candidate;
   const { instance } = batch;
   return { type: "instance", view, regency, instance, digest, batchDigest, batch: bytes, certificate: null };
 }
 
-/** A decided batch with a valid certificate from others is as good as an own accept record. */
+/** A decided batch with a valid certificate from a peer is equivalent to a local accept record. */
 export function learnedRecord(candidate: Candidate, certificate: Certificate): CoreRecord {
   const { digest, batchDigest, bytes, batch } = candidate;
   const { view, regency } = certificate;

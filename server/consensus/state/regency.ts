@@ -2,7 +2,7 @@
  * The installed regency (protocol section 5).
  *
  * Invariants
- * 1. Its number only rises.
+ * 1. Its number only increases.
  * 2. Nothing is sent in a regency before it is in the journal.
  * 3. In a regency above 0, a PROPOSE counts only above `syncInstance`, where the SYNC takes its place.
  */
@@ -30,7 +30,7 @@ export class Regency {
     return this.#durable === this.#number;
   }
 
-  /** Only this regency is reported to others: they may install it, so it must survive a crash. */
+  /** The highest regency on disk. Only this one is reported to peers: they may install it, so it must survive a crash. */
   get durable(): number {
     return this.#durable;
   }
@@ -54,7 +54,7 @@ export class Regency {
     this.#durable = Math.max(this.#durable, number);
   }
 
-  /** The proof is the verified SYNC, or a certificate or decision of this regency. */
+  /** Marks the regency as synced. The proof is the verified SYNC, or a certificate or decision of this regency. */
   proven(instance: number): void {
     this.#syncInstance ??= instance;
   }

@@ -1,6 +1,5 @@
 /**
- * What a replica derives from its journal at a start: how far it has come, and what it must not send (protocol section
- * 4, "Restart rules").
+ * Derives from the journal at startup how far the replica has progressed and what it must not send (protocol section 4, "Restart rules").
  */
 import { assert, isRejection } from "../../../protocol/base/errors.ts";
 import type { Position } from "../../../protocol/base/position.ts";
@@ -8,17 +7,15 @@ import { type Certificate, decodeMessage, type Message } from "../../../protocol
 import type { JournaledInstance } from "./contract.ts";
 import { isNewer } from "./selection.ts";
 
-/**
- * Where a replica that lost its journal sends no vote, proposal or SYNC, because it might contradict a forgotten one.
- */
+/** The range in which a replica that lost its journal sends no vote, proposal or SYNC, because it might contradict a forgotten one. */
 export interface Forgotten {
-  /** In instances up to this one. Null until others have told it: then in all. */
+  /** The last instance of the range. Null until peers have reported it, which means all instances. */
   readonly until: number | null;
-  /** And in regencies below this one. */
+  /** The range also covers all regencies below this one. */
   readonly regency: number;
 }
 
-/** What the stores hold at the start. */
+/** The contents of the stores at startup. */
 export interface Durable {
   readonly regency: number;
   readonly wanted: number;
@@ -27,11 +24,11 @@ export interface Durable {
   readonly forgotten: Forgotten | null;
   /** The newest certificate whose record was truncated. A STOPDATA may need it. */
   readonly keptCertificate: Certificate | null;
-  /** With an intact journal, so many members must say which of its votes they remember before the replica votes. */
+  /** With an intact journal, how many members must report this replica's votes before it may vote. */
   readonly hear: number;
   readonly newest: JournaledInstance | null;
   readonly newestAccepted: JournaledInstance | null;
-  /** Of the last decided instance. */
+  /** The record of the last decided instance. */
   readonly lastRecord: JournaledInstance | null;
   /** Null after a crash; empty for a new cluster. */
   readonly cleanStop: readonly Uint8Array[] | null;
@@ -44,9 +41,9 @@ export interface Start {
   readonly newest: JournaledInstance | null;
   readonly newestAccepted: JournaledInstance | null;
   readonly lastRecord: JournaledInstance | null;
-  /** Even if its record was truncated. */
+  /** Set even if the certificate's record was truncated. */
   readonly newestCertificate: Certificate | null;
-  /** The journal's base if it has no instance yet. */
+  /** The newest journaled instance, or the journal's base if it has none. */
   readonly journaledUpTo: number;
   /** The view began in this process, and nothing on disk shows that messages were sent in it. */
   readonly fresh: boolean;
@@ -58,7 +55,7 @@ export interface Start {
    * - after a clean stop i0. The clean-stop record has the messages for i0 + 1, but none for a decided i0.
    */
   readonly abstainUntil: number;
-  /** From the clean-stop record. They are sent again unchanged, because others may have the first copies. */
+  /** Messages from the clean-stop record. They are resent unchanged, because peers may have the originals. */
   readonly resend: readonly Message[];
   /** The clean-stop record must be erased before a new vote, or a start after a crash would trust it. */
   readonly eraseCleanStop: boolean;
@@ -66,7 +63,7 @@ export interface Start {
 
 /**
  * The last instance that is certainly decided. A record with a certificate may be only accepted, but then the instance
- * before it is decided, because nobody accepts i+1 before deciding i.
+ * before it is decided, because no replica accepts i+1 before deciding i.
  */
 export function decidedInstance(options: { applied: number; newest: JournaledInstance | null }): number {
   const { applied, newest } = options;
@@ -83,8 +80,8 @@ export function regenciesIn(
 }
 
 /**
- * The start in a view that this process has just reached. The disk may have been restored to an older state, so the
- * members are asked for their memory of its votes, as at every start.
+ * The start in a view that this process has just reached. The disk may have been restored to an older state, so the members are asked which
+ * of this replica's votes they remember, as at every start.
  *
  * `returning` is set if the journal already held the end of the previous view when it was opened. The replica may then
  * have voted in the new view before it lost its state, so it starts as after a crash.
@@ -117,10 +114,7 @@ export function startInView(at: {
 
 const UNBOUNDED: Forgotten = { until: null, regency: 0 };
 
-/**
- * If `until` is within the view that ends at `end`, nothing was sent in a later one. Otherwise its members are asked
- * too.
- */
+/** If `until` is within the view that ends at `end`, nothing was sent in a later one. Otherwise the next view's members are asked too. */
 export function forgottenAfter(end: number, forgotten: Forgotten | null): Forgotten | null {
   const bounded = forgotten === null || (forgotten.until !== null && forgotten.until <= end);
   return bounded ? null : UNBOUNDED;

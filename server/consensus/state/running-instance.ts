@@ -1,6 +1,4 @@
-/**
- * What is known about one instance: its candidate batches, its journal record, and the round of the installed regency.
- */
+/** The state of one instance: its candidate batches, its journal record, and the round of the installed regency. */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Batch } from "../../../protocol/ordering/batch.ts";
@@ -45,13 +43,13 @@ export interface Certification {
 /** Signed if the batch ends the view. */
 export type Accept = MessageOf<"ACCEPT"> | MessageOf<"SIGNED_ACCEPT">;
 
-/** The attempt to decide an instance in one regency. Own messages are kept for resending. */
+/** The attempt to decide an instance in one regency. This replica's messages are kept for resending. */
 export class VotingRound {
   readonly regency: number;
   readonly writes = new VoteBox();
   readonly accepts = new VoteBox();
   proposal: BatchProposal | null = null;
-  /** The pieces that came from the leader before the proposal was complete. */
+  /** Tracks the pieces of the leader's proposal as they arrive. */
   arrival: { readonly sinceUs: number; lastUs: number; bytes: number } | null = null;
   executionUs = 0;
   /** The leader proposed an invalid batch, so its further proposals are ignored. */
@@ -64,7 +62,7 @@ export class VotingRound {
     this.regency = regency;
   }
 
-  /** The proposal is not held any more. */
+  /** True once the proposal is no longer held. */
   get answered(): boolean {
     return this.ownWrite !== null || this.certification !== null;
   }
@@ -73,14 +71,14 @@ export class VotingRound {
 /** The newest record given to the journal for an instance. It replaces earlier ones. */
 export interface LastRecord {
   readonly digest: Digest;
-  /** Null if the record says only that the batch is decided. */
+  /** Null if the record states only that the batch is decided. */
   readonly certification: Certification | null;
   /** False if the certificate turned out to be invalid. */
   certified: boolean;
   durable: boolean;
 }
 
-/** `asked` counts the requests from 0, and so selects the source. */
+/** `asked` is the attempt number, starting at 0, and selects the source. */
 export interface BatchFetch {
   readonly digest: Digest;
   readonly asked: number;
@@ -109,7 +107,7 @@ export class RunningInstance {
   readonly instance: number;
   /** When the instance could first have been proposed, on the monotonic clock. */
   readonly sinceUs: number;
-  /** The same on the wall clock, for an early proposal too. If that was perhaps before a restart: the previous batch's timestamp. */
+  /** The same time on the wall clock, allowing for an early proposal. The previous batch's timestamp if it may predate a restart. */
   readonly sinceWallMs: number;
   readonly candidates = new Map<Digest, Candidate>();
   round: VotingRound;
@@ -117,7 +115,7 @@ export class RunningInstance {
   fetch: BatchFetch | null = null;
   /** Others have voted for a batch that is missing here. */
   lacksBatch = false;
-  /** Set by the decision (allowance.ts). */
+  /** Set when the instance is decided (allowance.ts). */
   excusedUs = 0;
 
   constructor(options: { instance: number; regency: number; sinceUs: number; sinceWallMs: number }) {

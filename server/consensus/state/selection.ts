@@ -3,8 +3,7 @@
  * every replica can check the synchronizer's choice.
  *
  * Why it is safe:
- * - Q members have an accept record of a decided batch. Any n-f STOPDATAs include more than f of them, so a correct
- *   one.
+ * - Q members have an accept record of a decided batch. Any n-f STOPDATAs include more than f of them, and therefore a correct one.
  * - In one round at most one batch has a write certificate, because correct replicas send one WRITE there.
  * - A record for instance I proves that all instances below I are decided.
  * - In cft mode a leader proposes once in a round, and Q + (n-f) > n.
@@ -27,20 +26,17 @@ export function selected(stopData: readonly StopData[]): Certificate | null {
   return newest;
 }
 
-/** Further members that may have the selected batch. */
+/** Additional members that may have the selected batch. */
 export function keepersOf(view: View, selection: Certificate): ReplicaId[] {
   return view.mode === "cft" ? view.members.map(({ id }) => id) : selection.votes.map((vote) => vote.replica);
 }
 
-/** The same whether or not leaders take turns. */
+/** The synchronizer is the same whether or not leaders take turns. */
 export function synchronizerOf(view: View, regency: number): ReplicaId {
   return (view.members[regency % view.n] as { id: ReplicaId }).id;
 }
 
-/**
- * Null if no correct replica can have sent it: from a non-member, or with a record that is not from an earlier regency
- * of this view.
- */
+/** The signature checks for a STOPDATA. Null if it is from a non-member, or its record is not from an earlier regency of this view. */
 export function stopDataChecks(view: View, regency: number, data: StopData): SignatureCheck[] | null {
   const member = memberOf(view, data.replica);
   if (!member) return null;

@@ -7,7 +7,7 @@ export interface Vote {
   readonly digest: Digest;
   /** Empty for an unsigned ACCEPT. */
   readonly signature: Uint8Array;
-  /** Own votes, and those that have only a MAC, are valid from the start. */
+  /** This replica's votes, and those authenticated only by a MAC, are valid from the start. */
   standing: "unverified" | "valid" | "invalid";
 }
 
@@ -19,7 +19,7 @@ export interface Vote {
  */
 export class VoteBox {
   readonly #votes = new Map<ReplicaId, Vote>();
-  /** Nearly always one. */
+  /** Nearly always has a single element. */
   readonly #tallies: { readonly digest: Digest; count: number }[] = [];
 
   add(vote: Vote): boolean {
@@ -31,7 +31,7 @@ export class VoteBox {
     return true;
   }
 
-  /** The sender equivocates. */
+  /** True if the sender has already voted for a different digest. */
   conflicts({ sender, digest }: Pick<Vote, "sender" | "digest">): boolean {
     const known = this.#votes.get(sender);
     return known !== undefined && known.digest !== digest;
@@ -52,7 +52,7 @@ export class VoteBox {
     return this.#tallies.find((tally) => tally.digest === digest);
   }
 
-  /** Of several such digests the smallest, so that the order of arrival does not matter. */
+  /** The digest with at least `threshold` votes. If there are several, the smallest, so that arrival order does not matter. */
   reached(threshold: number): Digest | null {
     if (this.#votes.size < threshold) return null;
     let found: Digest | null = null;
@@ -69,7 +69,7 @@ export class VoteBox {
     return votes;
   }
 
-  /** No digest can reach `threshold`, however the remaining members vote. */
+  /** True if no digest can reach `threshold`, however the remaining members vote. */
   hopeless(threshold: number, members: number): boolean {
     const open = members - this.#votes.size;
     return open < threshold && this.#tallies.every(({ count }) => count + open < threshold);

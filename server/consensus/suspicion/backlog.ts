@@ -1,15 +1,15 @@
 /**
- * Holds the request timer while the leader works off a backlog as fast as links and disks allow (protocol section 5,
+ * Pauses the request timer while the leader works through a backlog as fast as links and disks allow (protocol section 5,
  * "Slow links and disks"). A correct leader fills at least every second batch with the requests that became urgent first
  * (queue/batch-choice.ts).
  *
- * Invariant: a request's timer is held only for three instances, and for *senior* requests: those that were urgent by the
+ * Invariant: a request's timer is paused only for three instances, and for *senior* requests: those that were urgent by the
  * time it was overdue. So new requests cannot postpone it, and old ones only in proportion to their size.
  */
 
-/** By this part of T after a request is due, a correct leader gives it priority. */
+/** A correct leader prioritizes a request at most this many T after it is due. */
 const PRIORITY_SHARE = 1.5;
-/** The instance that runs at that time, an early proposal, and one fair batch. */
+/** Covers the instance running at that time, an early proposal, and one fair batch. */
 const FREE_INSTANCES = 3;
 /** Time spent on senior requests also pays for the fair batches in between. */
 const SENIOR_CREDIT = 3;
@@ -39,7 +39,7 @@ export class Backlog {
     this.#leaderSinceUs = nowUs;
   }
 
-  /** `seniorShare` gives the part of the batch that was urgent by the given time. */
+  /** `seniorShare` returns the fraction of the batch that was urgent by the given time. */
   decided(nowUs: number, excusedUs: number, seniorShare: (urgentUs: number) => number): void {
     const earliestUs = this.#decidedUs.shift() ?? 0;
     this.#decidedUs.push(nowUs);

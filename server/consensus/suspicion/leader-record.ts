@@ -3,7 +3,7 @@
  * turn"). These local observations only decide when a STOP is sent, so they cannot break agreement.
  *
  * Invariants
- * 1. A leader is compared with the *other* leaders, so neither it nor f liars can stretch the allowed times.
+ * 1. A leader is compared with the *other* leaders, so neither it nor f faulty members can stretch the allowed times.
  * 2. Delays add up, and fast instances reduce the sum. However a leader spreads its delays, it is replaced once the sum
  *    exceeds its budget.
  * 3. At most f members are on probation: those that failed last. So some correct members get the full timeouts.
@@ -13,11 +13,11 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { LedInstance } from "../state/listener.ts";
 import { lowerMedian } from "../state/median.ts";
 
-/** A leader's pace is the median of so many instances. */
+/** A leader's pace is the median of this many instances. */
 const WINDOW = 8;
-/** An instance may take so many times as long as with the other leaders. */
+/** An instance may take this many times as long as with the other leaders. */
 const TIMES_SUSTAINED = 4;
-/** Parts of T: always allowed for an instance; allowed while no other leader is measured; a leader's total budget. */
+/** Fractions of T: always allowed per instance; allowed while no other leader has been measured; a leader's total budget. */
 const SHARE_ALWAYS_ALLOWED = 1 / 50;
 const SHARE_UNCOMPARED = 1 / 10;
 const SHARE_BUDGET = 1 / 2;
@@ -27,13 +27,13 @@ const US_PER_BYTE = 0.06;
 /** Larger batches are compared separately, because a traffic shaper lets smaller ones pass at full speed. */
 const BURST_BYTES = 64 * 1024;
 const MEASURED_KEPT_US = 60_000_000;
-/** What probation leaves of the timeouts for requests and proposals, and of the budget. */
+/** Factors that probation applies to the request and proposal timeouts, and to the budget. */
 export const PROBATION_PATIENCE = 1 / 16;
 const PROBATION_BUDGET = 1 / 8;
-/** Probation lasts for as many led instances as a turn has, but at least so many. */
+/** Probation lasts for one turn's worth of led instances, but at least this many. */
 const PROBATION_INSTANCES_MIN = 100;
 
-/** How long each leader's recent batches took for a byte. */
+/** The transfer time per byte of each leader's recent batches. */
 class LinkPaces {
   readonly #paces = new Map<ReplicaId, { readonly usPerByte: number[]; readonly atUs: number }>();
 
@@ -42,7 +42,7 @@ class LinkPaces {
     this.#paces.set(leader, { usPerByte: [...earlier, usPerByte].slice(-WINDOW), atUs });
   }
 
-  /** Only the minimum bandwidth bounds it while no other leader was measured recently. */
+  /** If no other leader was measured recently, only the minimum bandwidth bounds the result. */
   allowedUsPerByte(leader: ReplicaId, nowUs: number): number {
     const compared = [...this.#paces].filter(
       ([other, { atUs }]) => other !== leader && nowUs - atUs < MEASURED_KEPT_US,

@@ -9,14 +9,14 @@ import type { LedInstance } from "../state/listener.ts";
 import { lowerMedian } from "../state/median.ts";
 import { type LeaderRecord, PROBATION_PATIENCE } from "./leader-record.ts";
 
-/** A proposal may be held for unproven requests for this part of T. By then the members have answered the ASK. */
+/** A proposal may be held for unproven requests for this fraction of T. By then the members have answered the ASK. */
 const UNPROVEN_SHARE = 1 / 4;
-/** A client is neglected after so many instances for others, and this part of T. */
+/** A client counts as neglected after this many instances for other clients, and this fraction of T. */
 const SERVED_OTHERS = 8;
 const NEGLECTED_SHARE = 1 / 2;
 /** Where leaders take turns, requests are forwarded sooner, so that they have witnesses before `NEGLECTED_SHARE`. */
 const FORWARD_SHARE = 1 / 4;
-/** The part of T for a SYNC on probation. A SYNC takes longer than a proposal. */
+/** The fraction of T that a member on probation gets for a SYNC, which takes longer than a proposal. */
 const PROBATION_SYNC_SHARE = 1 / 4;
 
 /** What the replica waits for, and since when. */
@@ -26,21 +26,21 @@ export interface Waiting {
   readonly acting: ReplicaId;
   readonly leading: boolean;
   readonly oldestDueUs: number | null;
-  /** Only where leaders take turns. */
+  /** Set only if leaders take turns. */
   readonly neglectedSinceUs: number | null;
   /** While catching up, waiting requests say nothing about the leader. */
   readonly behind: boolean;
   readonly proposedSinceUs: number | null;
-  /** Since when a proposal is held although enough members answer ASKs. */
+  /** When the proposal began to be held although enough members answer ASKs. */
   readonly unprovenSinceUs: number | null;
   /** See wake-time.ts. */
   readonly wantedSinceUs: number | null;
-  /** The leader must then order more instances, even empty ones. */
+  /** While a replica abstains, the leader must order more instances, even empty ones. */
   readonly abstaining: boolean;
   readonly allowance?: Allowance;
 }
 
-/** The extra time for slow links, slow disks and a backlog. Only a member that is still heard gets it. */
+/** The extra time for slow links, slow disks and a backlog. A silent member gets none. */
 export interface Allowance {
   readonly transfer: Period | null;
   readonly diskUs: number;
@@ -133,7 +133,7 @@ export class Suspicion {
     const dueUs = waiting.oldestDueUs === null ? null : Math.max(waiting.oldestDueUs, progressUs);
     if (older(dueUs, 2 * timeoutUs, waiting.allowance?.dueUs)) return "REQUEST_OVERDUE";
     const heldUs = nowUs - Math.max(waiting.unprovenSinceUs ?? nowUs, sinceUs);
-    // A client causes this wait. So the other members get as long for the batch as it took here, not the minimum rate.
+    // A client causes this wait, so allow the other members the time that the batch took to arrive here, not the minimum rate.
     const arrivedInUs = overlapUs(waiting.allowance?.transfer ?? null, 0, nowUs - heldUs);
     if (heldUs >= fullUs * UNPROVEN_SHARE + arrivedInUs) return "REQUEST_UNPROVEN";
     if (older(waiting.proposedSinceUs, 2 * timeoutUs)) return "PROPOSAL_OVERDUE";
@@ -164,14 +164,14 @@ export class Suspicion {
 }
 
 const DOUBLINGS_MAX = 5;
-/** A member is *silent* after so many base values of T without a message, and so many missed STATUS. */
+/** A member is *silent* after this many base values of T without a message, and this many missed STATUS messages. */
 const SILENT_TIMEOUTS = 4;
 const SILENT_HEARTBEATS = 8;
 /** A shorter silence is normal, however short the timeout. */
 const PAUSE_HEARTBEATS = 3;
 
 export interface LeaderTimeoutOptions {
-  /** Never counts as silent. */
+  /** This replica, which never counts as silent. */
   readonly self: ReplicaId;
   readonly requestTimeoutMs: number;
   readonly statusIntervalMs: number;
@@ -237,8 +237,8 @@ const TIMES_SUSTAINED = 4;
 const LEADERS_REMEMBERED = 5;
 
 /**
- * Detects a leader that orders everything, but late (protocol section 5, "Slow leader"). Unlike throughput, the wait of
- * requests for a proposal does not depend on the load. A leader is slow if its median delay exceeds T/4 and four times
+ * Detects a leader that orders everything, but late (protocol section 5, "Slow leader"). Unlike throughput, the time that requests wait for
+ * a proposal does not depend on the load. A leader is slow if its median delay exceeds T/4 and four times
  * the median of the last few leaders, which one slow leader or odd client cannot move for long.
  */
 export class LeaderMonitor {
