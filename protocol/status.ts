@@ -8,7 +8,7 @@ import { MIRRORED_MAX } from "./config/mirrored.ts";
 import { keySchema } from "./membership/cluster.ts";
 
 const count = z.int().min(0);
-/** Since 1970, up to the largest time that a `Date` can hold. */
+/** Milliseconds since 1970, up to the largest time that a `Date` can hold. */
 const timeMs = count.max(8_640_000_000_000_000);
 
 /** By member: when its vote arrived, in microseconds after the PROPOSE. */
@@ -19,11 +19,11 @@ const usageSchema = z.object({ party: z.string().max(128), quota: count.nullable
 /** The fields of `/status` that `kv` uses. Older releases leave out the optional ones. */
 const statusSchema = z.object({
   replica: count,
-  /** Every build before 0.2.0 says "0.1.0", and names no commit. */
+  /** Every build before 0.2.0 reports "0.1.0" and no commit. */
   version: z.string().max(64).optional(),
   commit: z.string().max(64).nullish(),
   cluster: keySchema,
-  /** The digest of the cluster file with which the replica runs. */
+  /** The digest of the cluster file that the replica uses. */
   genesis: z.optional(keySchema),
   view: count,
   regency: count,
@@ -62,7 +62,7 @@ const statusSchema = z.object({
     })
     .nullable()
     .optional(),
-  /** By party; the empty name stands for the clients without one. Null below level 7, and in an open cluster. */
+  /** Usage per party; the empty name is for clients without a party. Null below level 7, and in an open cluster. */
   usage: usageSchema.max(1 + ADMINISTRATORS_MAX).nullish(),
   clientsMustEncrypt: z.boolean().optional(),
   /** Clients that connected without encryption in the last 7 days, and the last 20 of them. */
@@ -87,7 +87,7 @@ const statusSchema = z.object({
     .max(MIRRORED_MAX)
     .nullish(),
   pid: count.optional(),
-  /** Since the replica's start. */
+  /** Request counts since the replica started. */
   requests: z.object({ admitted: count, unordered: count }).optional(),
   /** How often other replicas broke the protocol. */
   faults: z
@@ -105,7 +105,7 @@ const statusSchema = z.object({
         requests: count,
         writes: stepTimes,
         accepts: stepTimes,
-        /** Members that voted for another batch than the decided one. */
+        /** Members that voted for a batch other than the decided one. */
         otherVotes: z.array(count).max(REPLICAS_MAX),
         decidedUs: z.number(),
         executedUs: z.number().nullable(),
@@ -182,18 +182,18 @@ export interface Alarm {
   readonly sinceMs: number;
 }
 
-/** As `/status` shows it. */
+/** Heap usage, as shown in `/status`. */
 export interface HeapUse {
   readonly heapBytes: number;
   readonly heapBytesMax: number;
-  /** The whole process, without mapped files. */
+  /** Memory of the whole process, excluding mapped files. */
   readonly processBytes?: number;
   readonly processBytesMax?: number;
-  /** Commands that add keys are refused. */
+  /** True if memory is low, so that commands that add keys are refused. */
   readonly low: boolean;
 }
 
-/** The settings as they are in effect, without paths and secrets. */
+/** The effective settings, without paths or secrets. */
 export interface EffectiveSettings {
   readonly requestTimeoutMs: number;
   readonly bandwidthMbitMin: number | undefined;
@@ -208,26 +208,26 @@ export interface EffectiveSettings {
   readonly heapBytes: number;
   /** The limit for the whole process. */
   readonly memoryBytes: number;
-  /** By setting: the variable or flag that gave its value. */
+  /** For each overridden setting, the variable or flag that set it. */
   readonly overrides: Readonly<Record<string, string>>;
   readonly warnings: readonly string[];
 }
 
-/** What a replica knows about another. `decided` is only the other's claim. */
+/** What a replica knows about a peer. `decided` is only the peer's claim. */
 export interface PeerStatus {
   readonly replica: number;
   readonly connected: boolean;
-  /** It is connected and says that it takes part in ordering. */
+  /** The peer is connected and reports that it takes part in ordering. */
   readonly votes?: boolean;
-  /** Its last decided instance; null until it has said so. */
+  /** The peer's last decided instance; null until it has reported one. */
   readonly decided: number | null;
-  /** The last instance in which it abstains after a restart, or 0; null until it has said so. */
+  /** The last instance in which the peer abstains after a restart, or 0; null until it has reported one. */
   readonly abstainingUntil: number | null;
-  /** Bytes that wait to be sent to it. */
+  /** Bytes queued for sending to the peer. */
   readonly queuedBytes: number;
   /** The median round-trip time of the link in the last 20 s; null without a link, or if its release cannot measure. */
   readonly roundTripMs?: number | null;
-  /** The least round-trip time of the last minute, which load hardly changes. */
+  /** The minimum round-trip time in the last minute, which is barely affected by load. */
   readonly leastRoundTripMs?: number | null;
 }
 
@@ -256,7 +256,7 @@ export interface ReplicaStatus {
   readonly executed: number;
   /** See `Service.revision`. */
   readonly revision: string;
-  /** How many clients the client table holds, and how many it may hold; null while no replica runs. */
+  /** How many clients the client table holds, and how many it may hold; null while the replica is not running. */
   readonly clients: { readonly known: number; readonly most: number } | null;
   /** Whether administrators have decided that clients must encrypt their connections. */
   readonly clientsMustEncrypt: boolean;
@@ -269,9 +269,9 @@ export interface ReplicaStatus {
   readonly history: HistoryStatus | null;
   /** Open watches at this replica. */
   readonly watches: number;
-  /** The tree of each mirrored prefix; null while no replica runs. */
+  /** The tree of each mirrored prefix; null while the replica is not running. */
   readonly mirrored: readonly TreeStatus[] | null;
-  /** Of the last executed instance, in hexadecimal digits; equal on replicas that executed the same batches. */
+  /** The history digest of the last executed instance, in hex; equal on replicas that executed the same batches. */
   readonly historyDigest: string;
   /** The level in force after the last executed instance. */
   readonly level: number;
@@ -282,7 +282,7 @@ export interface ReplicaStatus {
   readonly recovery: TransferProgress | null;
   /** How far the cluster's time is ahead of the clocks; 0 in normal operation. */
   readonly timeAheadMs: number;
-  /** How far this machine's clock is ahead of those of the other replicas; below 0 if it is behind. */
+  /** How far this machine's clock is ahead of those of the other replicas; negative if it is behind. */
   readonly clockErrorMs: number;
   /** Problems that an operator should look at. */
   readonly alarms: readonly Alarm[];

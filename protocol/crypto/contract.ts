@@ -16,7 +16,7 @@ export interface MacKey {
  */
 export type KeyStream = (data: Uint8Array) => Uint8Array;
 
-/** The input of AES-256-GCM besides the data. Never use a key and nonce twice. */
+/** The AES-256-GCM parameters. Never reuse a key and nonce pair. */
 export interface SealedWith {
   /** 32 bytes. */
   readonly key: Uint8Array;
@@ -42,12 +42,12 @@ export interface Crypto {
   /** Ed25519 with a 32-byte seed. Its signatures have 64 bytes and are deterministic. */
   signer(seed: Uint8Array): Signer;
   /**
-   * For an Ed25519 signature that comes directly from its signer. Never throws. Refuses points of small order
+   * Verifies an Ed25519 signature that comes directly from its signer. Never throws. Refuses points of small order
    * (ed25519.ts).
    */
   verify(publicKey: Uint8Array, data: Uint8Array, signature: Uint8Array): boolean;
   /**
-   * For a signature that a replica has already accepted. Accepts points of small order, because earlier releases did:
+   * Verifies a signature that a replica has already accepted. Accepts points of small order, because earlier releases did:
    * certificates, view links and decided batches may contain them.
    */
   verifyRelayed(publicKey: Uint8Array, data: Uint8Array, signature: Uint8Array): boolean;
@@ -62,7 +62,7 @@ export interface Crypto {
   /** Like `seal`, without joining the parts. Each encrypted part is as long as its plain part. */
   sealParts(used: SealedWith, parts: readonly Uint8Array[]): SealedParts;
   /**
-   * Decrypts what `seal` made, or the joined parts of `sealParts` with their `tag`. Null if anything was changed. The
+   * Decrypts the output of `seal`, or the joined parts of `sealParts` with their `tag`. Null if anything was changed. The
    * result is in new memory, unless the caller allows it to `overwrite` the input.
    */
   unseal(

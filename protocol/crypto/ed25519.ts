@@ -1,5 +1,5 @@
 /**
- * One verdict on Ed25519 signatures, on every version of Node.js and in browsers (decision 045).
+ * Makes Ed25519 verification give the same result on every version of Node.js and in browsers (decision 045).
  *
  * All of them accept a signature (R, S) for the key A only if S*B = R + h*A, with R compared bytewise, and S is below
  * the order L of the base point B. They differ on the eight *points of small order*: Node.js 24.19 and later refuse
@@ -13,8 +13,8 @@ export const SIGN_KEY_BYTES = 32;
 const SIGNATURE_BYTES = 64;
 
 /**
- * Their y coordinates, little-endian, without the sign of x in the top bit. There are five values, and 0 and 1 have the
- * second encodings p and p + 1 (p = 2^255 - 19). `ed25519.test.ts` computes them again.
+ * The y coordinates of the points of small order, little-endian, without the sign of x in the top bit. There are five values, and 0 and 1 have the
+ * second encodings p and p + 1 (p = 2^255 - 19). `ed25519.test.ts` recomputes them.
  */
 const SMALL_ORDER = [
   `00${"00".repeat(31)}`, // 0: order 4
@@ -29,7 +29,7 @@ const SMALL_ORDER = [
 /** The first bytes all differ, so one comparison settles almost every point. */
 const BY_FIRST_BYTE = new Map(SMALL_ORDER.map((point) => [point[0], point]));
 
-/** Looks at the first 32 bytes. */
+/** Examines only the first 32 bytes. */
 export function isSmallOrder(encoded: Uint8Array): boolean {
   const point = BY_FIRST_BYTE.get(encoded[0]);
   if (!point) return false;
@@ -53,7 +53,7 @@ const GROUP_ORDER = Uint8Array.from(
 );
 
 /**
- * S is below L, as RFC 8032 requires. tweetnacl does not check this, so a browser could accept a view that every server
+ * Whether S is below L, as RFC 8032 requires. tweetnacl does not check this, so a browser could accept a view that every server
  * refuses.
  */
 function isReduced(signature: Uint8Array): boolean {

@@ -6,7 +6,7 @@
  * Noise would use AES-GCM for all frames. But node:crypto needs a new cipher object for each, which costs more than all other work on a
  * short frame (decision 068).
  *
- * Guarantees: a frame opens only if it is the next one and nobody changed it. `open` never throws.
+ * Guarantees: a frame opens only if it is the next one and is unmodified. `open` never throws.
  */
 import { allocate, EMPTY, utf8 } from "../base/bytes.ts";
 import { readU32 } from "../base/layout.ts";
@@ -78,7 +78,7 @@ export class FrameCipher {
     return this.#send.stream !== null;
   }
 
-  /** The other end has said that it opens AES-GCM. The next frame uses it even if it is short, which says the same of this end. */
+  /** Call when the peer has announced AES-GCM support. The next frame uses it even if short, which announces this end's support. */
   acceptGcm(): void {
     if (this.#gcmBytesMin > GCM_BYTES_MIN) this.#gcmBytesMin = 0;
   }
@@ -91,8 +91,8 @@ export class FrameCipher {
   }
 
   /**
-   * Seals the payload that consists of `start` and `rest`. `sealed` gets the frame up to the end of `start`, which may already lie at its
-   * place there. The result is the remainder of the frame, in parts, so that a long `rest` is not copied.
+   * Seals the payload that consists of `start` and `rest`. `sealed` gets the frame up to the end of `start`, which may already be in place.
+   * The result is the remainder of the frame, in parts, so that a long `rest` is not copied.
    */
   sealInto(sealed: Uint8Array, start: Uint8Array, rest: Uint8Array | null): readonly Uint8Array[] {
     const { mac: key, stream, gcm } = this.#send;
@@ -149,7 +149,7 @@ export class FrameCipher {
   }
 }
 
-/** The result of `open`, for a caller that needs no reason. */
+/** The payload from `open`, or null, for callers that do not need the reason for a failure. */
 export function payloadOf(opened: Uint8Array | FrameFault): Uint8Array | null {
   return typeof opened === "string" ? null : opened;
 }

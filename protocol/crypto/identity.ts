@@ -26,7 +26,7 @@ export interface Identity extends PublicKeys {
 
 export type Role = "replica" | "client" | "admin";
 
-/** Includes the direction, so that a MAC cannot be reflected to its author. */
+/** The purpose of a MAC key. It includes the direction, so that a MAC cannot be reflected to its sender. */
 export type Purpose = "client-to-replica" | "replica-to-client" | "connect" | "link";
 
 export function newIdentity(crypto: Crypto): Identity {
@@ -68,7 +68,7 @@ export function sharedMacKey(
   return crypto.macKey(crypto.hkdf(secret, bytesOf(options.cluster), info, 32));
 }
 
-/** Other users must not be able to read the file. Its readers compute the public keys again and compare them. */
+/** The content of a key file, which other users must not be able to read. Parsers recompute the public keys and compare them. */
 export function keyFileText(role: Role, identity: Identity): string {
   const file = {
     format: 1,

@@ -134,7 +134,7 @@ export const nodeCrypto: Crypto = {
   macKey(secret) {
     const block = Buffer.alloc(BLOCK_BYTES);
     Buffer.from(secret.length > BLOCK_BYTES ? hash("sha256", secret, "buffer") : secret).copy(block);
-    // One array for both blocks: a process has thousands of keys, and each further object costs time at each MAC.
+    // One array for both blocks: a process has thousands of keys, and each extra object slows down every MAC.
     const blocks = new Uint8Array(2 * BLOCK_BYTES);
     blocks.set(block.map((byte) => byte ^ OUTER));
     blocks.set(

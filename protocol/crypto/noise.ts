@@ -21,7 +21,7 @@ const KEY_BYTES = 32;
  */
 export type NoiseToken = "e" | "ee" | "es" | "se" | "ss";
 
-/** Who knows the other's static key beforehand, and the tokens of each message. */
+/** Which static keys are known in advance, and the tokens of each message. */
 export interface NoisePattern {
   readonly name: string;
   readonly knownBefore: { readonly initiator: boolean; readonly responder: boolean };
@@ -75,7 +75,7 @@ export interface NoiseKeys {
 export class NoiseHandshake {
   readonly #crypto: Crypto;
   readonly #options: NoiseOptions;
-  /** Made at the first `write`, so that a responder makes no key after a wrong message. */
+  /** Generated at the first `write`, so that a responder generates no key for an invalid message. */
   #ephemeral = NO_KEYS;
   readonly #own: BoxKeys;
   /** The static and the ephemeral public key of the other end. */
@@ -119,7 +119,7 @@ export class NoiseHandshake {
     return concat(parts);
   }
 
-  /** The payload, or null if the message is wrong. */
+  /** The payload, or null if the message is invalid. */
   read(message: Uint8Array): Uint8Array | null {
     if (message.length < KEY_BYTES) return null;
     try {
@@ -136,7 +136,7 @@ export class NoiseHandshake {
     return this.#decrypt(message.subarray(KEY_BYTES));
   }
 
-  /** Once, after the last message. */
+  /** Call once, after the last message. */
   keys(): NoiseKeys {
     assert(this.#step === this.#options.pattern.messages.length, "the handshake is complete");
     const [first, second] = this.#derive(EMPTY);

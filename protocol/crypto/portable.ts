@@ -15,7 +15,7 @@ import { isAcceptable, satisfiesEquation } from "./ed25519.ts";
 
 const BLOCK_BYTES = 16;
 
-/** @noble/ciphers begins only at a block, so the used part of a block is filled with zeros. */
+/** @noble/ciphers can start only at a block boundary, so the used part of a block is padded with zeros. */
 function keyStream(key: Uint8Array): KeyStream {
   let block = 0;
   let used = 0;

@@ -1,5 +1,5 @@
 /**
- * Signed requests to one replica, for answers that not everybody may read (protocol section 2). The signature covers
+ * Signed requests to one replica, for restricted endpoints (protocol section 2). The signature covers
  * the cluster, purpose, replica, time, method, path and body. A request can be replayed for a minute, so it must either
  * change nothing or have no further effect when it is repeated.
  */
@@ -22,7 +22,7 @@ export interface AdminRequest {
    * read the answer.
    */
   readonly method: "GET" | "SEALED";
-  /** With the query. */
+  /** Includes the query string. */
   readonly path: string;
   readonly body?: Uint8Array;
 }
@@ -62,13 +62,13 @@ export function parseAuthorization(text: string): Authorization | null {
 
 export interface SignedGet {
   readonly path: string;
-  /** After the question mark, or empty. */
+  /** The text after the question mark, or empty. */
   readonly query: string;
-  /** The header, or empty. */
+  /** The Authorization header, or empty. */
   readonly authorization: string;
-  /** The request came encrypted. */
+  /** True if the request arrived encrypted. */
   readonly sealed: boolean;
-  /** Only a sealed request has one. */
+  /** Only sealed requests have a body. */
   readonly body?: Uint8Array;
 }
 
@@ -77,12 +77,12 @@ export interface AdminRequestCheck {
   readonly cluster: Digest;
   readonly replica: number;
   readonly nowMs: () => number;
-  /** The time that the gateway tells in HELLO, or null without one. A request may go by either clock. */
+  /** The time that the gateway reports in HELLO, or null if there is none. A request may match either clock. */
   readonly toldMs?: () => number | null;
 }
 
 /**
- * Why a signed request is refused, or null. `refuses` judges the sender's keys, and runs first because it is cheaper than
+ * Why a signed request is refused, or null. `refuses` checks the sender's keys, and runs first because it is cheaper than
  * the signature.
  */
 export function refusalOf(

@@ -1,9 +1,8 @@
 /**
- * FETCH_LINKS, LINKS, and the frames that travel in their form (protocol section 2). A gateway closes the connection for a frame type that
- * it does not know, but it answers FETCH_LINKS for an unknown view with an empty LINKS. So each later frame has a number that no view
- * reaches in the place of the view, and a gateway's frame has its content in the place of the first view link. Only this file knows that.
- *
- * A further capability of a gateway is a bit in CAPABILITIES, and not another number.
+ * FETCH_LINKS, LINKS, and the frames that are encoded as them (protocol section 2). A gateway closes the connection on an unknown frame
+ * type, but answers FETCH_LINKS for an unknown view with an empty LINKS. So each newer frame puts a reserved number in the view field, and
+ * a gateway's frame puts its content in place of the first view link. This encoding is private to this file.
+ * A new gateway capability gets a bit in CAPABILITIES, not another number.
  */
 import { Malformed } from "../base/errors.ts";
 import { Reader, readU32, Writer } from "../base/layout.ts";
@@ -12,21 +11,21 @@ import { FRAME_BYTES_MAX, LINK_BYTES_MAX, LINKS_PER_ANSWER_MAX } from "../base/l
 export const LINKS = 4;
 export const FETCH_LINKS = 19;
 
-/** A *signal* is a client's frame that has nothing but its name. A gateway's answer has the number of its signal. */
+/** A *signal* is a client frame without a payload. The gateway's answer carries the signal's number. */
 const SIGNALS = {
   /** Answered with ADDRESSES. */
   ASK_ADDRESSES: 0xffff_ffff,
   /** Answered with LEADER, now and whenever the hint changes (section 3, "One answer for all"). */
   ASK_LEADER: 0xffff_fffe,
-  /** The client reads answers to watches with more than `WATCH_CHANGES_MAX` changes. */
+  /** The client can decode watch answers with more than `WATCH_CHANGES_MAX` changes. */
   CAN_LARGE_ANSWERS: 0xffff_fffc,
-  /** The client opens frames with AES-GCM. This is its first encrypted frame. */
+  /** The client can decrypt AES-GCM frames. This is its first encrypted frame. */
   CAN_GCM: 0xffff_fffb,
-  /** Answered with PONG. Browsers cannot send the pings of WebSocket. */
+  /** Answered with PONG. Browsers cannot send WebSocket pings. */
   PING: 0xffff_fffa,
   /** The ping of a client that sees a frame only when all of it has arrived. The gateway then announces large frames with NOTICE. */
   BLIND_PING: 0xffff_fff9,
-  /** The client reads the values that level 6 allows. */
+  /** The client can decode the values that level 6 allows. */
   CAN_LARGE_VALUES: 0xffff_fff0,
   /** Answered with CAPABILITIES. */
   ASK_CAPABILITIES: 0xffff_ffef,
@@ -41,7 +40,7 @@ const SIGNAL_OF: ReadonlyMap<number, Signal> = new Map(
   Object.entries(SIGNALS).map(([type, number]) => [number, { type } as Signal]),
 );
 
-/** On a slow line, more bytes than this may take longer than a client waits for a PONG. */
+/** On a slow link, more bytes than this may take longer than a client waits for a PONG. */
 export const SLOW_BYTES = 16 * 1024;
 
 /** Asks for the view link from `fromView` to the next view, and for all later ones. */
@@ -60,7 +59,7 @@ export interface Links {
 export interface CollectorHint {
   readonly view: number;
   readonly regency: number;
-  /** The sender is the leader, and collects replies at the moment. */
+  /** The sender is the leader and is currently collecting replies. */
   readonly collects: boolean;
   /** The sender collects, but advises against it for small requests: the members are far apart, and have CPU time to spare. */
   readonly direct: boolean;
@@ -69,21 +68,21 @@ export interface CollectorHint {
 }
 
 export interface Capabilities {
-  /** The gateway takes SEALED frames. */
+  /** The gateway accepts SEALED frames. */
   readonly sealedRequests: boolean;
-  /** The gateway takes PART and REPEAT frames. */
+  /** The gateway accepts PART and REPEAT frames. */
   readonly largeRequests: boolean;
 }
 
-/** A gateway's frames in the form of LINKS. A field is null if the gateway has nothing to say, or is too old to know the signal. */
+/** Gateway frames that are encoded as LINKS. A field is null if the gateway has no value for it, or is too old to know the signal. */
 export type SignalAnswer =
   | { readonly type: "ADDRESSES"; readonly list: Uint8Array | null }
   | { readonly type: "LEADER"; readonly hint: CollectorHint | null }
   /** `serves`: the replica answers reads, and has links to enough members for a quorum. */
   | { readonly type: "PONG"; readonly serves: boolean | null }
-  /** Sent unasked to a client that pings: the size of the next frame, or 0 as a sign of life. */
+  /** Sent unsolicited to a client that pings: the size of the next frame, or 0 as a keepalive. */
   | { readonly type: "NOTICE"; readonly frameBytes: number }
-  /** An older gateway has none of them. */
+  /** An older gateway has no capabilities. */
   | ({ readonly type: "CAPABILITIES" } & Capabilities)
   /** An older gateway's empty answer to a `CAN_` signal. A gateway that knows the capability does not answer. */
   | { readonly type: "UNKNOWN_CAPABILITY" };

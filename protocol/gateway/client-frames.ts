@@ -59,9 +59,7 @@ export const CLOSE_CODES = {
   TOO_SLOW: 4408,
   SUPERSEDED: 4409,
   TOO_MANY_CONNECTIONS: 4429,
-  /**
-   * The client sent far more than its share, and did not stop when it was refused. It may come back after some time.
-   */
+  /** The client sent far more than its share, and did not stop when it was refused. It may reconnect later. */
   FLOOD: 4430,
   GOING_AWAY: 1001,
 } as const;
@@ -96,7 +94,7 @@ export const REPLY_STATUSES = [
  */
 export type ReplyStatus = (typeof REPLY_STATUSES)[number];
 
-/** How much of the result a reply has. "gone": the request was executed, but the replica keeps its result no more. */
+/** How much of the result a reply contains. "gone": the request was executed, but the replica no longer has its result. */
 export const REPLY_BODIES = ["digest", "full", "gone"] as const;
 export type ReplyBody = (typeof REPLY_BODIES)[number];
 
@@ -114,7 +112,7 @@ export interface Auth {
   readonly session: number;
   /** The untruncated HMAC over `authStatement`, with the key of the purpose `connect`. */
   readonly mac: Digest;
-  /** On `authStatement`. With it, an administrator can connect without being an allowed client. */
+  /** A signature over `authStatement`. With it, an administrator can connect without being an allowed client. */
   readonly signature: Uint8Array | null;
 }
 
@@ -193,7 +191,7 @@ export type ClientFrame = Auth | RequestFrame | FetchLinks | Signal | SealedFram
 
 const FRAME_TYPES = { [HELLO]: "HELLO", [WELCOME]: "WELCOME", [LINKS]: "LINKS", [AUTH]: "AUTH" } as const;
 
-/** Looks only at the first byte. Null for all other types. */
+/** The frame type, from the first byte. Null for all other types. */
 export function frameTypeOf(frame: Uint8Array): "HELLO" | "WELCOME" | "LINKS" | "AUTH" | null {
   const number = frame[0] as keyof typeof FRAME_TYPES;
   return FRAME_TYPES[number] ?? null;
@@ -260,7 +258,7 @@ const REPLY_BYTES_MIN = 1 + HEADER_BYTES + AUTHENTICATOR_BYTES + 1;
 
 const macInput = new Writer(256);
 
-/** The header of the reply must follow. */
+/** Starts a reply's MAC input. The caller must append the reply header. */
 function macInputFor(ids: { cluster: Digest; client: Digest }): Writer {
   return writeTag(macInput.reset(), "quorate/reply/1", ids.cluster).rawLatin1(ids.client);
 }
@@ -287,7 +285,7 @@ export function encodeReply(
   return writer.finish();
 }
 
-/** For a reply that the leader will send in a COLLECTED_REPLY. */
+/** The MAC for a reply that the leader will send in a COLLECTED_REPLY. */
 export function macOfReply(
   crypto: Crypto,
   key: MacKey,
@@ -331,8 +329,8 @@ type ExpiryReport = Pick<ReplyFields, "requestDigest" | "status" | "position">;
  * The report that a replica sends before each SESSION_EXPIRED (section 3, "Expired sessions"): since this connection was opened, it has
  * executed no request of the session with a sequence above `executedUpTo`, which is 0 if it has executed none.
  *
- * A report is a reply that belongs to no request, so released clients drop it. The SDK of level 5 takes silence for the proof that nothing
- * was executed, unless a reply with another status than SESSION_EXPIRED came. So a report of an execution has the status ACKED.
+ * A report is a reply that belongs to no request, so released clients drop it. The SDK of level 5 treats silence as proof that nothing was
+ * executed, unless it received a status other than SESSION_EXPIRED. So a report of an execution has the status ACKED.
  */
 export function expiryReport(executedUpTo: number): ExpiryReport {
   return { requestDigest: NO_REQUEST, status: executedUpTo > 0 ? "ACKED" : "SESSION_EXPIRED", position: executedUpTo };

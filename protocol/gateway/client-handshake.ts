@@ -1,5 +1,5 @@
 /**
- * What the handshake between a client and a gateway has beyond HELLO, AUTH and WELCOME of the first release:
+ * Extensions to the first release's client handshake (HELLO, AUTH and WELCOME):
  * - The nonce of HELLO has 16 random bytes, the cluster's time (protocol section 3, "Clocks of clients"), whether the gateway can encrypt,
  *   and 8 bytes of a hash over these. The MAC of AUTH covers the nonce, so the gateway refuses a client whose HELLO was changed.
  * - Two frames begin the encryption (section 2, "Encryption"). The first one contains the AUTH, and the second one the WELCOME.
@@ -11,7 +11,7 @@ import type { Crypto } from "../crypto/contract.ts";
 import { writeTag } from "../ordering/view.ts";
 import { NONCE_BYTES } from "./client-frames.ts";
 
-/** Frame types, beside those of client-frames.ts. */
+/** Frame types, in addition to those in client-frames.ts. */
 export const CLIENT_HANDSHAKE = 20;
 export const GATEWAY_HANDSHAKE = 6;
 
@@ -29,7 +29,7 @@ const TIME_BYTES = 8;
 const CHECK_BYTES = 8;
 assert(RANDOM_BYTES + TIME_BYTES + CHECK_BYTES === NONCE_BYTES, "a nonce has room for all of it");
 
-/** The first byte of the time, which needs only the other seven. */
+/** The flag uses the first byte of the time field, which needs only the other seven. */
 const ENCRYPTS_AT = RANDOM_BYTES;
 /**
  * The value 1 is an earlier version of the encryption, in which an attacker could reuse a client's AUTH (see
@@ -37,7 +37,7 @@ const ENCRYPTS_AT = RANDOM_BYTES;
  */
 const ENCRYPTS = 2;
 
-/** `timeMs` counts from 1970. */
+/** `timeMs` is Unix time in milliseconds. */
 export function nonceAt(
   crypto: Crypto,
   cluster: Digest,

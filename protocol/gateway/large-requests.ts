@@ -1,5 +1,5 @@
 /**
- * The frames with which a large request crosses a connection only once (protocol section 3, "Slow links"). A client may send them after
+ * Frames that avoid sending a large request twice over one connection (protocol section 3, "Slow links"). A client may send them after
  * WELCOME to a gateway with the capability `largeRequests`.
  *
  * client PART -> gateway PART_ACK
@@ -25,7 +25,7 @@ export interface Part {
   readonly bytes: Uint8Array;
 }
 
-/** Stands for an ordered request of the connection's session. */
+/** Refers to an ordered request of the connection's session, instead of resending it. */
 export interface Repeat {
   readonly type: "REPEAT";
   readonly sequence: number;

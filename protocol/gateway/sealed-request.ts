@@ -22,11 +22,11 @@ export const UNSEALED_PARAMETER = "unsealed";
 const TEXT_BYTES_MAX = 4_096;
 
 export interface SealedRequest {
-  /** With the query. */
+  /** Includes the query string. */
   readonly path: string;
   /** See `authorizationText` in admin-request.ts. */
   readonly authorization: string;
-  /** A request with a body is a POST. Releases whose gateway takes no sealed requests cannot read one. */
+  /** A request with a body is a POST. Releases whose gateway does not accept sealed requests cannot read one. */
   readonly body?: Uint8Array;
 }
 

@@ -1,6 +1,6 @@
 /**
  * The three sealed requests for ballots (protocol section 11). Each body is a plain sequence of items, and the number
- * of items bounds the work of whoever reads it.
+ * of items bounds the reader's work.
  *
  * | path | request | answer |
  * |---|---|---|
@@ -32,9 +32,9 @@ export const POST_PATH = "/governance/ballots/post";
 const SLOT_BYTES = 64;
 const HEADS_MAX = ADMINISTRATORS_MAX * BALLOTS_MAX;
 export const HEADS_BYTES_MAX = HEADS_MAX * BALLOT_HEAD_BYTES;
-/** Ballots in one request. Together they have at most `BALLOT_BYTES_MAX`. */
+/** Maximum ballots per request. Their total size is at most `BALLOT_BYTES_MAX`. */
 export const FETCHED_MAX = 64;
-/** Lower, because each costs the replica a signature and a sync. */
+/** Lower than `FETCHED_MAX`, because each posted ballot costs the replica a signature check and a sync. */
 export const POSTED_MAX = 16;
 
 /** What a replica did with a posted ballot. Add only at the end. */

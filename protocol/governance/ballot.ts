@@ -3,8 +3,8 @@
  * fixed size, and a *content* whose digest is in the head. The content of an approval is the proposal and a signature on
  * each step; a rejection has none.
  *
- * Replicas check the head and the digest, and never read the content. So a false head or digest is the fault of whoever
- * sent the ballot, and a false content is the fault of its administrator.
+ * Replicas check the head and the digest, and never read the content. So an invalid head or digest is the sender's fault, and invalid
+ * content is the administrator's.
  */
 import { concat, type Digest, EMPTY, latin1 } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed, type Rejection, reject } from "../base/errors.ts";
@@ -30,15 +30,15 @@ export const BALLOT_KEPT_MS = 3 * 24 * 60 * 60_000;
 export type Vote = (typeof VOTES)[number];
 
 export interface BallotHead {
-  /** The Ed25519 key. */
+  /** The administrator's Ed25519 key. */
   readonly administrator: Uint8Array;
   readonly vote: Vote;
-  /** Of the proposal. */
+  /** The proposal's id. */
   readonly id: Digest;
   readonly notAfterMs: number;
-  /** By the administrator's clock. It only decides which of the own ballots exceed the quota. */
+  /** When the ballot was cast, by the administrator's clock. Only decides which of their ballots exceed the quota. */
   readonly castMs: number;
-  /** Of the whole ballot, with the head. */
+  /** Size of the whole ballot, including the head. */
   readonly sizeBytes: number;
   readonly contentDigest: Digest;
   readonly signature: Uint8Array;
@@ -178,7 +178,7 @@ export function supersedes(next: BallotHead, held: BallotHead | undefined): bool
 }
 
 /**
- * The ballots that fit their administrator's quota. Expired ones go first, then rejections, then the oldest approvals.
+ * The ballots that fit their administrator's quota. Expired ones are evicted first, then rejections, then the oldest approvals.
  * The order depends only on signed fields, so nobody can push out a ballot by posting older ones of its administrator.
  */
 export function withinQuota<T extends BallotHead>(heads: Iterable<T>, nowMs: number): T[] {

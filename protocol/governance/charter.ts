@@ -1,6 +1,6 @@
 /**
  * The *charter*: the party files and settings with which several parties found a cluster (protocol section 11,
- * "Founding"). Each party writes it for itself, and all get the same bytes.
+ * "Founding"). Each party generates it independently, and all get the same bytes.
  *
  * Invariants:
  * 1. The cluster file and the first state follow from the charter alone, and from the snapshot that it names.
@@ -27,15 +27,15 @@ import { addressUsed } from "../membership/next-view.ts";
 import { writeTag } from "../ordering/view.ts";
 import { keyMarks, type Party, partyFileSchema } from "./party-file.ts";
 
-/** Beside the cluster file. */
+/** The charter is stored next to the cluster file. */
 export const CHARTER_FILE = "charter.json";
-/** Room for the grants of a million clients. */
+/** Enough for the grants of a million clients. */
 export const CHARTER_BYTES_MAX = 256 * 1024 * 1024;
-/** On average, in the lists of `kept`: each item has a key. */
+/** Minimum average length of a JSON value in the lists of `kept`, where each item contains a key. */
 const KEPT_VALUE_LENGTH_MIN = 24;
 /** Each party is an administrator. */
 export const PARTIES_MAX = ADMINISTRATORS_MAX;
-/** 160 bits. A liar may try many party files until two charters have one fingerprint; that takes 2^80 tries. */
+/** 160 bits. A malicious party would need about 2^80 party files to find two charters with the same fingerprint. */
 const FINGERPRINT_DIGITS = 40;
 
 const count = z.int().check(z.minimum(0));
@@ -72,14 +72,14 @@ const charterSchema = z.strictObject({
   ),
   /** The names of all clients of the snapshot. They give no rights, but keep the owners of keys. */
   formerNames: z.optional(names),
-  /** What is taken over from the snapshot's cluster. Bytes are hexadecimal, and lists are sorted by client id. */
+  /** What is carried over from the snapshot's cluster. Bytes are hexadecimal, and lists are sorted by client id. */
   kept: z.optional(
     z.strictObject({
       /** The ids of the clients that have all rights without a grant. */
       clients: longList(keySchema),
       /** The bodies of GRANTs. */
       grants: longList(z.string()),
-      /** Of added clients, and of the new main clients in place of `settings.clients`. */
+      /** The grants of added clients, and of the new main clients in place of `settings.clients`. */
       partyGrants: z.optional(longList(z.strictObject({ grant: z.string(), parent: z.optional(keySchema) }))),
       finallyRevoked: z.optional(longList(keySchema)),
       names,
@@ -91,7 +91,7 @@ const charterSchema = z.strictObject({
 export type Charter = z.infer<typeof charterSchema>;
 export type CharterSettings = Charter["settings"];
 
-/** Whether `kv party found` made the cluster. */
+/** Whether `kv party found` created the cluster. */
 export function isChartered({ origin }: Pick<ClusterFile | Cluster, "origin">): boolean {
   return origin?.clusterId === NO_CLUSTER;
 }
@@ -134,12 +134,12 @@ function requireDistinct(crypto: Crypto, parties: readonly Party[]): void {
   }
 }
 
-/** Canonical: the schema fixes the order of all fields. */
+/** The canonical text: the schema fixes the order of all fields. */
 export function charterText(charter: Charter): string {
   return `${JSON.stringify(charterSchema.parse(charter), null, 2)}\n`;
 }
 
-/** Null if the text has another form. Only its cluster file shows whether the charter is the right one. */
+/** Null if the text is not a charter. Only its cluster file shows whether the charter is the right one. */
 export function charterIn(text: string): Charter | null {
   if (jsonExcess(text, JSON_VALUES_MAX + text.length / KEPT_VALUE_LENGTH_MIN) !== null) return null;
   try {
@@ -177,7 +177,7 @@ export function charteredClusterFile(crypto: Crypto, charter: Charter): ClusterF
   };
 }
 
-/** In groups of four digits, to be read aloud. */
+/** The fingerprint, in groups of four digits for reading aloud. */
 export function fingerprintOf({ genesis }: Pick<Cluster, "genesis">): string {
   return hex(genesis)
     .slice(0, FINGERPRINT_DIGITS)

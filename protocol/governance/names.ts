@@ -1,6 +1,6 @@
 /**
  * The names of members, administrators and clients (protocol section 11). A name belongs to a signing key or a client
- * id, and several may have the same. So it is shown with the beginning of its key, never alone.
+ * id, and several may share one. So it is always shown with a prefix of its key.
  */
 import { bytesOf, hex, latin1 } from "../base/bytes.ts";
 import { Malformed } from "../base/errors.ts";
@@ -9,7 +9,7 @@ import { Reader, Writer } from "../base/layout.ts";
 export const NAMES_MAX = 100_000;
 export const NAMED_KEY_BYTES = 32;
 export const NAME_LENGTH_MAX = 65;
-/** For messages that refuse a name. */
+/** The rule, for error messages about invalid names. */
 export const NAME_RULE = "a name is PARTY or PARTY/LABEL, each of 1 to 32 characters from a-z, 0-9 and -";
 const NAME = /^[a-z0-9-]{1,32}(?:\/[a-z0-9-]{1,32})?$/;
 const SHOWN_DIGITS = 8;

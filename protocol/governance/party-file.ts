@@ -1,5 +1,5 @@
 /**
- * The *party file*: all that the others need to know of a party to found a cluster with it, or to let it join (protocol
+ * The *party file*: everything that other parties need to know about a party to found a cluster with it, or to let it join (protocol
  * section 11, "Founding"). It is public. Each of the party's three keys signs all of it, so nobody can change it or
  * list another party's signing key. Only comparing the fingerprint or the keys shows who made it.
  */
@@ -24,7 +24,7 @@ export const PARTY_NAME_RULE = "must be 1 to 32 characters from a-z, 0-9 and -, 
 export const ROLES: readonly Role[] = ["replica", "admin", "client"];
 
 const LEVEL_MAX = 65_535;
-/** Any secret key serves to compare X25519 keys by what they agree on. */
+/** An arbitrary secret key, used to compare X25519 keys by the shared secret that they produce. */
 const PROBE_SECRET = new Uint8Array(32).fill(9);
 
 const keysSchema = z.strictObject({ signKey: keySchema, boxKey: keySchema });
@@ -98,12 +98,12 @@ export function verifiedParty(crypto: Crypto, file: PartyFile, source: string): 
   return party;
 }
 
-/** One string for each of the six keys. Keys that can stand for each other have the same. */
+/** One string for each of the six keys. Equivalent keys get the same string. */
 export function keyMarks(crypto: Crypto, party: Party): string[] {
   return ROLES.flatMap((role) => [hex(party[role].signKey), `box ${boxKeyMark(crypto, party[role].boxKey)}`]);
 }
 
-/** An X25519 key has several encodings, which all agree on the same secret. Null for a key of small order. */
+/** An X25519 key has several encodings, which all produce the same shared secret. Null for a key of small order. */
 function boxKeyMark(crypto: Crypto, boxKey: Uint8Array): string | null {
   try {
     return hex(crypto.agree(PROBE_SECRET, boxKey));
@@ -118,7 +118,7 @@ export function partyMember({ address, replica }: Party, id: ReplicaId): Member 
 }
 
 /**
- * The member that the party's replica is to become after `view`.
+ * The member that the party's replica will become after `view`.
  * @throws QuorateError INVALID_ARGUMENT if the file was not made to join this cluster, or its id was taken since
  */
 export function joiningMember(party: Party, view: View): Member {
@@ -142,7 +142,7 @@ export function partyGrant({ name, client }: Party, writes: "own" | "all" = "own
   return { keys: publicKeysBytes(client), read: ALL_RIGHTS.read, write, expiresMs: 0 };
 }
 
-/** What gets the party's name: the signing keys of its replica and its administrator, and the id of its client. */
+/** The keys that get the party's name: the signing keys of its replica and its administrator, and the id of its client. */
 export function partyNamedKeys(crypto: Crypto, { replica, admin, client }: Party): Uint8Array[] {
   return [replica.signKey, admin.signKey, bytesOf(clientIdOf(crypto, client))];
 }

@@ -12,12 +12,12 @@ import { writeTag } from "../ordering/view.ts";
 const DAY_MS = 24 * 60 * 60_000;
 
 export const PROPOSAL_STEPS_MAX = 32;
-/** The bodies of all steps together. */
+/** Maximum total size of the steps' bodies. */
 export const PROPOSAL_BYTES_MAX = 256 * 1024;
 export const NOTE_BYTES_MAX = 1024;
 export const PROPOSAL_VALID_MS = 7 * DAY_MS;
 export const PROPOSAL_VALID_MS_MAX = 30 * DAY_MS;
-/** How far the time of a proposal may be ahead of the clock of whoever approves or stores it. */
+/** How far a proposal's time may be ahead of the clock of the approver or replica. */
 export const PROPOSAL_AHEAD_MS_MAX = 10 * 60_000;
 
 /** One statement of a proposal, without its number and not-after time. */
@@ -25,13 +25,13 @@ export type Step = Pick<Statement, "type" | "body">;
 
 /** Everything that an approval signs. */
 export interface Proposal {
-  /** The time when it was made, in microseconds since 1970. Step k is the statement with this number + k. */
+  /** The proposal's creation time, in microseconds since 1970. Step k is the statement with this number + k. */
   readonly number: number;
   /** The latest time at which a step may be executed, in milliseconds since 1970. */
   readonly notAfterMs: number;
   /** Any text that the proposer chose. Escape it before you show it. */
   readonly note: string;
-  /** The approvers accept that released clients cannot follow the cluster afterwards. */
+  /** The approvers accept that released clients cannot use the cluster afterwards. */
   readonly dropsOldClients: boolean;
   readonly steps: readonly Step[];
 }
@@ -51,7 +51,7 @@ export function writeProposal(writer: Writer, proposal: Proposal): Writer {
   return writer;
 }
 
-/** Does not look into the bodies. @throws Malformed; PROPOSAL_UNKNOWN for a flag or step that this release does not know */
+/** Does not parse the steps' bodies. @throws Malformed; PROPOSAL_UNKNOWN for a flag or step that this release does not know */
 export function readProposal(reader: Reader): Proposal {
   const [number, notAfterMs, flags] = [reader.u53(), reader.u53(), reader.u8()];
   if (flags > 1) throw new Malformed("PROPOSAL_UNKNOWN");

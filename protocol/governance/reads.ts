@@ -1,6 +1,6 @@
 /**
- * The reads of names, clients, the record and the standing (protocol section 11). An answer has the view's id and a
- * page, and nothing that changes without a statement. So replicas give equal bytes also while clients write.
+ * Queries for names, clients, the record and the status of statements (protocol section 11). An answer has the view's id and a
+ * page, and nothing that changes without a statement. So replicas return identical bytes even while clients write.
  */
 import {
   bool,
@@ -26,7 +26,7 @@ export const RECORD_PAGE_MAX = 256;
 /** A page of the record ends with the entry that reaches this size. */
 export const RECORD_PAGE_BYTES = 256 * 1024;
 export const STANDING_STATEMENTS_MAX = 1_024;
-/** Every answer is smaller. */
+/** An upper bound on the size of an answer. */
 export const ANSWER_BYTES_MAX = 1024 * 1024;
 
 export interface Read<Q, P> {
@@ -62,11 +62,11 @@ export const RECORD_READ = read(
   record({
     /** Newest first; see `decodeRecordEntry`. */
     entries: list(bytes({ max: RECORD_ENTRY_BYTES_MAX }), { max: RECORD_PAGE_MAX }),
-    /** The position of the oldest of them. Null if the record has nothing below. */
+    /** The position of the oldest entry in this page. Null if the record has no older entries. */
     position: nullable(u53),
-    /** Whether entries were ever cut. */
+    /** Whether old entries were ever truncated. */
     cut: bool,
-    /** Whether the cluster is or was below level 6. Without meaning once entries were cut. */
+    /** Whether the cluster is or was below level 6. Meaningless once entries were truncated. */
     late: bool,
   }),
 );
@@ -75,13 +75,13 @@ export const RECORD_READ = read(
 export const WHOLE_RECORD_READ: typeof RECORD_READ = { ...RECORD_READ, path: "/governance/whole-record" };
 
 const verdictSchema = union({
-  /** The number is not used up. */
+  /** The statement's number is still unused. */
   open: [1, {}],
-  /** The statement has used it up. `result` is an `AdministrationResult`. */
+  /** This statement has used the number. `result` is an `AdministrationResult`. */
   judged: [2, { result: bytes({ max: 1_024 }) }],
-  /** Another statement of its subject has used it up. */
+  /** Another statement about the same subject has used the number. */
   overtaken: [3, {}],
-  /** The number is not above the floor, so nobody knows which statement used it up. */
+  /** The number is at or below the floor, so it is unknown which statement used it. */
   forgotten: [4, {}],
 });
 export type Verdict = Infer<typeof verdictSchema>;
@@ -103,11 +103,11 @@ const presentQuestion = record({
 const presentRange = record({
   /** The range has keys that were not examined. */
   more: bool,
-  /** The highest, or 0. */
+  /** The highest `modRevision` in the range, or 0. */
   modRevision: u53,
   leased: u53,
   value: nullable(value),
-  /** Who wrote the newest versions. The id is empty for those without a stamp. */
+  /** The writers of the newest versions. The id is empty for those without a stamp. */
   writers: list(record({ id: bytes({ max: NAMED_KEY_BYTES }), keys: u53 }), PRESENT_LIST),
 });
 const presentPage = record({
@@ -121,7 +121,7 @@ export type PresentPage = Infer<typeof presentPage>;
 /** What a proposal would replace, for its review. Unlike the other answers, this one changes when clients write these keys. */
 export const PRESENT_READ = read("present", presentQuestion, presentPage);
 
-/** Unlike the result of `encode`, these bytes may be kept. */
+/** Encodes into new memory: unlike the result of `encode`, these bytes may be retained. */
 export function encoded<T>(schema: Schema<T>, value: T): Uint8Array {
   return new Uint8Array(encode(schema, value));
 }

@@ -1,6 +1,6 @@
 /**
- * The *record* and the *subjects* of statements (protocol section 11). From level 6 on, numbers must rise only within a
- * subject, so statements about different things do not void each other. The record has the statements that have used up
+ * The *record* and the *subjects* of statements (protocol section 11). From level 6 on, numbers must increase only within a
+ * subject, so statements about different things do not invalidate each other. The record has the statements that have used up
  * their numbers, in the order of execution.
  */
 import { latin1 } from "../base/bytes.ts";
@@ -20,18 +20,18 @@ import {
 import { NAMED_KEY_BYTES } from "./names.ts";
 import { partyRevocationIn } from "./party-access.ts";
 
-/** Beyond either, the oldest entry is cut. */
+/** When either limit is exceeded, the oldest entry is dropped. */
 export interface RecordLimits {
   readonly entriesMax: number;
-  /** Of the encoded entries. */
+  /** Total size of the encoded entries. */
   readonly bytesMax: number;
 }
 
 export const RECORD_LIMITS: RecordLimits = { entriesMax: 100_000, bytesMax: 64 * 1024 * 1024 };
-/** A body, with room for the signatures and the result. */
+/** The largest body, plus room for the signatures and the result. */
 export const RECORD_ENTRY_BYTES_MAX = STATEMENT_BODY_BYTES_MAX + 8 * 1024;
 const CLIENT_ID_BYTES = 32;
-/** Begins the subject of a party, and no other. */
+/** The prefix of a party's subject. No other subject starts with it. */
 export const PARTY_SUBJECT = "@";
 
 export interface RecordEntry {
@@ -60,8 +60,8 @@ export function decodeRecordEntry(input: Uint8Array): RecordEntry {
 }
 
 /**
- * The client of a GRANT, the client or party of a REVOKE, the key of a NAME, the body of an APPLY, and otherwise the
- * type; also if the body is too short to say more. The result is only good for comparing.
+ * A statement's subject: the client of a GRANT, the client or party of a REVOKE, the key of a NAME, or the body of an APPLY. For other
+ * types, or a body that is too short, it is the type. Use the result only for comparison.
  */
 export function subjectOf(crypto: Crypto, { type, body }: Pick<Statement, "type" | "body">): string {
   if (type === "grant" && body.length >= PUBLIC_KEYS_BYTES) {

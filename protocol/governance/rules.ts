@@ -8,7 +8,7 @@ export const RESERVED_PREFIX = ".quorate/";
 export const RULE_PREFIX = `${RESERVED_PREFIX}rule/`;
 export const QUOTA_PREFIX = `${RESERVED_PREFIX}quota/`;
 export const OFFER_PREFIX = `${RESERVED_PREFIX}offer/`;
-/** In place of a party's name, for the default quota. */
+/** Used in place of a party's name for the default quota. */
 export const EVERY_PARTY = "*";
 
 export const RULE_PREFIX_BYTES_MAX = 256;
@@ -44,7 +44,7 @@ export function ruleIn(prefix: string, value: string): StoredRule | string {
   return { prefix, kind, shared };
 }
 
-/** The bytes in the key `QUOTA_PREFIX + party`, or why it is invalid. */
+/** The quota in the key `QUOTA_PREFIX + party`, or why it is invalid. */
 export function quotaIn(party: string, value: string): number | string {
   if (party !== EVERY_PARTY && !isPartyName(party)) return `a quota belongs to a party, or to ${EVERY_PARTY}`;
   return /^(?:0|[1-9]\d{0,14})$/.test(value) ? Number(value) : "a quota is a number of bytes with at most 15 digits";
@@ -81,7 +81,7 @@ export interface Holdings {
   readonly leases: number;
 }
 
-/** Keys and leases are in the heap. With this factor, a quota bounds a party's heap to an eighth of it. */
+/** Keys and leases are in the heap. With this factor, a quota bounds a party's heap to an eighth of the quota. */
 export const HEAP_FACTOR = 8;
 const HEAP_BYTES_EACH = 256;
 

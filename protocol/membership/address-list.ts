@@ -3,8 +3,7 @@
  * ones (protocol section 7, "Addresses without a quorum").
  *
  * Invariants:
- * 1. A list changes only where programs connect and members listen. Members, keys, votes and digests stay those of the
- *    view.
+ * 1. A list changes only where programs connect and members listen. Members, keys, votes and digests remain those of the view.
  * 2. A newer list replaces an older one, never the reverse.
  * 3. If a later view changes a member's address, that address wins over the list.
  */
@@ -32,9 +31,7 @@ export interface AddressList {
   /** The view whose members the list names. */
   readonly view: number;
   readonly viewDigest: Digest;
-  /**
-   * Rises with each list for one view: the administrator's time in microseconds, or else the previous number plus 1.
-   */
+  /** Increases with each list for one view: the administrator's time in microseconds, or else the previous number plus 1. */
   readonly number: number;
   readonly addresses: readonly (Address & { readonly id: ReplicaId })[];
 }
@@ -101,7 +98,7 @@ export function decodeAddressList(bytes: Uint8Array): SignedAddressList | Reject
   });
 }
 
-/** The list names a view of this chain with the right digest, and enough administrators of the view `by` signed it. */
+/** Whether the list names a view of this chain with the right digest, and enough administrators of the view `by` signed it. */
 export function isSignedList(crypto: Crypto, chain: ViewChain, list: SignedAddressList, by: View): boolean {
   if (chain.of(list.view)?.digest !== list.viewDigest) return false;
   const checks = checksOf(signedBytes(chain.genesis.cluster, list), list.signatures, administratorsOf(by));
@@ -117,7 +114,7 @@ export function replaces(list: AddressList, known: AddressList | null): boolean 
 
 /**
  * The list that a replica sent if it is valid and newer, and otherwise the known one. Only administrators of the newest
- * view count, so that the stolen key of a former one changes no address.
+ * view count, so that the stolen key of a former one cannot change an address.
  */
 export function takenList(
   crypto: Crypto,
@@ -152,7 +149,7 @@ export function overruled(known: KnownAddresses, view: View): readonly ReplicaId
 }
 
 /**
- * The newest view with current addresses, only to connect to it. Digests and signatures belong to the original
+ * The newest view with current addresses, for connecting only. Digests and signatures belong to the original
  * addresses.
  */
 export function reachedView(known: KnownAddresses): View {
@@ -164,7 +161,7 @@ export function reachedMembers(known: KnownAddresses): readonly Member[] {
   return newest.members.map((member) => reachedAt(known, newest, member));
 }
 
-/** The file also has the view links. */
+/** Encodes the address file, which also contains the view links. */
 export function encodeAddressFile(chain: ViewChain, list: SignedAddressList): Uint8Array {
   return new Writer(4096).u32(FILE_MAGIC).bytes(encodeAddressList(list)).raw(encodeChain(chain)).finish();
 }

@@ -1,4 +1,6 @@
-/** Says how a cluster file was edited, and which command makes each change. The file describes the founding, so it must never change. */
+/**
+ * Describes the edits to a cluster file, and the command for each change. The file records the initial configuration, so it must never change.
+ */
 import type { ClusterFile } from "./cluster.ts";
 
 type Member = ClusterFile["members"][number];
@@ -8,7 +10,7 @@ const FOR_EVER =
 const EDITS_MAX = 8;
 const ADDRESS_OPTIONS = { host: "host", clientPort: "client-port", peerPort: "peer-port", adminPort: "admin-port" };
 
-/** On one line, or "" if the files mean the same. */
+/** The edits as one line, or "" if the files are equivalent. */
 export function editsOf(founded: ClusterFile, edited: ClusterFile): string {
   const edits = [...memberEdits(founded, edited), ...settingEdits(founded, edited), ...clientEdits(founded, edited)];
   const more = edits.length > EDITS_MAX ? [`and ${edits.length - EDITS_MAX} more`] : [];

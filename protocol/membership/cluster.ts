@@ -12,16 +12,16 @@ import { ADMINISTRATORS_MAX, CLIENTS_MAX, REPLICAS_MAX } from "../base/limits.ts
 import type { Crypto } from "../crypto/contract.ts";
 import { genesisDigest, ROTATION_DEFAULT, ROTATION_MAX, type View, viewOf, writeTag } from "../ordering/view.ts";
 
-// Browsers load this file, so it uses the small zod, which has no messages of its own.
+// Browsers load this file, so it uses zod/mini, which has no messages of its own.
 z.config(en());
 
 /**
- * A cluster founded from a snapshot begins this far above the snapshot's revision. The old cluster never gets so far,
+ * A cluster founded from a snapshot begins this far above the snapshot's revision. The old cluster never gets that far,
  * so no revision exists in both with different content.
  */
 export const ORIGIN_REVISION_OFFSET = 4_294_967_296;
 
-/** In `origin`, in place of the id and root of an old cluster: this cluster begins with a charter. */
+/** Used in `origin` in place of an old cluster's id and root if the cluster was founded from a charter. */
 export const NO_CLUSTER = "0".repeat(64);
 
 /** A key, id or digest. */
@@ -51,14 +51,13 @@ export const clusterFileSchema = z.strictObject({
   clients: z.union([z.literal("open"), z.array(keySchema).check(z.maxLength(10_000))]),
   /** If true, each request must have a signature instead of a vector of MACs. */
   signedRequests: z.boolean(),
-  /** The default is "plain". Like the rest of the view, it enters the genesis digest. */
+  /** The default is "plain". Like the rest of the view, it is part of the genesis digest. */
   faultModel: z.optional(z.enum(["plain", "malicious"])),
   /** How many consecutive instances each leader orders. Only for the fault model "malicious". */
   rotation: z.optional(z.int().check(z.minimum(1), z.maximum(ROTATION_MAX))),
   maxClients: z.int().check(z.minimum(1), z.maximum(CLIENTS_MAX)),
   /**
-   * Where the first entries come from: the snapshot of `kv init --from-snapshot`, or the charter of `kv party found`. It
-   * enters the genesis digest.
+   * Where the first entries come from: the snapshot of `kv init --from-snapshot`, or the charter of `kv party found`. It is part of the genesis digest.
    */
   origin: z.optional(
     z.strictObject({
@@ -77,7 +76,7 @@ export const clusterFileSchema = z.strictObject({
 export type ClusterFile = z.infer<typeof clusterFileSchema>;
 export type ClusterOrigin = NonNullable<ClusterFile["origin"]>;
 
-/** A checked cluster file. */
+/** A validated cluster file. */
 export interface Cluster {
   readonly id: Digest;
   readonly view: View;
@@ -109,7 +108,7 @@ export function parseClusterFile(text: string, name: string): ClusterFile {
   return parsed.data;
 }
 
-/** On one line, as `path: what is wrong`. */
+/** The first issue on one line, as `path: what is wrong`. */
 export function firstIssue(error: z.core.$ZodError): string {
   const issue = error.issues[0];
   if (!issue) return "invalid";
@@ -193,7 +192,7 @@ export function clusterFileText(file: ClusterFile): string {
   return `${JSON.stringify(file, null, 2)}\n`;
 }
 
-/** Eight hexadecimal digits, for messages. */
+/** The first eight hex digits, for messages. */
 export function shortId(digest: Digest): string {
   return hex(digest).slice(0, 8);
 }

@@ -1,6 +1,6 @@
 /**
  * The next view as a pure function of the current view and the decided batch (protocol section 7), so that every
- * replica and every follower of the chain computes the same.
+ * replica and every verifier of the chain computes the same view.
  *
  * Invariants:
  * 1. The administrators of the current view signed the change. It names the current and the resulting view, and its
@@ -72,10 +72,10 @@ interface Parts {
 
 export type DecidedBatch = Pick<Batch, "instance" | "timestampMs" | "requests" | "attaches">;
 
-/** Any secret key serves to find public keys of small order. */
+/** An arbitrary secret key, used to detect public keys of small order. */
 const PROBE_SECRET = new Uint8Array(32).fill(9);
 
-/** The view that begins after this batch, or why `view` stays. */
+/** The view that begins after this batch, or why the view does not change. */
 export function nextView(crypto: Crypto, view: View, batch: DecidedBatch): NextView {
   const signed = statementOf(batch);
   if (typeof signed === "string") return { refused: signed };
@@ -103,7 +103,7 @@ function statementOf({ requests, attaches = false }: DecidedBatch): SignedStatem
   if (request.bytes.length > LINK_BATCH_BYTES_MAX - BATCH_HEADER_BYTES - BATCH_REQUEST_HEADER_BYTES) return "SIZE";
   const signed = decoded(() => decodeSignedStatement(request.commands[0] as Uint8Array));
   if (isRejection(signed) || signed.type !== "reconfigure") return "FORM";
-  // Without the mark, the batch may be of a level at which these bytes are no statement.
+  // Without the `attaches` flag, the batch may be from a level at which these bytes are not a statement.
   return signed.attached && !attaches ? "FORM" : signed;
 }
 
@@ -123,7 +123,7 @@ export function changedView(crypto: Crypto, view: View, at: { change: Change; in
   const claim = readyClaim(view, change);
   if (claim && isSmallOrder(claim.member.signKey)) return { refused: "SIGN_KEY_WEAK" };
   const made = viewWith(crypto, view, at);
-  // Faults of the READY come last: a plan is previewed before its READY exists, and must show any other fault.
+  // Check the READY last: a plan is previewed before its READY exists, and must show any other error.
   return "view" in made && claim?.ready && isSmallOrder(claim.ready.signature) ? { refused: "READY_SIGNATURE" } : made;
 }
 
@@ -164,7 +164,7 @@ function applyChange(crypto: Crypto, view: View, change: Change): Parts | Refusa
   }
 }
 
-/** Adds a member, in the place of `without` unless that is null. */
+/** Adds a member, replacing `without` unless that is null. */
 function joined(
   crypto: Crypto,
   view: View,
@@ -201,7 +201,7 @@ function rotated(member: Member, { signKey, boxKey }: Pick<Member, "signKey" | "
 }
 
 /**
- * Refuses a member's keys, because an identity has one vote, and weak keys, because clients must agree on a key with
+ * Refuses keys already in use, because an identity has one vote, and weak keys, because clients must agree on a key with
  * every member.
  */
 function keyRefusal(
@@ -224,7 +224,7 @@ function portsOf({ clientPort, peerPort, adminPort }: Address): readonly number[
   return [clientPort, peerPort, adminPort];
 }
 
-/** Two ports of the address are equal, or another member on the same host uses one of them. */
+/** True if two ports of the address are equal, or another member on the same host uses one of them. */
 export function addressUsed(others: readonly Address[], address: Address): boolean {
   const ports = new Set(portsOf(address));
   if (ports.size !== 3) return true;

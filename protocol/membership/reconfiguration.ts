@@ -16,15 +16,15 @@ const PORT_MAX = 65_535;
 
 export type Address = Pick<Member, "host" | "clientPort" | "peerPort" | "adminPort">;
 
-/** A replica's proof that it runs, and that its state had this root after this instance. */
+/** A replica's proof that it is running, and that its state had this root after this instance. */
 export interface Ready {
   readonly instance: number;
   readonly root: Digest;
-  /** On `readyStatement`, with the replica's new sign key. */
+  /** A signature over `readyStatement` with the replica's new signing key. */
   readonly signature: Uint8Array;
 }
 
-/** A `ready` of null is attached after the administrators have signed (`withReady`). That needs level 6. */
+/** If `ready` is null, the READY is attached after the administrators have signed (`withReady`). This needs level 6. */
 export type Change =
   | { readonly type: "add"; readonly member: Member; readonly ready: Ready | null }
   | { readonly type: "remove"; readonly id: ReplicaId }
@@ -64,12 +64,12 @@ export function awaitsReady(change: Change): boolean {
   return "ready" in change && change.ready === null;
 }
 
-/** For a RECONFIGURE that `awaitsReady`. Anybody may attach a READY, but only the joining replica can make one. */
+/** Attaches a READY to a RECONFIGURE that `awaitsReady`. Anyone may attach one, but only the joining replica can sign it. */
 export function withReady(signed: SignedStatement, ready: Ready): SignedStatement {
   return { ...signed, attached: writeReady(new Writer(128), ready).finish() };
 }
 
-/** The body of a RECONFIGURE with its READY in place. @throws Malformed, also if a READY is missing or one too many */
+/** The body of a RECONFIGURE with its READY in place. @throws Malformed, also if a READY is missing or unexpected */
 export function completeReconfiguration({ body, attached }: SignedStatement): Reconfiguration {
   const signed = decodeReconfiguration(body);
   const { change } = signed;
@@ -78,7 +78,7 @@ export function completeReconfiguration({ body, attached }: SignedStatement): Re
   return { ...signed, change: { ...change, ready: readReady(new Reader(attached)) } };
 }
 
-/** With the digests of the view before (`expected`) and after (`resulting`), so that administrators sign both. */
+/** A change with the digests of the view before (`expected`) and after (`resulting`), so that administrators sign both. */
 export interface Reconfiguration {
   readonly expected: Digest;
   readonly resulting: Digest;
@@ -148,7 +148,7 @@ function readChange(reader: Reader, type: ChangeType | undefined, ready: (reader
   }
 }
 
-/** The keys must ascend, so that a set has one encoding. */
+/** The keys must be in ascending order, so that a set has one encoding. */
 function readAdministrators(reader: Reader): Change {
   const threshold = reader.u8();
   const count = reader.u8();
@@ -191,7 +191,7 @@ export function readAddress(reader: Reader): Address {
   return address;
 }
 
-/** The ports are valid, and the host has the length and characters of a host name or IP address. */
+/** Whether the ports are valid, and the host has the length and characters of a host name or IP address. */
 export function isAddress({ host, clientPort, peerPort, adminPort }: Address): boolean {
   if (host.length > HOST_BYTES_MAX || !HOST.test(host)) return false;
   return [clientPort, peerPort, adminPort].every((port) => Number.isInteger(port) && port >= 1 && port <= PORT_MAX);
@@ -225,7 +225,7 @@ export function readyStatement(
 /** Lets the members talk to a future member, and send it the state. */
 export interface Invitation {
   readonly member: Member;
-  /** The digest of the only view in which it counts, or null. Releases below level 6 refuse an invitation that has one. */
+  /** The digest of the only view in which the invitation is valid, or null. Releases below level 6 refuse an invitation that has one. */
   readonly view: Digest | null;
 }
 

@@ -1,8 +1,8 @@
 /**
- * The chain of views (protocol section 7). A *view link* proves view v+1 to whoever knows view v: the batch with the
+ * The chain of views (protocol section 7). A *view link* proves view v+1 to anyone who knows view v: the batch with the
  * RECONFIGURE, and the ACCEPT signatures of Q members of v. There is only one link from v, because two quorums share a
  * correct member, which accepts one batch in each instance and regency, and later regencies must continue with it. A
- * view is believed only with its link.
+ * view is trusted only with its link.
  */
 
 import type { Digest } from "../base/bytes.ts";
@@ -26,11 +26,11 @@ export interface LinkVote {
 export interface Link {
   readonly instance: number;
   readonly regency: number;
-  /** h(instance - 1). */
+  /** The preceding history digest, h(instance - 1). */
   readonly previous: Digest;
-  /** Holds only the RECONFIGURE. */
+  /** The batch, which contains only the RECONFIGURE. */
   readonly batch: Uint8Array;
-  /** On `acceptStatement`, in ascending order of the members' ids. */
+  /** Signatures over `acceptStatement`, in ascending order of member id. */
   readonly votes: readonly LinkVote[];
 }
 
@@ -69,7 +69,7 @@ export function timeOfLink(crypto: Crypto, link: Link): number {
   return decodeBatch(crypto, link.batch).timestampMs;
 }
 
-/** h(instance), which the votes accepted. */
+/** The history digest h(instance) that the link's votes accepted. */
 export function decidedBy(crypto: Crypto, cluster: Digest, { instance, previous, batch }: Link): Digest {
   return historyDigest(crypto, { cluster, instance, previous, batchDigest: batchDigestOf(crypto, batch) });
 }
@@ -96,7 +96,7 @@ export function verifyLink(crypto: Crypto, view: View, link: Link): SignatureChe
   return checks;
 }
 
-/** For a link whose signatures are verified. A refusal if the quorum decided a RECONFIGURE that is not allowed. */
+/** The view that a verified link leads to, or a refusal if the quorum decided a RECONFIGURE that is not allowed. */
 export function nextOf(crypto: Crypto, view: View, link: Link): NextView {
   const batch = decoded(() => decodeBatch(crypto, link.batch));
   return isRejection(batch) ? { refused: "FORM" } : nextView(crypto, view, batch);
@@ -157,12 +157,12 @@ export class ViewChain {
     return this.#links.slice(viewId);
   }
 
-  /** Without the views after this one. */
+  /** The chain truncated after this view. */
   upTo(viewId: number): ViewChain {
     return new ViewChain(this.#views.slice(0, viewId + 1), this.#links.slice(0, viewId));
   }
 
-  /** For a link whose signatures are verified (`verifyLink`). Null if it leads to no view. */
+  /** Appends a link whose signatures are verified (`verifyLink`). Returns null if it does not lead to a view. */
   extended(crypto: Crypto, link: Link): ViewChain | null {
     const next = nextOf(crypto, this.newest, link);
     if ("refused" in next || link.instance < this.firstInstanceOf(this.newest.id)) return null;
@@ -172,7 +172,7 @@ export class ViewChain {
 
 /**
  * Extends `chain` by these links, oldest first. A rejection means that their sender lied. Verification stops at the
- * first false signature, so a forgery costs little.
+ * first invalid signature, so a forgery costs little.
  */
 export function followed(crypto: Crypto, chain: ViewChain, encoded: readonly Uint8Array[]): ViewChain | Rejection {
   let reached = chain;
@@ -188,7 +188,7 @@ export function followed(crypto: Crypto, chain: ViewChain, encoded: readonly Uin
 
 const CHAIN_MAGIC = 0x5156_4331; // "QVC1"
 
-/** Without the first view. */
+/** Encodes the links, but not the first view. */
 export function encodeChain(chain: ViewChain): Uint8Array {
   const links = chain.linksFrom(0);
   const writer = new Writer(4096).u32(CHAIN_MAGIC).u32(links.length);

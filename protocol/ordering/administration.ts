@@ -3,8 +3,8 @@
  * view sign the cluster id, type, number, not-after time and body. A statement is ordered like any request, and checked
  * when it is executed.
  *
- * Numbers must rise, from level 6 on within each subject. So a late or replayed statement cannot undo a later one: an
- * old GRANT cannot give back what a REVOKE took.
+ * Numbers must increase, from level 6 on within each subject. So a late or replayed statement cannot undo a later one: an
+ * old GRANT cannot restore what a REVOKE removed.
  */
 import type { Digest } from "../base/bytes.ts";
 import { latin1 } from "../base/bytes.ts";
@@ -48,12 +48,12 @@ export interface Statement {
 }
 
 export interface StatementSignature {
-  /** Ed25519. */
+  /** An Ed25519 public key. */
   readonly key: Uint8Array;
   readonly signature: Uint8Array;
 }
 
-/** The signatures ascend by key, each key once. */
+/** The signatures are sorted by key, without duplicates. */
 export interface SignedStatement extends Statement {
   readonly signatures: readonly StatementSignature[];
   /** From level 6 on, a RECONFIGURE may be followed by a READY that the signatures do not cover (`withReady`). */
@@ -69,7 +69,7 @@ export function administratorsOf(view: View): Administrators {
   return { keys: view.administrators, threshold: view.administratorThreshold };
 }
 
-/** What administrators sign. Its digest identifies the statement. */
+/** The bytes that administrators sign. Their digest identifies the statement. */
 export function statementBytes(cluster: Digest, statement: Statement): Uint8Array {
   const writer = writeTag(new Writer(256), "quorate/administer/1", cluster);
   return writeStatement(writer, statement).finish();
@@ -100,7 +100,7 @@ export function signStatement(
   return { ...statement, signatures: signaturesOn(statementBytes(cluster, statement), administrators) };
 }
 
-/** Sorted by key. */
+/** The administrators' signatures over `signed`, sorted by key. */
 export function signaturesOn(
   signed: Uint8Array,
   administrators: readonly SigningAdministrator[],
@@ -110,10 +110,7 @@ export function signaturesOn(
   return sorted.map(([, { signKey, sign }]) => ({ key: signKey, signature: sign(signed) }));
 }
 
-/**
- * For people who sign one after the other: adds their signatures, and drops invalid ones. `known` has the keys that may
- * sign.
- */
+/** Adds the given administrators' signatures to the existing ones, and drops invalid ones. `known` lists the keys that may sign. */
 export function countersigned(
   crypto: Pick<Crypto, "verify">,
   signed: Uint8Array,
@@ -135,7 +132,7 @@ export function countersigned(
   return [...own, ...others].sort((a, b) => (latin1(a.key) < latin1(b.key) ? -1 : 1));
 }
 
-/** The only command of an `administer` request. */
+/** Encodes the single command of an `administer` request. */
 export function encodeSignedStatement(signed: SignedStatement): Uint8Array {
   const writer = writeSignatures(writeStatement(new Writer(512), signed), signed.signatures);
   return (signed.attached ? writer.raw(signed.attached) : writer).finish();
@@ -159,7 +156,7 @@ export function decodeSignedStatement(input: Uint8Array): SignedStatement {
   return signed;
 }
 
-/** @throws Malformed, also unless the keys ascend strictly */
+/** @throws Malformed, also if the keys are not strictly ascending */
 export function readSignatures(reader: Reader): readonly StatementSignature[] {
   const count = reader.u8();
   if (count === 0 || count > ADMINISTRATORS_MAX) throw new Malformed("STATEMENT_SIGNATURES");
@@ -184,12 +181,12 @@ export function statementTypeOf(request: Pick<Request, "kind" | "commands">): St
   return first === undefined ? null : (STATEMENT_TYPES[first - 1] ?? null);
 }
 
-/** A RECONFIGURE stands alone in its batch. Unless it is refused, a new view begins after it. */
+/** Whether the request is a RECONFIGURE, which must be alone in its batch. Unless it is refused, a new view begins after it. */
 export function reconfigures(request: Pick<Request, "kind" | "commands">): boolean {
   return statementTypeOf(request) === "reconfigure";
 }
 
-/** A RECONFIGURE with an attached READY. It has an effect only in a batch that begins with "QBT5". */
+/** Whether the request is a RECONFIGURE with an attached READY. It takes effect only in a batch that begins with "QBT5". */
 export function attachesReady(request: Pick<Request, "kind" | "commands">): boolean {
   const [command] = request.commands;
   if (command === undefined || !reconfigures(request)) return false;
@@ -222,13 +219,13 @@ export function upgradeIn(
   return isRejection(upgrade) ? null : upgrade;
 }
 
-/** The request must be the only one in its batch. */
+/** Whether the request must be the only one in its batch. */
 export function standsAlone(request: Pick<Request, "kind" | "commands">): boolean {
   return reconfigures(request) || upgradeIn(request) !== null;
 }
 
 /**
- * The signatures that the caller must verify; one false signature makes the statement invalid. A rejection if there are
+ * The signatures that the caller must verify; one bad signature makes the statement invalid. A rejection if there are
  * fewer than the threshold, or one is not by an administrator.
  */
 export function administered(
@@ -265,7 +262,7 @@ export function isAdministered(
 
 export const administrationResultSchema = union({
   executed: [1, {}],
-  /** Final. `code` is an ErrorCode. */
+  /** A final refusal. `code` is an ErrorCode. */
   refused: [2, { code: text({ max: 64 }), message: text({ max: 512 }) }],
   /** Final: a statement with the same or a higher number came first. */
   overtaken: [3, {}],

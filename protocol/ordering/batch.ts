@@ -1,10 +1,10 @@
 /**
  * Batches, their digests and the history digest (protocol section 1). A batch has the requests exactly as they were
- * received. Its first four bytes say how its digest is computed.
+ * received. Its first four bytes determine how its digest is computed.
  *
  * Invariants:
  * 1. The digest of a batch depends only on its bytes, not on the level or on anything else that a replica knows.
- * 2. No other bytes have the digest of a well-formed batch, not even bytes that are no batch.
+ * 2. No other bytes have the digest of a well-formed batch, not even bytes that are not a batch.
  * 3. A batch with a RECONFIGURE begins with "QBT1", so that clients of every release read it in a view link. Only one
  *    with an attached READY may begin with "QBT5".
  */
@@ -29,7 +29,7 @@ const OUTLINED_MAGIC = 0x5142_5433;
 /** "QBT4", from level 6 on: like "QBT3", with the elapsed time (u32) after the timestamp. */
 const TIMED_MAGIC = 0x5142_5434;
 /**
- * "QBT5", from level 6 on: a RECONFIGURE with an attached READY. The mark proves the level to whoever sees only the view
+ * "QBT5", from level 6 on: a RECONFIGURE with an attached READY. This prefix proves the level to a verifier that sees only the view
  * link.
  */
 const ATTACHED_MAGIC = 0x5142_5435;
@@ -37,18 +37,18 @@ const ATTACHED_MAGIC = 0x5142_5435;
 const BROKEN_MAGIC = 0x5142_5421;
 /** The outline has the digest of each request of at least this size. Hashing a shorter one again costs little. */
 const OUTLINED_BYTES_MIN = 512;
-/** The most time that a batch stands for if it does not state the elapsed time. */
+/** The most elapsed time that a batch counts for if it does not state a value. */
 export const UNSTATED_MS_MAX = 1_000;
-/** Without requests and without an elapsed time. */
+/** Size of a batch without requests or an elapsed time. */
 export const BATCH_HEADER_BYTES = 24;
 const TIMESTAMP_AT = 12;
-/** The length before each request. */
+/** Size of each request's length prefix. */
 export const BATCH_REQUEST_HEADER_BYTES = 4;
 
 export interface Batch {
   readonly instance: number;
   /**
-   * In milliseconds since 1970, never below that of the previous batch. Once the batch is decided, this is the agreed
+   * Milliseconds since 1970, never less than the previous batch's timestamp. Once the batch is decided, this is the agreed
    * time.
    */
   readonly timestampMs: number;
@@ -95,7 +95,7 @@ export function encodeBatch(batch: {
   return writer.finish();
 }
 
-/** Looks only at the beginning. Releases without levels cannot read such a batch. */
+/** Checks only the magic number. Releases without levels cannot read such a batch. */
 export function holdsUpgrade(bytes: Uint8Array): boolean {
   return magicOf(bytes) === UPGRADE_MAGIC;
 }
@@ -106,7 +106,7 @@ export function isOutlined(bytes: Uint8Array): boolean {
   return magic === OUTLINED_MAGIC || magic === TIMED_MAGIC;
 }
 
-/** Looks only at the header; 0 if there is none. */
+/** Reads the timestamp from the header; 0 if the header is incomplete. */
 export function timestampIn(bytes: Uint8Array): number {
   return bytes.length < BATCH_HEADER_BYTES
     ? 0
@@ -119,7 +119,7 @@ function magicOf(bytes: Uint8Array): number | null {
 
 /**
  * A RECONFIGURE must stand alone, so that the next view begins with the next instance and view links stay small. "QBT2"
- * must have one UPGRADE and nothing else; in any other batch an UPGRADE has no effect. With `parse`, the caller reuses
+ * must have one UPGRADE and nothing else; in any other batch an UPGRADE has no effect. `parse` lets the caller reuse
  * decoded requests.
  * @throws Malformed
  */
@@ -211,7 +211,7 @@ function largeRequests(bytes: Uint8Array): { index: number; from: number; to: nu
 
 export interface BatchDigests {
   readonly batch: Digest;
-  /** Of the large requests, by their position in the batch. */
+  /** Digests of the large requests, by index in the batch. */
   readonly requests: ReadonlyMap<number, Digest>;
 }
 

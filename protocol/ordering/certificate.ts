@@ -1,6 +1,6 @@
 /**
  * Checks certificates: the signatures of Q different members on the same WRITE (protocol sections 4.3 and 5). In cft
- * mode a certificate has no votes, and one member's word is enough.
+ * mode a certificate has no votes, and one member's claim is enough.
  */
 import type { Crypto } from "../crypto/contract.ts";
 import { type Certificate, writeStatement } from "./messages.ts";
@@ -35,7 +35,7 @@ export function certificateChecksAt(viewAt: ViewAt, certificate: Certificate): S
 
 /**
  * The signatures that the caller must verify, even for a certificate from its own disk. Null if there are too few
- * votes, two by one member, or one by a stranger.
+ * votes, two by one member, or one by a non-member.
  */
 export function certificateChecks(view: View, certificate: Certificate): SignatureCheck[] | null {
   const { votes } = certificate;

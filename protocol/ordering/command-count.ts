@@ -1,6 +1,6 @@
 /**
  * Counts the commands of a request for its cost. A transaction counts its comparisons and operations, so that wrapping
- * commands in transactions gets a client no larger share.
+ * commands in transactions does not increase a client's share.
  */
 import { decoded, isRejection } from "../base/errors.ts";
 import { REQUEST_COMMANDS_MAX, TXN_DEPTH_MAX } from "../base/limits.ts";
@@ -21,7 +21,7 @@ export function countCommands(commands: readonly Uint8Array[]): number {
   return Math.min(countAll(commands), REQUEST_COMMANDS_MAX);
 }
 
-/** The commands beyond that limit. Their client pays for them after the execution. */
+/** The number of commands beyond `REQUEST_COMMANDS_MAX`. Their client is charged for them after execution. */
 export function uncountedCommands(commands: readonly Uint8Array[]): number {
   return Math.max(0, countAll(commands) - REQUEST_COMMANDS_MAX);
 }

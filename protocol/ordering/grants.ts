@@ -1,6 +1,5 @@
 /**
- * The bodies of GRANT, REVOKE and LIST (protocol section 2). A grant has one encoding: its prefixes ascend, and none
- * begins with another.
+ * The bodies of GRANT, REVOKE and LIST (protocol section 2). A grant has one encoding: its prefixes are sorted, and none is a prefix of another.
  */
 import { bytesOf, type Digest, latin1 } from "../base/bytes.ts";
 import { bool, bytes, decode, encode, type Infer, list, nullable, record, u53, union } from "../base/codec.ts";
@@ -10,7 +9,7 @@ import { GRANT_PREFIXES_MAX, GRANTS_PAGE_MAX, KEY_BYTES_MAX } from "../base/limi
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
 import { areCanonical } from "../store/key-ranges.ts";
 
-/** The prefixes (latin1) of the keys that a client may read and write. The empty prefix stands for all keys. */
+/** The prefixes (latin1) of the keys that a client may read and write. The empty prefix matches all keys. */
 export interface Rights {
   readonly read: readonly string[];
   readonly write: readonly string[];
@@ -20,7 +19,7 @@ export const ALL_RIGHTS: Rights = { read: [""], write: [""] };
 
 export interface Grant extends Rights {
   readonly keys: Uint8Array;
-  /** In agreed time, milliseconds since 1970; 0 for never. */
+  /** The expiry in agreed time, in milliseconds since 1970; 0 for never. */
   readonly expiresMs: number;
 }
 
@@ -99,9 +98,9 @@ export type ListedClient = Infer<typeof listedSchema>;
 const listingSchema = record({
   /** Every client may do everything, and the other fields have no meaning. */
   open: bool,
-  /** The highest that a statement has used up. Any statement with a higher one is new. */
+  /** The highest statement number used so far. Any statement with a higher one is new. */
   number: u53,
-  /** The time of the batch with the LIST. Grants that expire at or before it have ended. */
+  /** The time of the batch with the LIST. Grants that expire at or before it have expired. */
   nowMs: u53,
   clients: list(listedSchema, { max: GRANTS_PAGE_MAX }),
   /** Unless this is null, there are more clients with ids above it. */

@@ -2,8 +2,7 @@
  * The *image* of a state is its entries in key order, in chunks, and the *root* is one digest over it (protocol section
  * 6, "Image and root"). The root depends only on the entries and the instance, so all replicas compute the same.
  *
- * Chunking is content-defined: a changed entry leaves distant chunks as they are, so most chunks of one checkpoint
- * serve for the next.
+ * Chunking is content-defined: a changed entry does not affect distant chunks, so most chunks of one checkpoint are reused in the next.
  */
 import { type Digest, latin1 } from "../base/bytes.ts";
 import { Malformed } from "../base/errors.ts";
@@ -13,13 +12,13 @@ import type { Position } from "../base/position.ts";
 import type { Crypto } from "../crypto/contract.ts";
 import { type View, writeTag } from "./view.ts";
 
-/** It enters the root. */
+/** The format number is hashed into the root. */
 export const IMAGE_FORMAT = 1;
 
-/** What a root is computed from. The *manifest* lists all chunks. */
+/** The input of the root digest. The *manifest* lists all chunks. */
 export interface ImageHeader extends Position {
   readonly chunks: number;
-  /** Of all chunks. */
+  /** Total size of all chunks. */
   readonly bytes: number;
   readonly manifest: Digest;
 }
@@ -51,7 +50,7 @@ export class ChunkBuilder {
     return this.#firstKey;
   }
 
-  /** True if the chunk ends here. Then `take` must come before the next `add`. */
+  /** Returns true if the chunk ends here. Then call `take` before the next `add`. */
   add(key: string, value: Uint8Array): boolean {
     if (this.#bytes === 0) {
       this.#writer.reset();
@@ -73,7 +72,7 @@ export class ChunkBuilder {
   }
 }
 
-/** Values share the memory of `chunk`. @throws Malformed, also if the keys do not ascend */
+/** Values share the memory of `chunk`. @throws Malformed, also if the keys are not ascending */
 export function decodeChunk(chunk: Uint8Array): (readonly [key: string, value: Uint8Array])[] {
   const reader = new Reader(chunk);
   const entries: (readonly [string, Uint8Array])[] = [];

@@ -1,11 +1,11 @@
-/** Which part of a replica handles each peer message, and who may send it. */
+/** Defines which part of a replica handles each peer message, and who may send it. */
 import type { Message, MessageOf, MessageType } from "./messages.ts";
 
 interface Route {
   /** `health` and `views` run in every stage. During a state transfer, `transfer` also gets the messages of the core. */
   readonly owner: "core" | "replies" | "transfer" | "views" | "health";
   /**
-   * Each includes the one before. `view`: members, in the receiver's view. `members`: in any view, because the message
+   * The allowed senders; each set includes the previous one. `view`: members, in the receiver's view. `members`: in any view, because the message
    * proves its content. `invited`: also future members. `peers`: also removed members.
    */
   readonly senders: "view" | "members" | "invited" | "peers";

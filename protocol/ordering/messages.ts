@@ -95,7 +95,7 @@ export const imageHeaderSchema: Schema<ImageHeader> = record({
   manifest: digest,
 });
 
-/** The signature is on `rootStatement`. */
+/** The signature covers `rootStatement`. */
 const rootFields = { instance: u53, root: digest, signature };
 const rootRecord = record(rootFields);
 export type SignedRoot = Infer<typeof rootRecord>;
@@ -117,7 +117,7 @@ const message = union({
   FORWARD: [5, { ...place, request: bytes({ max: REQUEST_BYTES_MAX }), envelope: bytes({ max: ENVELOPE_BYTES_MAX }) }],
   FETCH_BATCH: [6, { ...place, instance: u53, digest }],
   BATCH: [7, { ...place, instance: u53, digest, batch }],
-  /** `from` to `to`, inclusive. The answer may have only the first of them. */
+  /** Requests instances `from` to `to`, inclusive. The answer may contain only a prefix of them. */
   FETCH_HISTORY: [8, { ...place, from: u53, to: u53 }],
   /**
    * `previous` is h(from - 1), so that the answer can be verified alone. `batches` is empty if `from` is not in the
@@ -160,7 +160,7 @@ const message = union({
     14,
     {
       ...place,
-      /** The regency for which the sender asks, or else its current one. */
+      /** The regency that the sender has requested, or else its current one. */
       wanted: u32,
       decided: u53,
       newest: nullable(certificateSchema),
@@ -171,17 +171,17 @@ const message = union({
       logBytes: u53,
       /** Newest first. */
       checkpoints: list(imageHeaderSchema, { max: OFFERED_CHECKPOINTS_MAX }),
-      /** Of earlier states, newest first. */
+      /** Signed roots of earlier states, newest first. */
       roots: list(rootRecord, { max: OFFERED_ROOTS_MAX }),
     },
   ],
   FETCH_MANIFEST: [15, { ...place, instance: u53, root: digest }],
-  /** `manifest` is empty if the checkpoint is not offered any more. */
+  /** `manifest` is empty if the checkpoint is no longer offered. */
   MANIFEST: [16, { ...place, instance: u53, root: digest, manifest: bytes({ max: MANIFEST_BYTES_MAX }) }],
   FETCH_CHUNK: [17, { ...place, instance: u53, root: digest, index: u32 }],
-  /** `chunk` is empty if the checkpoint is not offered any more. */
+  /** `chunk` is empty if the checkpoint is no longer offered. */
   CHUNK: [18, { ...place, instance: u53, root: digest, index: u32, chunk: bytes({ max: CHUNK_BYTES_MAX }) }],
-  /** Says that the sender's state had this root after this instance. */
+  /** States that the sender's state had this root after this instance. */
   ROOT: [19, { ...place, ...rootFields }],
   /** The ACCEPT for a batch with a RECONFIGURE. Q of these signatures make the view link. */
   SIGNED_ACCEPT: [20, { ...place, instance: u53, digest, signature }],
@@ -194,20 +194,20 @@ const message = union({
   /** The requests that the sender would vote for: it has authenticated them, or W members vouch for them. */
   HAVE: [24, { ...place, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
   /**
-   * To the leader, which answers clients for a quorum: the MACs of the sender's replies in `instance`, 16 bytes for
+   * Sent to the leader, which answers clients for a quorum: the MACs of the sender's replies in `instance`, 16 bytes for
    * each request. They are zeros if the client did not ask the leader alone, or the sender has no reply.
    */
   REPLY_MACS: [25, { ...place, instance: u53, macs: bytes({ max: BATCH_REQUESTS_MAX * AUTHENTICATOR_BYTES }) }],
   /** The sender's clock, in milliseconds since 1970. */
   CLOCK: [26, { ...place, wallMs: u53 }],
-  // 27 was PASSIVE. Releases of level 5 still send it on a link whose other end names this number, so it is never used again.
-  /** Whether the sender takes part in ordering, and how its h(0) begins. Only for health checks. */
+  // 27 was PASSIVE. Level 5 releases still send it to peers that advertise this number, so it must not be reused.
+  /** Whether the sender takes part in ordering, and a prefix of its h(0). Only for health checks. */
   HEALTH: [28, { ...place, votes: bool, genesis: u32 }],
-  // 29 had another form of TIMING, and is never used again.
+  // 29 was an earlier form of TIMING, and must not be reused.
   /** Measures the round trip, only for reports. The receiver returns the nonce at once, as an `echo`. */
   TIMING: [30, { ...place, nonce: u53, echo: bool }],
   /**
-   * Stands for the FORWARDs of these requests. `decided` is the sender's last decided instance. An `echo` answers for
+   * Equivalent to FORWARDs of these requests. `decided` is the sender's last decided instance. An `echo` answers for
    * requests that are decided or settled at the sender, and cannot be fetched.
    */
   ANNOUNCE: [31, { ...place, decided: u53, echo: bool, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
@@ -218,7 +218,7 @@ const message = union({
 export type Message = Infer<typeof message>;
 export type MessageType = Message["type"];
 
-/** A number never changes its meaning, and is never used again. */
+/** A message number never changes its meaning, and is never reused. */
 export const MESSAGE_NUMBERS: { readonly [T in MessageType]: number } = message.tags;
 export type MessageOf<T extends MessageType> = Extract<Message, { type: T }>;
 
@@ -274,7 +274,7 @@ export function statusStatement(cluster: Digest, statement: StatusStatement): Ui
   return writer.u53(statement.decided).rawLatin1(statement.digest).u53(statement.abstainingUntil).finish();
 }
 
-/** Covers the whole certificate. */
+/** The bytes that a STOPDATA signs. They cover the whole certificate. */
 export function stopDataStatement(
   cluster: Digest,
   place: { readonly view: number; readonly regency: number; readonly replica: number },

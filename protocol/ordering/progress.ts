@@ -1,11 +1,11 @@
-/** What timeouts need in order to tell a slow link from a dead peer (protocol section 5, "Slow links and disks"). */
+/** Progress reports, which let timeouts distinguish a slow link from a dead peer (protocol section 5, "Slow links and disks"). */
 
 /** The messages that can be large. */
 export type BulkType = "PROPOSE" | "SYNC" | "BATCH" | "FORWARD" | "HISTORY" | "MANIFEST" | "CHUNK";
 
 /** `bytes` more of an unfinished message have arrived. Its content may still turn out to be invalid. */
 export interface Progress {
-  /** Null for a peer of an earlier release: the bytes are those of an unfinished frame, and not authenticated. */
+  /** Null for a peer on an earlier release: the bytes are those of an unfinished frame, and not authenticated. */
   readonly type: BulkType | null;
   readonly bytes: number;
 }
@@ -16,7 +16,7 @@ export const PACED_BATCH_BYTES_MIN = 8 * 1024;
 /** The default of the setting `bandwidthMbitMin`. */
 export const BANDWIDTH_MBIT_MIN = 4;
 
-/** The lowest rate of a link for which timeouts allow: the links of a site share its bandwidth. */
+/** The lowest link rate that timeouts allow for. A site's links share its bandwidth. */
 export function linkBytesPerSMin(
   { bandwidthMbitMin = BANDWIDTH_MBIT_MIN }: { readonly bandwidthMbitMin?: number | undefined },
   { n }: { readonly n: number },

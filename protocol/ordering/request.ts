@@ -1,6 +1,6 @@
 /**
  * Requests and their envelopes (protocol sections 2 and 3). The client encodes a request once, and replicas pass on the
- * same bytes. The *envelope* travels beside the request and proves its sender. It is neither in batches nor in the
+ * same bytes. The *envelope* accompanies the request and authenticates its sender. It is neither in batches nor in the
  * request's digest.
  */
 import { bufferOver, type Digest, latin1Slice } from "../base/bytes.ts";
@@ -11,7 +11,7 @@ import type { Crypto } from "../crypto/contract.ts";
 import { PUBLIC_KEYS_BYTES } from "../crypto/identity.ts";
 import { writeTag } from "./view.ts";
 
-/** A truncated HMAC. */
+/** Size of a truncated HMAC. */
 export const AUTHENTICATOR_BYTES = 16;
 export const SIGNATURE_BYTES = 64;
 
@@ -21,7 +21,7 @@ export const REQUEST_KINDS = ["unordered", "ordered", "resolve", "administer"] a
 export type RequestKind = (typeof REQUEST_KINDS)[number];
 
 /**
- * The `ackedBelow` of a local read. It enters the digest, so the answer never counts for a linearizable read. Earlier
+ * The `ackedBelow` of a local read. It is part of the digest, so the answer never counts for a linearizable read. Earlier
  * releases ignore it.
  */
 export const LOCAL_READ = 1;
@@ -39,14 +39,11 @@ export interface RequestFields {
   readonly kind: RequestKind;
   /** The latest time of a batch that may execute the request, in milliseconds since 1970, or 0 for none. */
   readonly deadlineMs: number;
-  /**
-   * Opaque to all but the service. A `resolve` has exactly one (`encodeResolve`), and so has an `administer`: a signed
-   * statement.
-   */
+  /** Opaque to all but the service. A `resolve` has exactly one (`encodeResolve`), as does an `administer` (a signed statement). */
   readonly commands: readonly Uint8Array[];
 }
 
-/** With its original bytes. `key` is the encoded client, session and sequence, for maps. */
+/** A decoded request with its original bytes. `key` is the encoded client, session and sequence, for maps. */
 export interface Request extends RequestFields {
   readonly bytes: Uint8Array;
   readonly digest: Digest;
@@ -54,7 +51,7 @@ export interface Request extends RequestFields {
 }
 
 const writer = new Writer(4096);
-/** A request without commands. */
+/** Size of a request without commands. */
 const HEADER_BYTES = 4 + 32 + 32 + 3 * 8 + 1 + 8 + 4;
 
 export function encodeRequest(request: RequestFields): Uint8Array {
@@ -104,12 +101,12 @@ export function requestKey(bytes: Uint8Array): string {
   return latin1Slice(bufferOver(bytes), CLIENT_AT, NAME_AT + NAME_BYTES);
 }
 
-/** Fields of a request that is not checked yet. */
+/** Fields read from a request that has not been validated yet. */
 export interface Glance {
   readonly kind: RequestKind;
   /** The encoded session and sequence. */
   readonly name: Uint8Array;
-  /** The only unfinished request of its session: `ackedBelow` equals the sequence. */
+  /** True for a session's only unfinished request: `ackedBelow` equals the sequence. */
   readonly lone: boolean;
 }
 
@@ -224,7 +221,7 @@ function readVector(reader: Reader): Authenticator {
   return { type: "vector", macs: reader.rawLatin1(count * AUTHENTICATOR_BYTES) };
 }
 
-/** Shorter than a MAC if `macs` has none at this position. */
+/** The MAC at this position. The result is too short if `macs` has none there. */
 export function macAt(macs: string, position: number): string {
   return macs.slice(position * AUTHENTICATOR_BYTES, (position + 1) * AUTHENTICATOR_BYTES);
 }

@@ -17,8 +17,7 @@ export function decodeClientLimit(body: Uint8Array): number {
 }
 
 /**
- * How much history the store keeps: the age, number and total size of changes. Beyond any of these, the oldest are
- * dropped.
+ * How much history the store keeps: the age, number and total size of changes. When any limit is exceeded, the oldest changes are dropped.
  */
 export interface Retention {
   readonly seconds: number;

@@ -1,11 +1,11 @@
 /**
- * A member's report of the resources that it is low on (protocol section 8, "Space"). It is an `administer` request of
- * the client id that the member's own keys have, so it is authenticated, forwarded and ordered like any request.
+ * A member's report of the resources that it is low on (protocol section 8, "Space"). It is an `administer` request under the client id of
+ * the member's own keys, so it is authenticated, forwarded and ordered like any request.
  */
 import type { Digest } from "../base/bytes.ts";
 import { encodeRequest, type Request } from "./request.ts";
 
-/** A set of the bits below. */
+/** A bit set of the flags below. */
 export type Shortage = number;
 export const LOW_DISK = 1;
 export const LOW_MEMORY = 2;

@@ -36,7 +36,7 @@ export interface Member {
 }
 
 /**
- * The membership of a cluster, and the numbers of replicas that follow from it. Invariants:
+ * The membership of a cluster, and the quorum sizes derived from it. Invariants:
  * 1. Members are sorted by id, and ids are unique.
  * 2. n >= 3f+1 in bft, n >= 2f+1 in cft.
  * 3. Any two quorums share a correct replica. A weak quorum holds a correct replica (in cft: one that has not crashed).
@@ -51,7 +51,7 @@ export interface View {
   /** "bft": replicas may fail in any way. "cft": replicas may only crash. */
   readonly mode: Mode;
   readonly members: readonly Member[];
-  /** The ids of all members and former members are below this number, and that of a new member must not be. */
+  /** The ids of all members and former members are below this number, and a new member's id must be at least this number. */
   readonly idsBelow: number;
   /** The Ed25519 public keys of the administrators. */
   readonly administrators: readonly Uint8Array[];
@@ -65,17 +65,17 @@ export interface View {
   readonly quorum: number;
   /** The size of a weak quorum (W): f+1 in bft, and 1 in cft. */
   readonly weakQuorum: number;
-  /** n-Q+1: without so many replicas there is no quorum. At least one of them is correct. */
+  /** n-Q+1: without this many replicas, no quorum can form. At least one of them is correct. */
   readonly blocking: number;
   /**
    * How many replicas must report something, such as an overdue request, before a replica acts: 2f+1 in bft, and 1 in
-   * cft. W of them are correct and also tell the leader, which is enough for a correct leader.
+   * cft. W of them are correct and also notify the leader, which is enough for a correct leader.
    */
   readonly witnesses: number;
   /**
    * The answers that a replica needs for vote recovery after it lost its journal: n-Q+f in bft. It counts as one of the
    * f itself, so these include a correct member of every quorum that it was in. In cft, and if f is 0, n-Q+1 are
-   * enough: nobody lies, and a replica that also lost its journal does not answer.
+   * enough: no replica lies, and a replica that also lost its journal does not answer.
    */
   readonly rememberers: number;
   /**
@@ -85,7 +85,7 @@ export interface View {
   readonly consulted: number;
   /** How many members besides the donor must confirm the root of a fetched state, to make W: f in bft, and 0 in cft. */
   readonly rootWitnesses: number;
-  /** n-f: so many replicas always answer. The synchronizer waits for this many STOPDATA messages. */
+  /** n-f: this many replicas always answer. The synchronizer waits for this many STOPDATA messages. */
   readonly reachable: number;
   /** How many consecutive instances each leader orders when leaders take turns. 0 if they do not take turns. */
   readonly rotation: number;
@@ -100,7 +100,7 @@ export interface ViewOptions {
   readonly mode: Mode;
   readonly f: number;
   readonly members: readonly Member[];
-  /** The default, the highest id plus one, is right only for the first view: later ones must count former members. */
+  /** The default, the highest id plus one, is correct only for the first view: later ones must count former members. */
   readonly idsBelow?: number;
   readonly administrators: readonly Uint8Array[];
   /** The default is 1. */
@@ -172,7 +172,7 @@ function viewDigest(crypto: Crypto, view: Required<ViewOptions>): Digest {
   return crypto.sha256(writeView(writer, view).view());
 }
 
-/** Everything but the cluster id. The digest of the view covers that id and these bytes. */
+/** Encodes everything but the cluster id. The digest of the view covers that id and these bytes. */
 export function encodeView(view: View): Uint8Array {
   return writeView(new Writer(1024), view).finish();
 }
@@ -250,9 +250,7 @@ export function genesisDigest(crypto: Crypto, view: View, clientsDigest: Digest)
   return crypto.sha256(writer.view());
 }
 
-/**
- * Domain separation: all that is signed, hashed or covered by a MAC begins with the tag of its kind and the cluster id.
- */
+/** Domain separation: everything that is signed, hashed or covered by a MAC begins with the tag of its kind and the cluster id. */
 export function writeTag(writer: Writer, tag: string, cluster: Digest): Writer {
   return writer.u8(tag.length).rawLatin1(tag).rawLatin1(cluster);
 }

@@ -5,7 +5,7 @@
  * Invariants:
  * 1. Two notes that correct replicas of one cluster signed never contradict each other, whatever their views.
  * 2. A culprit's one key has signed both notes. So it is faulty, however many other members lie.
- * 3. A dissenter is faulty unless a whole quorum has signed a false note. Between two quorums nobody is a dissenter.
+ * 3. A dissenter is faulty unless a whole quorum has signed a false note. If both notes have a quorum, there are no dissenters.
  */
 import type { Crypto } from "../crypto/contract.ts";
 import type { Member } from "../ordering/view.ts";
@@ -13,7 +13,7 @@ import { byRevisionAndKey, inRanges, type Note, type NoteEntry, quotedKey } from
 import { type CheckedNote, checkNote, isAmong, type LinkedNote, quorumFault, type Trust } from "./verify.ts";
 
 export interface Contradiction {
-  /** In words. It is printable ASCII. */
+  /** A human-readable reason, in printable ASCII. */
   readonly why: string;
   /** The members that signed both notes. */
   readonly culprits: readonly Member[];
@@ -45,7 +45,7 @@ export function contradiction(a: Note, b: Note): string | null {
 
 type Listing = Extract<Note, { entries: unknown }>;
 
-/** The first entry that one note has and the other one lacks, although both speak of it. Both have the same order. */
+/** The first entry that one note has and the other one lacks, although both cover it. Both notes are sorted the same way. */
 function differing(a: Listing, b: Listing, inBoth: (entry: NoteEntry) => boolean): NoteEntry | null {
   const shared = (one: Listing, other: Listing): NoteEntry[] =>
     one.entries.filter((entry) => inBoth(entry) && inRanges(other.ranges, entry.key));

@@ -1,6 +1,6 @@
 /**
- * Undoes what editors and mail programs do to a receipt or to evidence. It needs no trust: the strict parsers and the
- * signatures judge its result. A text that was not damaged stays as it is.
+ * Repairs the damage that editors and mail programs do to a receipt or to evidence. The repair need not be trusted, because the strict
+ * parsers and the signatures validate its result. Undamaged text is left unchanged.
  */
 import { fromHex } from "../base/bytes.ts";
 import { compressedText } from "../config/compression.ts";
@@ -9,22 +9,22 @@ import { NOTE_FIRST_LINE } from "./note.ts";
 import { SIGNATURE_MARK } from "./receipt.ts";
 import { isRefusal, type RefusalReason, refusal } from "./refusal.ts";
 
-/** Room for the largest receipt in UTF-16. */
+/** Enough for the largest receipt in UTF-16. */
 export const SAVED_BYTES_MAX = 20 * 1024 * 1024;
 /** Each of these characters costs a replacement or a line. */
 const COSTLY = /[\r\n=\u00a0\u201c-\u201e]/g;
-/** Room for the largest receipt in quoted-printable, which has three of them in each line. */
+/** Enough for the largest receipt in quoted-printable, which has three of them in each line. */
 const COSTLY_MAX = 400_000;
 
 const FIRST_LINE = /^([> \t]{0,40})quorate\/[a-z-]{1,32}\/\d{1,4}$/;
-/** The dash may have become anything but a word, or nothing. */
+/** The dash may have been dropped, or replaced by anything but a word. */
 const MEMBER_SIGNS = /^((?![a-z]{3})\S{1,12} )?quorate\/[0-9a-f]{16}\/\d{1,5}(?: |$)/;
 /** A name and a signature without a dash. Unlike a number or a digest, the signature is not hexadecimal. */
 const NAME_AND_SIGNATURE = /^(?!(?:link|value|proof|signature) )\S+ (?![0-9a-f]*$)[\w+/=]{40}\S*$/;
 /** What follows a wrap is a key, a number, a digest, base64 or "end". */
 const BEGINS_LINE = new RegExp(`^(?:(?!end$)[a-z][a-z-]{2,15}(?: |$)|${NOTE_FIRST_LINE}$|${SIGNATURE_MARK} )`);
 const ENDS_IN_BASE64 = new RegExp(`^(?:link|value|proof|signature|${SIGNATURE_MARK} \\S+) \\S`);
-/** Each signature ends in "=", which quoted-printable writes as "=3D". No undamaged line ends so. */
+/** Each signature ends in "=", which quoted-printable writes as "=3D". No undamaged line ends that way. */
 const QUOTED_PRINTABLE = /=3D(?:=20|=0D){0,4}$/m;
 
 const AS_ATTACHMENT = "ask for the file as an attachment";
@@ -86,7 +86,7 @@ function withDashes(lines: readonly string[]): string[] {
   const first = members.find((member) => member !== null);
   const dash = first?.[1] ?? "";
   const isCosigner = (line: string): boolean =>
-    // In a wrapped line of the note, a hyphen stands before a number.
+    // In a wrapped line of the note, a hyphen can precede a number.
     dash === "" ? NAME_AND_SIGNATURE.test(line) : line.startsWith(dash) && !/^- \d+(?: |$)/.test(line);
   return lines.map((line, at) => {
     const member = members[at];
@@ -96,7 +96,7 @@ function withDashes(lines: readonly string[]): string[] {
   });
 }
 
-/** The lines that are not empty, without blanks at their ends, and without the marks of a quotation. */
+/** The non-empty lines, trimmed and with quote markers removed. */
 function unquoted(text: string): string[] {
   const lines = text
     .split("\n")
@@ -116,7 +116,7 @@ function unquoted(text: string): string[] {
   return lines.map((line) => line.replace(marks, "")).filter((line) => line !== "");
 }
 
-/** A wrap took the place of a blank, unless it is inside base64. */
+/** Joins wrapped lines. A line break replaced a space, except inside base64. */
 function unwrapped(lines: readonly string[]): string[] {
   const whole: string[][] = [];
   for (const line of lines) {
@@ -131,7 +131,7 @@ function unwrapped(lines: readonly string[]): string[] {
   });
 }
 
-/** An empty line stands before each note, and before its signatures. */
+/** Restores the empty line before each note and before its signatures. */
 function spaced(lines: readonly string[]): string {
   const signs = (line = ""): boolean => line.startsWith(SIGNATURE_MARK);
   const begins = (line: string, at: number): boolean =>

@@ -1,6 +1,6 @@
 /**
- * The file with notes that contradict each other (docs/reference/receipts.md). It has only view links and signed notes:
- * whoever checks it finds the faulty members again.
+ * The evidence file for notes that contradict each other (docs/reference/receipts.md). It contains only view links and signed notes, so a
+ * verifier derives the faulty members independently.
  */
 import { encodeLink } from "../membership/view-chain.ts";
 import { type Finding, findingsAmong } from "./contradiction.ts";
@@ -17,7 +17,7 @@ import { isRefusal, refusal } from "./refusal.ts";
 import { type CheckedNote, chainWith, checkNote, refuseCrashMode, type Trust } from "./verify.ts";
 
 export const CONTRADICTION_FIRST_LINE = "quorate/contradiction/1";
-/** A quorum's note, and one of each of the 21 liars that the largest cluster tolerates. */
+/** One note from a quorum, plus one from each of the 21 faulty members that the largest cluster tolerates. */
 export const EVIDENCE_NOTES_MAX = 22;
 
 export interface EvidenceParts {
@@ -78,7 +78,7 @@ export interface NoteEvidence {
 
 /**
  * The file for those of these notes that contradict each other, or null if none do. Notes that do not verify with the
- * views of `trust` are left out: a liar must not spoil the evidence against another one.
+ * views of `trust` are left out: one faulty member must not invalidate the evidence against another.
  */
 export function noteEvidence(trust: Trust, first: SignedNote, others: readonly SignedNote[]): NoteEvidence | null {
   const verified = [first, ...others].flatMap((signed) => {
@@ -105,7 +105,7 @@ export function noteEvidence(trust: Trust, first: SignedNote, others: readonly S
   return { text: evidenceText({ links, notes }), replicas: [...replicas].sort((a, b) => a - b) };
 }
 
-/** Their signatures could make the evidence larger than its limit. */
+/** Drops cosigners' signatures, which could push the evidence over its size limit. */
 function withoutCosigners({ crypto, genesis }: Trust, signed: SignedNote, { signers }: CheckedNote): SignedNote {
   const keys = signers.map((member) => noteKey(crypto, genesis, member));
   const signatures = signed.signatures.filter(({ name, keyId }) =>

@@ -2,7 +2,7 @@
  * The text of a *note*: what replicas sign for a receipt or a head (docs/reference/receipts.md).
  *
  * Invariants:
- * 1. A note has one spelling: `parseNote` accepts only what `noteText` writes.
+ * 1. A note has one canonical form: `parseNote` accepts only what `noteText` writes.
  * 2. The text is printable ASCII in lines, and no key can end its quotes, its field or its line.
  * 3. The text begins with "q". All other signed bytes begin with the length of a tag, which is smaller.
  */
@@ -45,10 +45,10 @@ interface NoteHeader {
   readonly genesis: Digest;
   /** The view whose members sign. */
   readonly view: number;
-  /** It has every change that was made before `timeMs`, and none that was made after it. */
+  /** The revision includes every change that was made before `timeMs`, and none that was made after it. */
   readonly revision: number;
   readonly timeMs: number;
-  /** Ascending, disjoint and not empty. A head has one. */
+  /** Ascending, disjoint and non-empty. A head has exactly one. */
   readonly ranges: readonly KeyRange[];
 }
 
@@ -86,7 +86,7 @@ export function entriesOf(note: Note): readonly NoteEntry[] {
   return note.kind === "tree" ? [] : note.entries;
 }
 
-/** Does not check the note: a signer compares the length with `NOTE_BYTES_MAX`. */
+/** Does not validate the note: the signer must check the length against `NOTE_BYTES_MAX`. */
 export function noteText(note: Note): string {
   const lines = [
     NOTE_FIRST_LINE,
@@ -206,7 +206,7 @@ function keyOf(escaped = ""): string {
   return escaped.replace(/%([0-9a-f]{2})/g, (_, digits: string) => String.fromCharCode(Number.parseInt(digits, 16)));
 }
 
-/** Why no note can have these ranges, or null. The range of a longest key ends one byte after it. */
+/** Why these ranges are invalid for a note, or null. A bound may be one byte longer than the longest key. */
 export function rangesFault(ranges: readonly KeyRange[]): string | null {
   if (ranges.length < 1 || ranges.length > NOTE_RANGES_MAX) return `it needs 1 to ${NOTE_RANGES_MAX} ranges`;
   let end: string | null = "";

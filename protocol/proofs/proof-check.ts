@@ -34,7 +34,7 @@ export interface ProvenPage {
   readonly next: string | null;
 }
 
-/** Leaves that follow each other in the tree. */
+/** Consecutive leaves of the tree. */
 export interface ShownLeaves {
   /** A neighbour has no value. */
   readonly leaves: readonly (LeafRecord & { readonly key: string; readonly value: Uint8Array | null })[];
@@ -51,7 +51,7 @@ function check(condition: unknown, cause: string): asserts condition {
  * Returns the leaves that the proof shows, if it leads to the root. Only `checkProof` says whether they are all keys of
  * a range.
  *
- * @throws Malformed with the cause in words
+ * @throws Malformed with a readable cause
  */
 export function readProof(hasher: Hasher, proof: Uint8Array, root: Digest): ShownLeaves {
   let at = 0;
@@ -98,10 +98,10 @@ export function readProof(hasher: Hasher, proof: Uint8Array, root: Digest): Show
 }
 
 /**
- * Returns the first page of the range. The range must come from the reader, never from the answer, and must lie inside
+ * Returns the first page of the range. The range must come from the reader, never from the answer, and must be inside
  * the range of the head that names the root.
  *
- * @throws Malformed with the cause in words
+ * @throws Malformed with a readable cause
  */
 export function checkProof(hasher: Hasher, proof: Uint8Array, root: Digest, { from, to }: KeyRange): ProvenPage {
   const { leaves, hidesBefore, hidesAfter } = readProof(hasher, proof, root);

@@ -9,16 +9,16 @@ import { NOTE_ENTRIES_MAX } from "./note.ts";
 import { refusal } from "./refusal.ts";
 
 export const RECEIPT_FIRST_LINE = "quorate/receipt/1";
-/** For the text of a receipt, in characters. */
+/** Maximum length of a receipt, in characters. */
 export const RECEIPT_BYTES_MAX = 8 * 1024 * 1024;
 export const RECEIPT_LINKS_MAX = 1_000;
-/** Room for every member, and for others who sign the note too. */
+/** Enough for every member, plus cosigners. */
 export const SIGNATURES_MAX = 100;
 /** An em dash. */
 export const SIGNATURE_MARK = "\u2014";
 
 const KEY_ID_BYTES = 4;
-/** The number of the algorithm in signed notes. */
+/** The algorithm identifier in signed notes. */
 const ED25519 = 1;
 
 export interface NoteSignature {
@@ -39,7 +39,7 @@ export interface ReceiptParts extends SignedNote {
   readonly links: readonly Uint8Array[];
   /** Values of the note's entries, each once. Any of them may be left out. */
   readonly values: readonly Uint8Array[];
-  /** Only with a head. */
+  /** Present only if the note is a head. */
   readonly proof: Uint8Array | null;
 }
 
@@ -51,7 +51,7 @@ export function noteKey(crypto: Crypto, genesis: Digest, member: Signing): Pick<
   return { name, keyId: crypto.sha256(concat([utf8(`${name}\n`), typedKey(member)])).slice(0, KEY_ID_BYTES) };
 }
 
-/** The key of a member as other programs for signed notes read it. */
+/** A member's key in the format that other signed-note tools read. */
 export function verifierKey(crypto: Crypto, genesis: Digest, member: Signing): string {
   const { name, keyId } = noteKey(crypto, genesis, member);
   return `${name}+${hex(keyId)}+${base64(typedKey(member))}`;
@@ -79,7 +79,7 @@ export function signedNoteText({ text, signatures }: SignedNote): string {
   return `${text}\n${lines.join("")}`;
 }
 
-/** No line ends in a blank, which mail programs remove: without bytes, the word stands alone. */
+/** Without bytes the line is just the word, because mail programs remove trailing spaces. */
 export function bytesLine(word: string, bytes: Uint8Array): string {
   return bytes.length === 0 ? word : `${word} ${base64(bytes)}`;
 }
@@ -94,7 +94,7 @@ function base64(bytes: Uint8Array): string {
   return btoa(latin1(bytes));
 }
 
-/** Null unless the text is the one spelling of at least one byte. `atob` alone accepts several spellings. */
+/** Null unless the text is the canonical base64 of at least one byte. `atob` also accepts other forms. */
 function fromBase64(text: string): Uint8Array | null {
   try {
     const bytes = atob(text);
@@ -104,7 +104,7 @@ function fromBase64(text: string): Uint8Array | null {
   }
 }
 
-/** The text of the note stays unparsed. @throws QuorateError RECEIPT_INVALID */
+/** Does not parse the note's text. @throws QuorateError RECEIPT_INVALID */
 export function parseReceipt(text: string): ReceiptParts {
   if (text.length > RECEIPT_BYTES_MAX) throw refusal("TOO_LARGE", "the text is larger than any receipt (8 MiB)");
   if (!text.startsWith(`${RECEIPT_FIRST_LINE}\n`)) {
@@ -118,9 +118,9 @@ export function parseReceipt(text: string): ReceiptParts {
   return { ...unsignedOf(unsigned), text: `${note}\n`, signatures: signaturesOf(signatures) };
 }
 
-/** The first line and the unsigned lines, without the last newline. @throws QuorateError RECEIPT_INVALID */
+/** Parses the first line and the unsigned lines, without the last newline. @throws QuorateError RECEIPT_INVALID */
 export function unsignedOf(text: string): Pick<ReceiptParts, "links" | "values" | "proof"> {
-  // One line more than a receipt can have, so that a surplus is noticed.
+  // Split off one line more than a receipt can have, to detect extra lines.
   const lines = text.split("\n", RECEIPT_LINKS_MAX + NOTE_ENTRIES_MAX + 3);
   let at = 1;
   const all = (word: string, max: number): Uint8Array[] => {
@@ -143,7 +143,7 @@ export function unsignedOf(text: string): Pick<ReceiptParts, "links" | "values" 
 const NOT_IN_KEY_NAME = /[\x00-\x1f+\p{White_Space}\p{Surrogate}]/u;
 
 /**
- * The signature lines, with the last newline. Only the size of the whole text limits a name or a signature, because a
+ * Parses the signature lines, including the last newline. Only the size of the whole text limits a name or a signature, because a
  * cosigner may use any algorithm.
  * @throws QuorateError RECEIPT_INVALID
  */

@@ -1,4 +1,4 @@
-/** The one error with which a verifier refuses a receipt, a proof or evidence. */
+/** The error that a verifier throws when it rejects a receipt, a proof or evidence. */
 import { QuorateError } from "../base/errors.ts";
 
 /** `detail.reason` of RECEIPT_INVALID. docs/reference/receipts.md explains each. */

@@ -1,6 +1,6 @@
 /**
- * The request `sign` and its answer (protocol section 12, "Signing notes"). Its tag is none of the store's commands, so no level
- * depends on it: ordered, or at a replica that signs nothing, it is answered like any bytes that are no command.
+ * The `sign` request and its answer (protocol section 12, "Signing notes"). Its tag is not that of any store command, so no level depends
+ * on it: if it is ordered, or sent to a replica that does not sign, it is answered like an unknown command.
  */
 import { bytesOf, latin1 } from "../base/bytes.ts";
 import { bytes, decode, encode, type Infer, list, nullable, record, u32, u53, union } from "../base/codec.ts";
@@ -15,10 +15,10 @@ export const NOTE_VALUE_BYTES_MAX = 4 * 1024 * 1024;
 export const NOTE_LOOKS_MAX = 100_000;
 /** Up to this size every replica sends the values with its note. Above it, only the replier of the envelope does. */
 export const SMALL_VALUES_BYTES = 16 * 1024;
-/** A replica signs no time that is further ahead of its clock: such a note would look fresh later. */
+/** A replica does not sign a time further than this ahead of its clock, because the note would look fresh later. */
 export const NOTE_AHEAD_MS_MAX = 10_000;
 
-/** What a client wants signed. The ranges are not empty, ascend and are disjoint. A `timeMs` of null stands for the time of the revision. */
+/** What a client wants signed. The ranges are non-empty, ascending and disjoint. A null `timeMs` means the revision's time. */
 export type Question = { readonly ranges: readonly KeyRange[] } & (
   | { readonly kind: "keys"; readonly revision: number; readonly timeMs: number | null }
   | { readonly kind: "changes"; readonly after: number; readonly revision: number; readonly timeMs: number | null }
@@ -79,7 +79,7 @@ export function decodeSign(command: Uint8Array): Question {
 export const DECLINES = [
   "NOT_PERMITTED",
   "COMPACTED",
-  /** A change from below level 6 followed the revision, so nobody knows until when it was the newest. */
+  /** A change from below level 6 followed the revision, so it is unknown when it was superseded. */
   "BEFORE_STAMPS",
   "NOTE_TOO_LARGE",
   /** The revision was not the newest one at this time. */
@@ -89,7 +89,7 @@ export const DECLINES = [
   "OTHER_HISTORY",
   "CRASH_MODE",
   "NOT_MIRRORED",
-  /** The replica does not have the root of this second any more, or never had it. */
+  /** The replica no longer has the root for this second, or never had it. */
   "HEAD_GONE",
 ] as const;
 export type Decline = (typeof DECLINES)[number];

@@ -12,7 +12,7 @@ export interface Statement {
   /** `entries` is complete for these ranges. A head without a proof has none. */
   readonly ranges: readonly KeyRange[];
   readonly entries: readonly NoteEntry[];
-  /** By their hashes. */
+  /** The values, keyed by hash. */
   readonly values: ReadonlyMap<Digest, Uint8Array>;
 }
 

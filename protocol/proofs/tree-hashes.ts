@@ -8,7 +8,7 @@ import type { Crypto } from "../crypto/contract.ts";
 
 export type Hasher = Pick<Crypto, "sha256">;
 
-/** What a leaf says about the newest version of its key. */
+/** A leaf's data about the newest version of its key. */
 export interface LeafRecord {
   readonly createRevision: number;
   readonly modRevision: number;
@@ -32,7 +32,7 @@ const LEAF = 0;
 const NODE = 1;
 const NOBODY = "\0".repeat(32);
 
-/** For the short strings of a leaf, a loop is faster than a call of native code. Returns the end. */
+/** For the short strings of a leaf, a loop is faster than a native call. Returns the end offset. */
 export function writeText(target: Uint8Array, at: number, text: string): number {
   for (let index = 0; index < text.length; index++) target[at + index] = text.charCodeAt(index);
   return at + text.length;
@@ -50,7 +50,7 @@ function writeU64(target: Uint8Array, at: number, value: number): void {
   writeU32(target, at + 4, value);
 }
 
-/** Returns the end. */
+/** Returns the end offset. */
 export function writeRecord(target: Uint8Array, at: number, record: LeafRecord): number {
   writeU64(target, at, record.createRevision);
   writeU64(target, at + 8, record.modRevision);
@@ -76,7 +76,7 @@ export function readRecord(bytes: Uint8Array): LeafRecord | null {
 }
 
 const scratch = new Uint8Array(4 + KEY_BYTES_MAX + RECORD_BYTES);
-/** The beginnings of `scratch` by length, because a new view costs a tenth of a hash. */
+/** Cached prefixes of `scratch` by length, because a new view costs a tenth of a hash. */
 const beginnings = new Map<number, Uint8Array>();
 
 function hashScratch(hasher: Hasher, length: number): Digest {

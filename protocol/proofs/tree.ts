@@ -20,10 +20,10 @@ const NO_LINK = 0;
 const NODE_WORDS = 3;
 const BIT_AND_MARK = 2;
 const HASH_WORDS = HASH_BYTES / 4;
-/** Hashes lie in pages, so that a growing tree never copies them. */
+/** Hashes are stored in pages, so that a growing tree never copies them. */
 const PAGE_BITS = 10;
 const PAGE_HASHES = 1 << PAGE_BITS;
-/** A key's place in `#keys`, with the spare room of a growing array. */
+/** Memory per key in `#keys`, including the spare capacity of a growing array. */
 const POINTER_BYTES = 12;
 
 /** Bit 16 * n says whether the key has a byte n. The next eight are that byte. */
@@ -39,7 +39,7 @@ function firstDifference(a: string, b: string): number {
   return 16 * at + (at === shorter ? 0 : Math.clz32(a.charCodeAt(at) ^ b.charCodeAt(at)) - 23);
 }
 
-/** The place of a link's hash. */
+/** The index of a link's hash. */
 function placeOf(link: number): number {
   return link > 0 ? 2 * link : 2 * ~link + 1;
 }
@@ -64,7 +64,7 @@ interface HashPage {
 export class Tree {
   readonly #hasher: Hasher;
   readonly #nodeHasher: NodeHasher;
-  /** No array ever shrinks; the room of deleted keys is used again. */
+  /** Arrays never shrink; the slots of deleted keys are reused. */
   #nodes = new Int32Array(0);
   /** The hash of node n, then that of leaf n. */
   readonly #pages: HashPage[] = [];
@@ -76,7 +76,7 @@ export class Tree {
   /** The first `#depth` items are the nodes that the last `#descend` passed. */
   readonly #path: number[] = [];
   #depth = 0;
-  /** How many nodes all calls have passed so far. It measures their work. */
+  /** Total nodes visited so far, as a measure of work. */
   steps = 0;
 
   constructor(hasher: Hasher) {
@@ -88,7 +88,7 @@ export class Tree {
     return this.#keys.length - this.#freeLeaves.length;
   }
 
-  /** Without the keys themselves. Only `heap` is in the JavaScript heap. */
+  /** Excludes the keys themselves. Only `heap` is in the JavaScript heap. */
   get memoryBytes(): { readonly heap: number; readonly arrays: number } {
     const pointers = this.#keys.length + this.#freeLeaves.length + this.#freeNodes.length;
     return {
@@ -137,7 +137,7 @@ export class Tree {
     this.#attach(key, this.#child(parent, 1 - bitOf(key, this.#bit(parent))));
   }
 
-  /** Computes at most `hashesMax` hashes that are out of date. Returns whether none is left. */
+  /** Recomputes at most `hashesMax` stale hashes. Returns true if none is left. */
   rehash(hashesMax = Number.POSITIVE_INFINITY): boolean {
     const open = this.#isMarked(this.#top) ? [this.#top] : [];
     for (let hashes = 0; open.length > 0 && hashes < hashesMax; this.steps++) {
@@ -218,7 +218,7 @@ export class Tree {
     return subtrees;
   }
 
-  /** Follows the bits of the key to a leaf, which shares the longest beginning with it. */
+  /** Follows the bits of the key to a leaf, which shares the longest prefix with it. */
   #descend(key: string): number {
     let link = this.#top;
     let depth = 0;
@@ -231,14 +231,14 @@ export class Tree {
     return link;
   }
 
-  /** Shortens the path to the nodes that divide at an earlier bit. Returns the subtree below them. */
+  /** Shortens the path to the nodes that branch at an earlier bit. Returns the subtree below them. */
   #climb(leaf: number, bit: number): number {
     let below = leaf;
     for (; this.#depth > 0 && this.#bit(this.#lastOfPath()) > bit; this.#depth--) below = this.#lastOfPath();
     return below;
   }
 
-  /** Hangs the subtree below the path, on the side of the key. */
+  /** Attaches the subtree at the end of the path, on the key's side. */
   #attach(key: string, link: number): void {
     if (this.#depth === 0) {
       this.#top = link;

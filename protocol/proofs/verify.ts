@@ -2,7 +2,7 @@
  * Decides whether a quorum of a cluster has signed a note (protocol section 12, "Verifying receipts").
  *
  * Invariants:
- * 1. Only the genesis digest and verified view links say who the members are. A receipt cannot replace a known view.
+ * 1. Only the genesis digest and verified view links determine the members. A receipt cannot replace a known view.
  * 2. An accepted note has valid signatures by Q different keys of the members of its view.
  * 3. No accepted note is dated after the known end of its view.
  */
@@ -22,7 +22,7 @@ export interface Trust {
   readonly chain: ViewChain;
 }
 
-/** A note with the members whose signatures hold. They may be fewer than a quorum. */
+/** A note with the members whose signatures are valid. They may be fewer than a quorum. */
 export interface CheckedNote {
   readonly note: Note;
   readonly view: View;
@@ -40,7 +40,7 @@ export interface OpenedNote extends CheckedNote {
 
 export type LinkedNote = SignedNote & Partial<Pick<ReceiptParts, "links">>;
 
-/** Checks cluster, view links and signatures, but demands no quorum. @throws QuorateError RECEIPT_INVALID */
+/** Checks cluster, view links and signatures, but does not require a quorum. @throws QuorateError RECEIPT_INVALID */
 export function checkNote(trust: Trust, signed: LinkedNote): CheckedNote {
   refuseCrashMode(trust.chain.genesis);
   const note = parseNote(signed.text);
@@ -69,7 +69,7 @@ export function withQuorum(crypto: Crypto, checked: CheckedNote): OpenedNote {
   return { ...checked, current: isCurrent(checked) };
 }
 
-/** Why the note is not that of a quorum, or null. A view ends at the agreed time of the batch in its link. */
+/** Why the note lacks a valid quorum, or null. A view ends at the agreed time of the batch in its link. */
 export function quorumFault(crypto: Crypto, { note, view, signers, chain }: CheckedNote): QuorateError | null {
   if (signers.length < view.quorum) {
     const signed = `it has the signatures of ${signers.length} of the ${view.n} members of view ${view.id}`;
@@ -85,7 +85,7 @@ export function isCurrent({ signers, chain }: CheckedNote): boolean {
   return signers.filter((signer) => isAmong(members, signer)).length >= weakQuorum;
 }
 
-/** By its key: a member that has replaced its key is another signer. */
+/** Compares by key: a member that has rotated its key counts as a different signer. */
 export function isAmong(members: readonly Member[], { signKey }: Member): boolean {
   return members.some((member) => sameBytes(member.signKey, signKey));
 }
@@ -112,7 +112,7 @@ export function chainWith({ crypto, chain }: Pick<Trust, "crypto" | "chain">, li
   return longer;
 }
 
-/** Signatures of other keys are ignored, as signed notes demand. */
+/** Signatures by other keys are ignored, as the signed-note format requires. */
 function signersOf({ crypto, genesis }: Trust, view: View, { text, signatures }: SignedNote): Member[] {
   const bytes = utf8(text);
   const signers: Member[] = [];

@@ -3,7 +3,7 @@
  * docs/reference/receipts.md has the format).
  *
  * Invariants:
- * 1. The file has one spelling: `checkVoteEvidence` accepts only what `voteEvidenceText` writes.
+ * 1. The file has one canonical form: `checkVoteEvidence` accepts only what `voteEvidenceText` writes.
  * 2. Both statements are built from the same cluster, view, regency and instance, and differ in their digests.
  * 3. The key is that of the named member in that view, and of no other member there.
  */
@@ -17,7 +17,7 @@ import { chainWith, refuseCrashMode, type Trust } from "./verify.ts";
 
 export const VOTES_FIRST_LINE = "quorate/votes/1";
 
-/** All but the view links. */
+/** Number of lines, excluding the view links. */
 const LINES = 10;
 const U32_MAX = 0xffff_ffff;
 
@@ -32,7 +32,7 @@ export interface Equivocator {
   readonly member: Member;
   readonly regency: number;
   readonly instance: number;
-  /** The member still has this key in the newest view. Otherwise whoever got the old key may have made the file. */
+  /** The member still has this key in the newest view. Otherwise anyone who obtained the old key could have forged the file. */
   readonly current: boolean;
   /** The verifier knew this key as the member's. Otherwise only the view links in the file say so. */
   readonly known: boolean;

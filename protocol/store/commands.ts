@@ -27,7 +27,7 @@ import {
   VALUE_BYTES_MAX,
 } from "../base/limits.ts";
 
-// Above the limits of the service, so that a key or value that is too large gets an error code, and the connection
+// These limits exceed the service's, so that an oversized key or value gets an error code, and the connection
 // stays open.
 export const key = bytes({ max: 2 * KEY_BYTES_MAX });
 export const value = bytes({ max: VALUE_BYTES_MAX + 64 * 1024 });
@@ -37,7 +37,7 @@ export const COMMANDS = {
   put: [1, { key, value, ifRevision: condition }],
   get: [2, { key }],
   delete: [3, { key, ifRevision: condition }],
-  /** from <= key < to. `to` null: no end. `limit` 0: the largest page. */
+  /** Reads from <= key < to. A null `to` means no upper bound, and a `limit` of 0 means the largest page. */
   range: [4, { from: key, to: nullable(key), limit: u32, reverse: bool, keysOnly: bool }],
   /** Writes only if the key's modRevision is `expect`. */
   cas: [5, { key, expect: u53, value }],
@@ -48,7 +48,7 @@ export const COMMANDS = {
 export const commandSchema = union(COMMANDS);
 export type Command = Infer<typeof commandSchema>;
 
-/** For a command that cannot be decoded, or does not exist at the level in force. */
+/** The result for a command that cannot be decoded, or does not exist at the level in force. */
 export const NO_COMMAND = {
   type: "refused",
   code: "INVALID_ARGUMENT",
@@ -84,7 +84,7 @@ export type ResultOf<T extends Result["type"]> = Extract<Result, { type: T }>;
 
 export const encodeCommand = (command: Command): Uint8Array => encode(commandSchema, command);
 export const encodeResult = (result: Result): Uint8Array => encode(resultSchema, result);
-/** For levels 0 and 1. @throws Malformed */
+/** Decodes results of levels 0 and 1. @throws Malformed */
 export const decodeResult = (input: Uint8Array): Result => decode(resultSchema, input);
 
 const writer = new Writer(4096);
@@ -109,15 +109,15 @@ export function decodeResults(input: Uint8Array): Uint8Array[] {
   return results;
 }
 
-/** The answer to a `resolve`: what became of an earlier request. */
+/** The answer to a `resolve`: the outcome of an earlier request. */
 export const resolutionSchema = union({
   /** Executed, with these results. */
   replied: [1, { status: u32, results: bytes({ max: REQUEST_BYTES_MAX }) }],
-  /** Executed, but the results are not kept any more. */
+  /** Executed, but the results are no longer stored. */
   executed: [2, {}],
   /** Not executed, and it never will be. */
   cancelled: [3, {}],
-  /** Its session is gone, so nobody knows. */
+  /** The session is gone, so the outcome is unknown. */
   unknown: [4, {}],
 });
 export type Resolution = Infer<typeof resolutionSchema>;

@@ -26,7 +26,7 @@ export function rangeOfPrefix(prefix: string): KeyRange {
   return { from: prefix, to: prefixEnd(prefix) };
 }
 
-/** The same keys in ranges that ascend, are not empty, and neither overlap nor touch. */
+/** Normalizes ranges: the result is sorted, and has no empty, overlapping or adjacent ranges. */
 export function joinedRanges(ranges: readonly KeyRange[]): KeyRange[] {
   const joined: KeyRange[] = [];
   for (const { from, to } of [...ranges].sort((a, b) => (a.from < b.from ? -1 : 1))) {
@@ -38,7 +38,7 @@ export function joinedRanges(ranges: readonly KeyRange[]): KeyRange[] {
   return joined;
 }
 
-/** Sorted, and without those that begin with another one. */
+/** Sorts the prefixes, and drops those that another prefix covers. */
 export function canonicalPrefixes(prefixes: readonly string[]): string[] {
   const canonical: string[] = [];
   for (const prefix of [...prefixes].sort()) {
@@ -48,7 +48,7 @@ export function canonicalPrefixes(prefixes: readonly string[]): string[] {
   return canonical;
 }
 
-/** The one of the canonical `prefixes` with which the key begins, or null. */
+/** The canonical prefix that matches the key, or null. */
 export function prefixOf(prefixes: readonly string[], key: string): string | null {
   let low = 0;
   for (let high = prefixes.length; low < high; ) {
@@ -73,7 +73,7 @@ export function areCanonical(prefixes: readonly string[]): boolean {
 }
 
 /**
- * Every key of the range begins with one of the canonical `prefixes`. They may share the work: "a" and "b" cover ["a",
+ * Whether every key in the range begins with one of the canonical `prefixes`. Prefixes combine: "a" and "b" cover ["a",
  * "c"). An empty range is always covered.
  */
 export function covers(prefixes: readonly string[], { from, to }: KeyRange): boolean {

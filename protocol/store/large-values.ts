@@ -1,10 +1,10 @@
 /**
  * Level 6 allows values that earlier releases cannot decode (docs/internals/store.md, "Large values"). Below that level, a command with such a value
- * is no command. A client of such a release gets an error in place of the value.
+ * is invalid. A client on such a release gets an error in place of the value.
  */
 import { EARLIER_DECODED_BYTES_MAX } from "../base/limits.ts";
 
-/** The code says nothing about the outcome, because a transaction with such a result was executed. */
+/** This code does not mean that the request failed, because a transaction with such a result was executed. */
 export const UNREADABLE_VALUE = {
   type: "refused",
   code: "DECODE_FAILED",

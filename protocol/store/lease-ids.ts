@@ -13,7 +13,7 @@ export function isReserved(id: string): boolean {
   return hex(id).startsWith(RESERVED);
 }
 
-/** Each cluster begins at another place in the reserved ids, and wraps around at their end. */
+/** Each cluster starts at a different offset in the reserved ids, and wraps around at their end. */
 export function reservedId(cluster: Digest, index: number): string {
   return reservedAt((placeOf(bytesOf(cluster)) + index) % RESERVED_IDS);
 }
@@ -23,7 +23,7 @@ export function randomReservedId(random: Uint8Array): string {
   return reservedAt(placeOf(random));
 }
 
-/** The id is among the first `count` that replicas choose below level 6. */
+/** Whether the id is among the first `count` that replicas choose below level 6. */
 export function isCounted(id: string, count = Number.MAX_SAFE_INTEGER): boolean {
   return Number.parseInt(hex(id), 16) <= count;
 }

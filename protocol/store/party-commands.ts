@@ -10,7 +10,7 @@ import {
 import { key } from "./commands.ts";
 
 const clientId = bytes({ min: 32, max: 32 });
-/** Empty for none. */
+/** An empty string means no name. */
 const name = text({ max: 128 });
 
 export const PARTY_COMMANDS = {
@@ -23,7 +23,7 @@ export const PARTY_COMMANDS = {
 } as const;
 
 const rules = list(record({ prefix: key, kind: text({ max: 16 }), shared: bool }), { max: RULES_MAX });
-/** A grant, the shared prefixes, and those of the parent's grant. */
+/** Enough for a grant's prefixes, the shared prefixes, and those of the parent's grant. */
 const prefixes = list(key, { max: 2 * GRANT_PREFIXES_MAX + RULES_MAX });
 
 /** The clients without a party count together, under the empty name. */

@@ -1,5 +1,5 @@
 /**
- * Keys and rights in the messages of refusals. Replicas must agree on these texts, so nothing here may depend on the
+ * Formats keys and rights for refusal messages. Replicas must agree on these texts, so nothing here may depend on the
  * Unicode version of the runtime.
  */
 import { bytesOf, prefixEnd, textOf } from "../base/bytes.ts";
@@ -9,10 +9,10 @@ import { isOneKey, type KeyRange } from "./key-ranges.ts";
 const SHOWN_LENGTH_MAX = 100;
 const ESCAPED_IN_TEXT = /[^ -~\u00a1-\u1fff\u2070-\uffff]|["\\]/g;
 const ESCAPED_IN_BYTES = /[^ -~]|["\\]/g;
-/** Ends before an escape or a surrogate pair that was cut. */
+/** Matches up to an escape or surrogate pair that was cut in half. */
 const WHOLE_CHARACTERS = /^(?:[^\\\ud800-\udbff]|[\ud800-\udbff].|\\(?:["\\]|x..|u....))*/;
 
-/** In quotes and on one line. A long key is cut. Any client can cause many refusals, so this must be fast. */
+/** Quotes a key on one line, truncating a long one. Any client can cause many refusals, so this must be fast. */
 export function keyText(key: string): string {
   const text = textOf(bytesOf(key));
   const start = (text ?? key).slice(0, SHOWN_LENGTH_MAX + 1);

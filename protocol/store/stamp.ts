@@ -1,14 +1,14 @@
 /** A *stamp* says who made a change, and when (protocol section 12, "Stamps"). Every change from level 6 on has one. */
 import { bytesOf, type Digest, EMPTY, latin1 } from "../base/bytes.ts";
 
-/** As stored: six bytes of time, and the id of the client. */
+/** The stored size: six bytes of time, and the client id. */
 export const STAMP_BYTES = 38;
 
 /** Who made a change, and when. */
 export interface Stamp {
   /** The agreed time of the change's batch, in milliseconds since 1970. */
   readonly timeMs: number;
-  /** The id of the client. Null if the store deleted the key because its lease had ended. */
+  /** The id of the client. Null if the store deleted the key because its lease had expired. */
   readonly writer: Digest | null;
 }
 

@@ -34,7 +34,7 @@ import { COMMANDS, condition, key, RESULTS, value } from "./commands.ts";
 import { carriesLargeValue } from "./large-values.ts";
 import { PARTY_COMMANDS, PARTY_RESULTS } from "./party-commands.ts";
 
-/** Not all zero. A client may choose it. */
+/** A lease id is never all zeros. A client may choose it. */
 const leaseId = bytes({ min: 8, max: 8 });
 /** Empty for an entry without a lease. */
 const leaseOf = bytes({ max: 8 });
@@ -85,7 +85,7 @@ export const storeCommandSchema = union({
   count: [10, { from: key, to: nullable(key), revision: u53 }],
   /** A `value` or `lease` of null keeps the current one, and then the key must exist. */
   set: [12, { key, value: nullable(value), lease: nullable(leaseOf), ifRevision: condition }],
-  /** At one revision, up to `RANGE_DELETED_KEYS_MAX` keys (`DELETED_KEYS_MAX` below level 4). */
+  /** Deletes, in one revision, up to `RANGE_DELETED_KEYS_MAX` keys (`DELETED_KEYS_MAX` below level 4). */
   deleteRange: [13, { from: key, to: nullable(key) }],
   txn: [14, { conditions: list(comparison, { max: TXN_LIST_MAX }), success: operations, failure: operations }],
   /** Deletes the changes before this revision, as soon as they are 30 s old. */
@@ -166,7 +166,7 @@ export const storeResultSchema = union({
   compacted: [16, { oldest: u53 }],
   history: [17, { revision: u53, oldest: u53, seconds: u53, changes: u53, bytes: u53 }],
   leaseGranted: [18, { id: leaseId, seconds: u53 }],
-  /** The full time of each lease, in the order of the command's ids; 0 if it does not exist. */
+  /** The TTL of each lease, in the order of the command's ids; 0 if it does not exist. */
   leasesKept: [19, { seconds: list(u53, { max: LEASES_PER_COMMAND_MAX }) }],
   leaseRevoked: [20, { revision: u53, deleted: u53 }],
   lease: [21, { lease: leaseState, keys: list(key, { max: RANGE_ENTRIES_MAX }), more: bool }],
@@ -180,7 +180,7 @@ export const storeResultSchema = union({
   stampedVersions: [27, { revision: u53, more: bool, versions: list(stampedChange, { max: RANGE_ENTRIES_MAX }) }],
   /** The changes of a revision have equal stamps, and only the first carries it: so the largest revision fits a frame. */
   stampedChanges: [28, { after: u53, upTo: u53, changes: list(stampedChange, { max: REVISION_CHANGES_MAX }) }],
-  /** Empty if the client has none. */
+  /** The name is empty if the client has none. */
   name: [29, { name: text({ max: 128 }) }],
 });
 /** The largest result is an answer to a watch, with up to nine items for each change: a list and eight fields. */
@@ -190,10 +190,10 @@ export type StoreResult = Infer<typeof storeResultSchema>;
 export type StoreResultOf<T extends StoreResult["type"]> = Extract<StoreResult, { type: T }>;
 
 export const encodeStoreCommand = (command: StoreCommand): Uint8Array => encode(storeCommandSchema, command);
-/** For all levels. @throws Malformed */
+/** Decodes commands of all levels. @throws Malformed */
 export const decodeStoreCommand = (input: Uint8Array): StoreCommand => decode(storeCommandSchema, input);
 export const encodeStoreResult = (result: StoreResult): Uint8Array => encode(storeResultSchema, result);
-/** For all levels. @throws Malformed */
+/** Decodes results of all levels. @throws Malformed */
 export const decodeStoreResult = (input: Uint8Array): StoreResult => decode(storeResultSchema, input, RESULT_ITEMS_MAX);
 
 const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
@@ -232,15 +232,15 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
 };
 
 /**
- * The level that introduced a command. Below it, replicas answer the command like bytes that are none, because replicas of older releases
- * do so, and all must give the same answer.
+ * The level that introduced a command. Below it, replicas treat the command as undecodable, because older releases do and all replicas must
+ * give the same answer.
  */
 export function levelOfCommand(command: StoreCommand): number {
   const level = LEVELS[command.type];
   return carriesLargeValue(command) ? Math.max(level, SINCE.largeValues) : level;
 }
 
-/** For an operation that cannot be decoded, or does not exist at the level in force. */
+/** The error message for an operation that cannot be decoded, or does not exist at the level in force. */
 export const NO_OPERATION = "an operation of the transaction is no command";
 
 /** The commands that a transaction may contain. */

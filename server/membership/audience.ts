@@ -27,7 +27,7 @@ export class Audience {
   readonly #otherMembers: readonly ReplicaId[];
   readonly #removals: ReadonlyMap<ReplicaId, Removal>;
   readonly #statuses = new Map<ReplicaId, MessageOf<"STATUS">>();
-  /** Peers that fetch a checkpoint from here or from others. They ignore proposals, which would only fill their links. */
+  /** Peers that are in a state transfer. They ignore proposals, which would only fill their links. */
   readonly #transferring = new Set<ReplicaId>();
   /** Peers that have sent a STATUS on their connection, as a running replica does first. */
   readonly #running = new Set<ReplicaId>();
@@ -62,9 +62,7 @@ export class Audience {
     return this.#removals.get(replica)?.link.instance ?? Number.POSITIVE_INFINITY;
   }
 
-  /**
-   * The message as it is to be handled, or null. A removed member cannot make this replica read or take checkpoints.
-   */
+  /** Returns the message in its permitted form, or null. A removed member cannot make this replica read or take checkpoints. */
   permitted(from: ReplicaId, message: Message): Message | null {
     this.#heard(from, message);
     if (!this.#removals.has(from)) return message;
@@ -78,7 +76,7 @@ export class Audience {
     if (shown) this.#say([to], shown);
   }
 
-  /** To all other members. A STATUS also goes to future members, which follow the cluster by it, and to former ones. */
+  /** Sends to all other members. A STATUS also goes to future members, which use it to follow the cluster, and to former ones. */
   broadcast(message: Message): void {
     this.#say(this.#otherMembers, message);
     if (message.type !== "STATUS") return;
@@ -123,7 +121,7 @@ export class Audience {
   }
 }
 
-/** On this OFFER, a removed member stops waiting for a checkpoint and fetches the log. */
+/** This OFFER makes a removed member stop waiting for a checkpoint and fetch the log. */
 function emptyOffer(view: number, decided: number): MessageOf<"OFFER"> {
   const nothing = { newest: null, yourWrite: null, logFirst: 0, logBytes: 0, checkpoints: [], roots: [] };
   return { type: "OFFER", view, regency: 0, wanted: 0, decided, ...nothing };

@@ -3,8 +3,8 @@
  * in memory only: the administrators repeat an invitation while they wait for the new member.
  *
  * Invariants:
- * 1. An invitation needs valid signatures of enough administrators of the newest view. It ends at the time that it
- *    names, when too few of its signers are still administrators, or when a view has used its id. One that names a view
+ * 1. An invitation needs valid signatures of enough administrators of the newest view. It expires at its stated time, when too few of its
+ *    signers are still administrators, or when a view has used its id. One that names a view
  *    ends with that view, like the proposal that it belongs to.
  * 2. At most `INVITED_MAX` replicas are invited at a time, none with the id of an earlier member.
  */
@@ -20,7 +20,7 @@ import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 const INVITED_MAX = 16;
 
 interface Invited extends Invitation {
-  /** Of the signed statement, so that a replayed earlier one does not replace a later one. */
+  /** The signed statement's number, so that a replayed older invitation cannot replace a newer one. */
   readonly number: number;
   readonly notAfterMs: number;
   /** The keys of the administrators whose signatures were verified. */

@@ -1,7 +1,7 @@
 /**
- * Ends a replica that the cluster has removed (protocol section 7). It serves view links, log and checkpoints until
- * enough members have reached the next view. One that was down at its removal learns of it after its start, and retires
- * without the log up to there if it cannot get it.
+ * Retires a replica that the cluster has removed (protocol section 7). It serves view links, log and checkpoints until
+ * enough members have reached the next view. One that was down at its removal learns of it after restarting, and retires without the
+ * remaining log if that is unavailable.
  */
 
 import type { Link, ViewChain } from "../../protocol/membership/view-chain.ts";
@@ -10,7 +10,7 @@ import { type Member, memberOf, type ReplicaId, type View } from "../../protocol
 import type { Clock } from "../ports/clock.ts";
 
 const INTERVAL_US = 500_000;
-/** Former members that are dialled, so that they learn of their removal. Bounded, because most are gone for good. */
+/** Maximum number of former members that are dialled so that they learn of their removal. Most are permanently gone. */
 const FORMER_MAX = 16;
 
 interface Leaving {
@@ -27,7 +27,7 @@ export interface Removal {
   readonly link: Link;
 }
 
-/** The members of earlier views that `view` does not have. */
+/** The members of earlier views that are not in `view`. */
 export function removalsUpTo(chain: ViewChain, view: View): ReadonlyMap<ReplicaId, Removal> {
   const removals = new Map<ReplicaId, Removal>();
   for (let id = 0; id < view.id; id++) {
@@ -38,7 +38,7 @@ export function removalsUpTo(chain: ViewChain, view: View): ReadonlyMap<ReplicaI
   return removals;
 }
 
-/** Former members that may not know this view yet, latest first, except those whose address a present member uses. */
+/** Former members that may not know this view yet, latest first, except those whose address a current member uses. */
 export function formerMembers(chain: ViewChain, view: View): Member[] {
   const taken = new Set(view.members.map(({ host, peerPort }) => `${host}:${peerPort}`));
   const former = new Map<ReplicaId, Member>();
@@ -52,7 +52,7 @@ export function formerMembers(chain: ViewChain, view: View): Member[] {
   return [...former.values()];
 }
 
-/** Polls until enough members have reached `view`, of which this replica is no member, and then ends the replica. */
+/** Polls until enough members have reached `view`, of which this replica is not a member, and then retires the replica. */
 export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void {
   clock.at(clock.nowUs() + INTERVAL_US, () => {
     if (replica.halted || replica.draining) return;
@@ -63,8 +63,8 @@ export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void
 }
 
 /**
- * Like `retireWhenDone`, during a transfer, in which the members give a removed replica no state. `retired` resolves
- * when enough of them have shown by a STATUS that they know of the `removal`; without one, never.
+ * Like `retireWhenDone`, but during a transfer, when members send a removed replica no state. `retired` resolves once enough of them have
+ * shown by a STATUS that they know of the `removal`. It never resolves if there is no removal.
  */
 export function retirementWithoutState(
   removal: Removal | undefined,

@@ -19,7 +19,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Executor } from "../service/executor.ts";
 import type { Views } from "./views.ts";
 
-/** The time for step 3. */
+/** The timeout for step 3. */
 const LOG_PATIENCE_US = 10_000_000;
 
 interface Parts {
@@ -67,7 +67,7 @@ export class ViewTransition {
     this.#replica.leave({ type: "transfer", reason: "the log of this replica's view is not available" });
   }
 
-  /** For a view link that this replica has made itself. */
+  /** Adopts a view link that this replica built itself. */
   adopt(link: Link): void {
     this.#parts.views.adopt(this.#view, link);
     this.leaveIfOver();

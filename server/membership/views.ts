@@ -17,16 +17,16 @@ import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { StateStore } from "../../storage/base/contract.ts";
 
-/** The least time between two sendings of view links to one replica, and between two requests to it. */
+/** Minimum interval between sending view links to one replica, and between requests to it. */
 const INTERVAL_US = 200_000;
-/** A replica that sent invalid view links is not heard on views for this long. */
+/** How long view links are ignored from a replica that sent invalid ones. */
 const LIE_PAUSE_US = 10_000_000;
 
 export interface ViewsParts {
   readonly crypto: Crypto;
   readonly genesis: View;
   readonly nowUs: () => number;
-  /** A replica has sent invalid view links. */
+  /** Reports a replica that sent invalid view links. */
   readonly misbehaved: (from: ReplicaId) => void;
 }
 
@@ -54,7 +54,7 @@ export class Views {
     return this.#chain.newest.administrators.some((key) => sameBytes(key, signKey));
   }
 
-  /** Of the newest view. */
+  /** Whether the key belongs to a member of the newest view. */
   isMember(signKey: Uint8Array): boolean {
     return this.#chain.newest.members.some((member) => sameBytes(member.signKey, signKey));
   }
@@ -87,14 +87,14 @@ export class Views {
     }
   }
 
-  /** For a link that this replica has made from signed ACCEPTs, which it verified one by one. */
+  /** Adds a link that this replica built from signed ACCEPTs, which it has already verified. */
   adopt(view: View, link: Link): void {
     if (view.id !== this.#chain.newest.id) return;
     this.#chain = this.#chain.extended(this.#parts.crypto, link) ?? this.#chain;
   }
 
   /**
-   * Handles what a message says about views; `mine` is this replica's. Returns the answer, and whether the chain grew.
+   * Handles the view information in a message; `mine` is this replica's view. Returns the answer, and whether the chain grew.
    * - View links are verified and added.
    * - Any other message of the view `mine` gets no answer.
    * - A sender that asks for view links, or is in an older view than the newest known, gets them.
@@ -124,15 +124,12 @@ export class Views {
     return { type: "LINKS", view: this.#chain.newest.id, regency: 0, links };
   }
 
-  /** Beginning with the link out of this view, as many as one answer may hold. */
+  /** The encoded links from this view onward, as many as fit in one answer. */
   encodedFrom(viewId: number): Uint8Array[] {
     return this.#chain.linksFrom(viewId).slice(0, LINKS_PER_ANSWER_MAX).map(encodeLink);
   }
 
-  /**
-   * The new links up to the first that does not continue the chain, which stays unchanged. Verifies each of them, and
-   * the first invalid one.
-   */
+  /** Returns the new links that validly extend the chain, without changing it. Verification stops at the first invalid link. */
   leadingOn(links: readonly Uint8Array[]): { readonly proven: readonly Uint8Array[]; readonly all: boolean } {
     const { crypto } = this.#parts;
     const fresh = this.#fresh(links);

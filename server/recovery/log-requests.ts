@@ -1,5 +1,5 @@
 /**
- * Which member is asked for which part of the log, in catching up (catch-up.ts) and in a transfer (log-fetch.ts).
+ * Tracks which member is asked for which part of the log, during catch-up (catch-up.ts) and in a transfer (log-fetch.ts).
  *
  * Invariants
  * 1. Each member has at most one open request.
@@ -7,7 +7,7 @@
  * 3. A member that delivers far more slowly than another is asked only for what the other cannot send. So neither
  *    trickling nor reconnecting holds up the log.
  * 4. A range that is arriving is requested from a second member only while this replica's link is far from full.
- * 5. An answer is still used after its request was given up, and its sender is not asked again while it arrives.
+ * 5. An answer is still used after its request was abandoned, and its sender is not asked again while it arrives.
  */
 
 import { HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -17,19 +17,19 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { type AnswerClock, AnswerTimeout } from "./answer-timeout.ts";
 import type { Range } from "./segments.ts";
 
-/** The most instances per request. */
+/** Maximum instances per request. */
 export const RANGE_INSTANCES = 256;
 export const HISTORY_ANSWER = { type: "HISTORY", bytesMax: HISTORY_BYTES_MAX, silenceUs: 1_000_000 } as const;
 const BACK_OFF_US = 3_000_000;
-/** A member's *rate* is the bytes per time of its last answer. It is measured again after this long. */
+/** A member's *rate* is the throughput of its last answer. It is measured again after this long. */
 const RATE_KEPT_US = 10_000_000;
 /** Added to each batch and to each answer's time, so that small batches count and jitter does not. */
 const BATCH_BYTES = 1_024;
 const ANSWER_US = 10_000;
 const OUTPACED_TIMES = 4;
-/** The bytes from all members are compared with what the link can carry once in this time. */
+/** Interval at which the total inflow from all members is compared with the link's capacity. */
 const INFLOW_US = 2_000_000;
-/** The resolution of the clock, which must not make a link look fast. */
+/** The clock's resolution, added so that rounding cannot make a link look fast. */
 const TICK_US = 100_000;
 
 export interface LogRequestsPort extends AnswerClock {
@@ -41,13 +41,13 @@ interface OpenRequest extends Range {
 }
 
 export class LogRequests {
-  /** Including unfinished answers. Not verified. */
+  /** Unverified bytes received, including incomplete answers. */
   receivedBytes = 0;
   readonly #port: LogRequestsPort;
   readonly #open = new Map<ReplicaId, OpenRequest>();
   readonly #givenUp = new Map<ReplicaId, OpenRequest>();
   readonly #rates = new Map<ReplicaId, { readonly rate: number; readonly atUs: number }>();
-  /** By each member's last answer: the least that its link carries, and how many batches fit into one. */
+  /** Derived from each member's last answer: a lower bound on its bandwidth, and how many batches fit in one answer. */
   readonly #bytesPerS = new Map<ReplicaId, number>();
   readonly #fitting = new Map<ReplicaId, number>();
   readonly #avoidUntilUs = new Map<ReplicaId, number>();
@@ -110,7 +110,7 @@ export class LogRequests {
     this.avoid(member);
   }
 
-  /** Which of the members that can send a range may be asked for it now, in the given order but unmeasured ones first. */
+  /** Which of `members` may be asked for a range now: unmeasured ones first, otherwise in the given order. */
   eligible(members: readonly ReplicaId[]): ReplicaId[] {
     const sinceUs = this.#port.nowUs() - RATE_KEPT_US;
     for (const [member, { atUs }] of this.#rates) if (atUs < sinceUs) this.#rates.delete(member);
@@ -126,8 +126,8 @@ export class LogRequests {
   }
 
   /**
-   * Gives up the oldest request if all answers together arrive at less than half the least bandwidth of a site, or far
-   * more slowly than an idle member's last one. Only while nothing else is being fetched.
+   * Abandons the oldest request if the total inflow is below half a site's minimum bandwidth, or far below an idle member's last rate. Call
+   * only while nothing else is being fetched.
    */
   replaceSlow({ n }: { readonly n: number }): void {
     const nowUs = this.#port.nowUs();
@@ -159,7 +159,7 @@ export class LogRequests {
     this.#avoidUntilUs.delete(member);
   }
 
-  /** Gives up the open request, and backs off. */
+  /** Abandons the open request, and backs off. */
   disconnected(member: ReplicaId): void {
     this.#giveUp(member);
     this.#givenUp.delete(member);

@@ -1,11 +1,11 @@
 /**
- * What the other members offer to a replica that fetches a state (protocol section 6). Sizes and log ranges are mere
+ * The other members' offers during a state transfer (protocol section 6). Sizes and log ranges are mere
  * claims; roots and certificates count once their signatures are verified.
  *
  * Invariants
  * 1. `#roots` and `newest` contain only verified data.
  * 2. At most `OFFERED_ROOTS_MAX` roots are kept per member.
- * 3. A member that equivocated (two roots for one instance) or sent a false signature is no witness: its roots do not
+ * 3. A member that equivocated (two roots for one instance) or sent an invalid signature is not a witness: its roots do not
  *    count.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -31,15 +31,15 @@ export class Offers {
   readonly #offers = new Map<ReplicaId, Offer>();
   readonly #statuses = new Map<ReplicaId, Status>();
   readonly #roots = new Map<ReplicaId, Map<number, Digest>>();
-  /** Invariant 3. */
+  /** Members whose roots do not count (invariant 3). */
   readonly #noWitness = new Set<ReplicaId>();
-  /** Members that sent a false certificate, and whose certificates do not count. */
+  /** Members that sent an invalid certificate, and whose certificates do not count. */
   readonly #noProver = new Set<ReplicaId>();
   readonly #checking = new Set<string>();
   newest: Certificate | null = null;
   /** The newest verified certificate of each member. */
   readonly #certificates = new Map<ReplicaId, Certificate>();
-  /** Roots below this instance are not needed any more. */
+  /** Roots below this instance are no longer needed. */
   #floor = 0;
 
   constructor(view: View, viewAt: ViewAt, port: TransferPort) {
@@ -74,8 +74,8 @@ export class Offers {
   }
 
   /**
-   * The certificate to keep as the newest after a transfer that ends at `place`: the newest one up to `place`. Second
-   * choice is the lowest above it, which the next STOPDATA must name although this replica lacks its batch. That batch
+   * The certificate to keep as the newest after a transfer that ends at `place`: the newest one up to `place`. The fallback is the lowest
+   * above it, which the next STOPDATA must name although this replica lacks its batch. That batch
    * is lost if the last other member that has it fails.
    */
   certificateAt(place: number): Certificate | null {
@@ -105,12 +105,12 @@ export class Offers {
     this.#statuses.set(from, status);
   }
 
-  /** The signatures must be verified already. */
+  /** Records a certificate whose signatures the caller has verified. */
   proven(certificate: Certificate): void {
     if (certificate.instance > (this.newest?.instance ?? 0)) this.newest = certificate;
   }
 
-  /** Not verified. */
+  /** Each member's last STATUS, unverified. */
   get statuses(): ReadonlyMap<ReplicaId, Status> {
     return this.#statuses;
   }

@@ -1,6 +1,6 @@
 /**
- * Finds members whose history differs from ours (protocol section 6, "Another history"). Evidence takes W of them, so f
- * liars cannot make a correct replica doubt its history. Q that share one history can continue without it.
+ * Finds members whose history differs from ours (protocol section 6, "Another history"). Evidence requires W of them, so f faulty members
+ * cannot make a correct replica doubt its history. Q members with a common history can continue without this replica.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { HistoryPoint } from "../../protocol/base/position.ts";
@@ -10,7 +10,7 @@ import type { Status } from "./claims.ts";
 /** Members whose history differs from this replica's at `instance`, and perhaps earlier. */
 export interface OtherHistory {
   readonly instance: number;
-  /** Ascending. */
+  /** In ascending order. */
   readonly replicas: readonly ReplicaId[];
 }
 
@@ -41,7 +41,7 @@ export class OtherHistories {
     this.#chain = chain;
   }
 
-  /** The two digests belong to an instance that both have decided. */
+  /** Compares a member's digest with ours, for an instance that both have decided. */
   heard(from: ReplicaId, theirs: HistoryPoint, ours: Digest): void {
     if (theirs.digest === ours) this.#found.delete(from);
     else this.#found.set(from, theirs);
@@ -52,8 +52,8 @@ export class OtherHistories {
   }
 
   /**
-   * A member whose disk went back to an older state, and that continued from there, may have another history and stay
-   * behind for days. One that is late only for a moment is not compared.
+   * A member that continued from a rolled-back disk may have a different history and stay behind for days. A member that lags only briefly
+   * is not compared.
    */
   compareBehind(statuses: ReadonlyMap<ReplicaId, Status>, instance: number, nowUs: number): void {
     const before = this.#comparedAt;
@@ -78,7 +78,7 @@ export class OtherHistories {
     return this.#found.size >= this.#context.view.weakQuorum ? otherHistory([...this.#found]) : null;
   }
 
-  /** Q members that share one other history. */
+  /** The history that Q members share, if it differs from ours. */
   #prevailing(): OtherHistory | null {
     for (const { instance, digest } of this.#found.values()) {
       const alike = [...this.#found].filter(([, found]) => found.instance === instance && found.digest === digest);

@@ -9,7 +9,7 @@
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ProvenBatch, Range, Segment } from "./segments.ts";
 
-/** Memory of a buffered batch besides its bytes. */
+/** Memory overhead of a buffered batch. */
 const BATCH_OVERHEAD_BYTES = 256;
 
 /** Consecutive batches in the buffer. `previous` is the history digest below the first. */
@@ -19,7 +19,7 @@ interface Run extends Range {
   readonly bytes: number;
 }
 
-/** The part of a segment that lies in the range. */
+/** The part of a segment that is within the range. */
 function runOf({ from, previous, batches }: Segment, range: Range): Run | null {
   const start = Math.max(0, range.from - from);
   const inside = batches.slice(start, Math.max(start, range.to + 1 - from));
@@ -86,7 +86,7 @@ export class ProvenLog {
     this.#trim();
   }
 
-  /** True if the segment brought a missing batch, or the history digest of the base. */
+  /** True if the segment supplied a missing batch, or the history digest of the base. */
   add(segment: Segment): boolean {
     const { from, previous, batches } = segment;
     const baseDigest = from - 1 === this.#base ? previous : batches[this.#base - from]?.digest;
@@ -101,7 +101,7 @@ export class ProvenLog {
     return true;
   }
 
-  /** Removes the next batches up to and including `to`: at most `bytesMax` bytes, but always one if it is there. */
+  /** Removes the next batches up to and including `to`: at most `bytesMax` bytes, but at least one batch if available. */
   take(to: number, bytesMax: number): ProvenBatch[] {
     const taken: ProvenBatch[] = [];
     let bytes = 0;

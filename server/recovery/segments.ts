@@ -17,11 +17,11 @@ export interface ProvenBatch {
   readonly instance: number;
   readonly digest: Digest;
   readonly bytes: Uint8Array;
-  /** Of the batch and its large requests, so that it is not hashed again when it is decided. */
+  /** Digests of the batch and its large requests, so that they are not recomputed when it is decided. */
   readonly digests?: BatchDigests;
 }
 
-/** Instances, both ends included. */
+/** An inclusive range of instances. */
 export interface Range {
   readonly from: number;
   readonly to: number;
@@ -51,7 +51,7 @@ export function segmentOf(crypto: Crypto, view: View, message: MessageOf<"HISTOR
 
 /**
  * How many batches the certificate proves; the caller must verify its signatures. "false" if the segment contradicts
- * its own certificate, which an honest member's never does.
+ * its own certificate, which only a faulty member's can.
  */
 export function provenCount(crypto: Crypto, view: View, segment: Segment, proof: HistoryProof): number | "false" {
   const { certificate, links } = proof;

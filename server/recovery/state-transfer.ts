@@ -1,6 +1,6 @@
 /**
- * The decisions of a state transfer (protocol section 6, "Large gap"), without I/O: `step(input)` returns effects. The
- * steps, each with its effect and the input that reports its end:
+ * The logic of a state transfer (protocol section 6, "Large gap"), without I/O: `step(input)` returns effects. The
+ * steps, each with its effect and the input that reports its completion:
  * 1. All members are asked repeatedly what they offer: `FETCH_OFFER`, answered by `OFFER` (offers.ts).
  * 2. One member is chosen as the donor of a checkpoint (donor-search.ts).
  * 3. Its chunks are fetched (checkpoint-fetch.ts) and written: `stage`, then `staged`. Meanwhile the log above the
@@ -13,10 +13,10 @@
  * 8. The state is `accepted`.
  *
  * A donor that lies or stalls is dropped (`discard`, then `discarded`), and the transfer continues at step 2. If in
- * step 5 the only roots lie directly above the proven log, the batch of that instance is tried (trial.ts).
+ * step 5 the only roots are directly above the proven log, the batch of that instance is tried (trial.ts).
  *
- * Invariant: a donor is dropped for good only with proof against it: its bytes contradict themselves or the proven
- * history, or W others have other roots. attempt.ts has the invariants of steps 3 to 7.
+ * Invariant: a donor is excluded permanently only with proof against it: its bytes contradict themselves or the proven
+ * history, or W others have different roots. attempt.ts has the invariants of steps 3 to 7.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, type QuorateError } from "../../protocol/base/errors.ts";
@@ -35,7 +35,7 @@ import { ProvenLog } from "./proven-log.ts";
 import type { StagingReport, TransferEffect, TransferInput, TransferPort, TransferState } from "./transfer-contract.ts";
 
 const OFFER_INTERVAL_US = 1_000_000;
-/** Until the first donor is chosen. Members answer at most every 100 ms. */
+/** The interval until the first donor is chosen. Members answer at most every 100 ms. */
 const FIRST_OFFER_INTERVAL_US = 200_000;
 const LOG_BUFFER_BYTES_MAX = 32 * 1024 * 1024;
 
@@ -178,7 +178,7 @@ export class StateTransfer {
     }
   }
 
-  /** Ignored if the donor was dropped meanwhile: `discarded` will say which chunks are on disk. */
+  /** Ignored if the donor was dropped meanwhile: `discarded` will report which chunks are on disk. */
   #onReport(input: Exclude<StagingReport, { type: "discarded" }>): void {
     const attempt = this.#attempt;
     if (!attempt) return;
@@ -240,7 +240,7 @@ export class StateTransfer {
         if (attempt) this.#end(attempt, attempt.fetch.onAnswer(from, message));
         return;
       default:
-      // Votes and requests are for a replica that has a state.
+      // Votes and requests are ignored during a transfer.
     }
   }
 
@@ -289,7 +289,7 @@ export class StateTransfer {
     this.#effects.push({ type: "dropped", donor: attempt.donor, code }, { type: "discard" });
   }
 
-  // ---- one step after the other
+  // ---- advancing the transfer
 
   #advance(): void {
     const intervalUs = !this.#attempt && this.#donors.beginning ? FIRST_OFFER_INTERVAL_US : OFFER_INTERVAL_US;
@@ -309,7 +309,7 @@ export class StateTransfer {
     this.#end(attempt, attempt.advance());
   }
 
-  /** Null: the attempt continues. */
+  /** A null `ending` means that the attempt continues. */
   #end(attempt: Attempt, ending: Ending | null): void {
     switch (ending?.type) {
       case undefined:
@@ -342,7 +342,7 @@ export class StateTransfer {
   #accept({ place, trial }: Attempt): void {
     this.#finished = true;
     const settledFrom = place.instance >= trial.settledFrom ? 0 : trial.settledFrom;
-    // In bft mode a certificate has the signed votes of Q members. In crash mode it says only that one member has
+    // In bft mode a certificate has the signed votes of Q members. In crash mode it shows only that one member has
     // accepted a batch, so this replica must not keep it as its own.
     const certificate = this.#options.view.mode === "cft" ? null : this.#offers.certificateAt(place.instance);
     this.#effects.push({ type: "accepted", certificate, place, settledFrom });

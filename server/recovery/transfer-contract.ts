@@ -25,8 +25,8 @@ export interface VerifiedChunk {
 
 export type TransferInput =
   /**
-   * `instance`: the last one of the current state; only newer checkpoints help. `optional`: the journal continues this
-   * state without a gap, so the missing log would do as well. `held`: the bytes of each staged chunk, by digest.
+   * `instance`: the current state's last instance; only newer checkpoints help. `optional`: the journal continues this
+   * state without a gap, so the missing log would suffice. `held`: the bytes of each staged chunk, by digest.
    */
   | {
       readonly type: "started";
@@ -75,9 +75,9 @@ export type TransferEffect =
   | { readonly type: "blame"; readonly replica: ReplicaId; readonly code: string; readonly final: boolean }
   /** The state is *believed*: enough other members have the same roots. `instance` is its last instance. */
   | { readonly type: "believed"; readonly instance: number }
-  /** Ends the transfer: the data of W members, and so of a correct one, has a level that this release does not know. */
+  /** Ends the transfer: the data of W members, and therefore of a correct one, has a level that this release does not know. */
   | { readonly type: "levelUnknown"; readonly error: QuorateError }
-  /** Ends the transfer: no member has anything newer, or there is no donor and the missing log may do. */
+  /** Ends the transfer: no member has anything newer, or there is no donor and the missing log may suffice. */
   | { readonly type: "needless" }
   | StagingEffect;
 
@@ -87,7 +87,7 @@ export type StagingEffect =
   | { readonly type: "retain"; readonly digests: ReadonlySet<Digest> }
   /** Write these chunks to disk in one synced write. Answered by `staged`. */
   | { readonly type: "stage"; readonly chunks: readonly VerifiedChunk[] }
-  /** All chunks are staged. Make a state of them. Answered by `completed` or `unusable`. */
+  /** All chunks are staged. Build a state from them. Answered by `completed` or `unusable`. */
   | { readonly type: "complete"; readonly place: Position }
   /** Execute these batches in order. Answered by `replayed` or `unusable`. */
   | { readonly type: "replay"; readonly batches: readonly ProvenBatch[] }
@@ -113,17 +113,17 @@ export interface TransferState {
   readonly donor: ReplicaId | null;
   /** Members that delivered proven log. */
   readonly sources: readonly ReplicaId[];
-  /** Of the staged state, or of the checkpoint being fetched; 0 if there is neither. */
+  /** The instance of the staged state, or of the checkpoint being fetched; 0 if there is neither. */
   readonly instance: number;
   /** The highest instance known to be decided. */
   readonly target: number;
   readonly bytes: number;
   readonly bytesTotal: number;
-  /** Of chunks and log, including unfinished messages. */
+  /** Bytes of chunks and log received, including incomplete messages. */
   readonly receivedBytes: number;
-  /** An estimate of the same. */
+  /** Estimated bytes of chunks and log still to fetch. */
   readonly missingBytes: number;
-  /** There is log to execute on the checkpoint. */
+  /** True if there is log to execute on top of the checkpoint. */
   readonly replays: boolean;
   /** All chunks have arrived. */
   readonly fetched: boolean;

@@ -1,13 +1,13 @@
 /**
  * A *trial* executes one batch above the proven history (decision 021). It is needed in the rare case that all proven
- * batches are executed and the missing roots belong to the next instance, whose batch nobody can prove yet.
+ * batches are executed and the missing roots belong to the next instance, whose batch cannot be proven yet.
  * 1. A member that signed such a root is asked for the batch of that instance.
  * 2. The batch is executed on the staged state, the root is computed, and the batch is undone.
  * 3. The roots are compared.
  *
  * Invariants
  * 1. One batch is tried at a time, and each member can provide only one.
- * 2. A batch is tried only if it continues the history of the state and does not go back in time. So the same root at a
+ * 2. A batch is tried only if it continues the history of the state and its timestamp does not decrease. So the same root at a
  *    correct member confirms both the batch and the state.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -37,18 +37,14 @@ export class Trial {
   readonly #options: TrialOptions;
   /** The end of the proven history, above which the trial runs; 0 before the first. */
   #tryAfter = 0;
-  /**
-   * Exponential backoff: otherwise a liar could cause one trial after another, and leave the others no time to answer.
-   */
+  /** Exponential backoff: otherwise a faulty member could cause one trial after another, and leave the others no time to answer. */
   #patienceUs = PATIENCE_US;
   #asked: { readonly member: ReplicaId; readonly instance: number; readonly timeout: AnswerTimeout } | null = null;
   /** Members that did not answer. They are asked again once all others have been silent, too. */
   readonly #silent = new Set<ReplicaId>();
   /** The member whose batch is being executed. */
   #trying: ReplicaId | null = null;
-  /**
-   * The instance of a trial whose root matched, or 0. The state is certainly right once its decided batch is executed.
-   */
+  /** The instance of a trial whose root matched, or 0. The state is known to be correct once its decided batch is executed. */
   settledFrom = 0;
 
   constructor(options: TrialOptions) {
@@ -94,7 +90,7 @@ export class Trial {
     return answers && message.batches.length > 0;
   }
 
-  /** For an answer that `awaits` accepted. Returns the batch to try, or null if it does not continue the state. */
+  /** Call with an answer that `awaits` accepted. Returns the batch to try, or null if it does not continue the state. */
   begin(from: ReplicaId, message: MessageOf<"HISTORY">, place: Position): ProvenBatch | null {
     const { crypto, view, witnesses } = this.#options;
     this.#asked = null;

@@ -1,12 +1,12 @@
 /**
- * Which other members confirm the staged state by having the same roots (protocol section 6). f of them prove it: with
- * the donor they are f+1, so one is correct. W members with other roots prove that the donor lied. In cft mode the
+ * Tracks which other members confirm the staged state with matching roots (protocol section 6). f of them prove it: with
+ * the donor they are f+1, so one is correct. W members with different roots prove that the donor lied. In cft mode the
  * donor alone is enough.
  *
  * Invariants
  * 1. Each member counts at most once: for the state or against it.
  * 2. A root is computed only where a member that was not compared yet has one, and the comparison judges that member
- *    even if it sends other roots meanwhile. So liars cannot cause more computations than there are members.
+ *    even if it sends other roots meanwhile. So faulty members cannot cause more computations than there are members.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
@@ -93,7 +93,7 @@ export class Witnesses {
     return this.#unjudged().filter((id) => this.#options.rootsOf(id).has(instance));
   }
 
-  /** A trial with a batch from `member` gave this root. True if a member has the same, and so confirms the state. */
+  /** Records the root of a trial with `member`'s batch. Returns true if some member has the same root, which confirms the state. */
   tried(member: ReplicaId, instance: number, root: Digest): boolean {
     const matching = this.at(instance).filter((id) => this.#options.rootsOf(id).get(instance) === root);
     for (const id of matching) this.#matched.add(id);
@@ -101,7 +101,7 @@ export class Witnesses {
     return matching.length > 0;
   }
 
-  /** A batch from this member does not fit the staged state, so one of them is false. */
+  /** Records that this member's batch does not fit the staged state, so one of the two is false. */
   contradicted(member: ReplicaId): void {
     if (this.#unjudged().includes(member)) this.#contradicting.add(member);
   }
@@ -133,8 +133,8 @@ export class Witnesses {
     }
     before.delete(id);
     this.#both.add(id);
-    // A right state never becomes false, so a member that matched and now differs contradicts itself. The reverse is
-    // not blamed: a false state can become right when all its false entries are overwritten.
+    // A correct state never becomes wrong, so a member that matched and now differs contradicts itself. The reverse is not blamed: a wrong
+    // state can become correct when all its wrong entries are overwritten.
     if (!matches) this.#options.contradictsItself(id);
   }
 }

@@ -1,6 +1,5 @@
 /**
- * The parts of a running replica, and how it may end. It reaches the outside only through these parts, so the simulator
- * can run the same driver.
+ * The dependencies of a running replica, and the ways it can end. All its I/O goes through them, so the simulator can run the same driver.
  */
 
 import type { GcTrigger } from "../../files/gc-trigger.ts";
@@ -27,7 +26,7 @@ import type { Heap } from "./heap.ts";
 export interface ReplicaParts {
   readonly garbage?: Pick<GcTrigger, "read"> | undefined;
   readonly heap?: Pick<Heap, "executed" | "passed" | "inFlightBytesMax" | "unwrittenBytesMax"> | undefined;
-  /** With the view that the replica is in. */
+  /** The cluster, with the replica's current view. */
   readonly cluster: Cluster;
   readonly views: Views;
   readonly self: ReplicaId;
@@ -35,11 +34,11 @@ export interface ReplicaParts {
   readonly crypto: Crypto;
   readonly storage: Storage;
   readonly executor: Executor;
-  /** They follow the changes of this executor. */
+  /** The hash trees, which track this executor's changes. */
   readonly trees: Trees;
   readonly hooks: RequestHooks;
   readonly start: Start;
-  /** See settled.ts. 0 if the state is right already. */
+  /** See settled.ts. 0 if the state is known to be correct. */
   readonly settledFrom: number;
   readonly options: ConsensusOptions;
   readonly clock: Clock;
@@ -47,19 +46,19 @@ export interface ReplicaParts {
   readonly openIntakeStage: OpenIntakeStage;
   readonly logger: DriverLogger;
   readonly observer: DriverObserver;
-  /** P, in instances. */
+  /** The checkpoint period P, in instances. */
   readonly checkpointPeriod: number;
-  /** Until when the replica leads in cautious mode (consensus/forwarding/caution.ts). */
+  /** When cautious mode ends (consensus/forwarding/caution.ts). */
   readonly cautiousUntilUs: number;
   /** See process/founding-upgrades.ts. */
   readonly foundingUpgrades: readonly Request[];
-  /** The replica only answers reads from now until `leaveFullDisk`. */
+  /** Reports a full disk. The replica only answers reads until `leaveFullDisk`. */
   diskFull(error: unknown): void;
-  /** A history of this replica was set aside, and no operator has ended that alarm yet. */
+  /** True if a diverged history was set aside and no operator has cleared that alarm yet. */
   keepsOtherHistory(): boolean;
-  /** The disk is older than a vote of this replica. */
+  /** Reports that the disk was rolled back: it lacks a vote that this replica sent. */
   rolledBack(): void;
-  /** The forgotten votes do not matter any more, and the disk has a record of that. */
+  /** Reports that the forgotten votes no longer matter, and that this is recorded on disk. */
   remembered(): void;
 }
 
@@ -72,15 +71,15 @@ export type Ending =
   | { readonly type: "needless" }
   /** The view link is on disk. The next view continues with the same state. */
   | { readonly type: "view" }
-  /** Removed from the view, and not needed by its members any more. */
+  /** The replica was removed from the view, and the remaining members no longer need it. */
   | { readonly type: "retired" }
   /** A fetched state has replaced the old one. */
   | { readonly type: "installed" }
   /** A disk that was full has space again. */
   | { readonly type: "space" }
-  /** A store differs from what the other replicas say. */
+  /** A store contradicts the other replicas. */
   | { readonly type: "repair"; readonly store: "journal" | "state"; readonly reason: string }
-  /** A quorum of others has executed other batches. */
+  /** A quorum of other replicas has executed different batches. */
   | { readonly type: "otherHistory"; readonly found: OtherHistory }
-  /** Working on would be unsafe, for example after a failed write. */
+  /** Continuing would be unsafe, for example after a failed write. */
   | { readonly type: "failed"; readonly error: unknown };

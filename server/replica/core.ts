@@ -1,5 +1,5 @@
 /**
- * The core of a replica: it joins the parts of consensus/ and catching up, without I/O. Its only entry is the
+ * The core of a replica: it wires together consensus/ and catch-up, without I/O. Its only entry point is the
  * synchronous `step(input) -> effects` (protocol section 4), which the driver calls in real and simulated replicas.
  */
 
@@ -41,7 +41,7 @@ import { ProvenEnd } from "./proven-end.ts";
 
 const TIMERS_INTERVAL_US = 50_000;
 /**
- * After this time without work, a replica leaves out every second STATUS. All releases count a member as alive for four
+ * After this time without work, a replica skips every second STATUS. All releases count a member as alive for four
  * intervals.
  */
 const IDLE_AFTER_US = 3_000_000;
@@ -50,7 +50,7 @@ const IDLE_INTERVALS = 2;
 export interface CoreState {
   readonly view: number;
   readonly regency: number;
-  /** Above `regency` while this replica wants another leader. */
+  /** Greater than `regency` while this replica is requesting a leader change. */
   readonly wantedRegency: number;
   readonly synchronized: boolean;
   readonly leader: ReplicaId;
@@ -60,7 +60,7 @@ export interface CoreState {
   readonly abstainingUntil: number;
   readonly holding: boolean;
   readonly catchingUp: boolean;
-  /** See vote-recovery.ts, also for `heard`. */
+  /** See vote-recovery.ts for `forgotten` and `heard`. */
   readonly forgotten: boolean;
   readonly heard: boolean;
   readonly pendingRequests: number;
@@ -88,7 +88,7 @@ export class Core {
   readonly #provenEnd: ProvenEnd;
   #statusAtUs = Number.NEGATIVE_INFINITY;
   #statusInstance = 0;
-  /** The last STATUS, whose signature is used again while nothing changes. */
+  /** The last STATUS, whose signature is reused while nothing changes. */
   #lastStatus: MessageOf<"STATUS"> | null = null;
   /** When a tick last found work. */
   #busyUs = Number.POSITIVE_INFINITY;
@@ -142,7 +142,7 @@ export class Core {
     this.#wakeTime = wakeTime;
     this.#synchronization = synchronization;
 
-    // The order in which the parts hear an event. Those that can make progress come before those that judge the leader.
+    // The order in which the parts receive events. Those that can make progress come before those that judge the leader.
     context.listeners = [
       voteRecovery,
       catchUp,
@@ -187,12 +187,12 @@ export class Core {
     };
   }
 
-  /** Null while only few batches are missing. */
+  /** Null while only a few batches are missing. */
   get catchUpProgress(): LogProgress | null {
     return this.#catchUp.progress;
   }
 
-  /** At least one of its members is correct. */
+  /** Members with a different history, at least one of which is correct. */
   get otherHistory(): OtherHistory | null {
     return this.#catchUp.otherHistory;
   }
@@ -209,17 +209,17 @@ export class Core {
     return this.#ordering.chain.lastDecided.instance;
   }
 
-  /** A batch that ends the view is accepted or decided. Reads are refused: the next view may have newer writes. */
+  /** True once a batch that ends the view is accepted or decided. Reads are then refused: the next view may have newer writes. */
   get ending(): boolean {
     return this.#ordering.ending;
   }
 
-  /** The state is at least as new as it was before a journal was lost. */
+  /** True if the state is at least as new as it was before any journal loss. */
   get current(): boolean {
     return this.#voteRecovery.current;
   }
 
-  /** Only a claim of that member. */
+  /** The member's last STATUS, which is an unverified claim. */
   statusOf(replica: ReplicaId): MessageOf<"STATUS"> | undefined {
     return this.#catchUp.statusOf(replica);
   }
@@ -236,12 +236,12 @@ export class Core {
     return this.#regency.isSynced && this.leader === this.#context.self;
   }
 
-  /** As the leader, it advises clients to send small requests to all replicas. */
+  /** True if this replica, as leader, advises clients to send small requests to all replicas. */
   get wantsDirect(): boolean {
     return this.#ordering.wantsDirect;
   }
 
-  /** This replica has voted in the running instance. Until the decision, a tick finds nothing to do before its timer. */
+  /** True if this replica has voted in the running instance. Until the decision, ticks have nothing to do unless a timer is due. */
   get voting(): boolean {
     return (
       this.#regency.isSynced &&
@@ -292,7 +292,7 @@ export class Core {
         return;
       case "executed":
         if (this.#ordering.chain.executed(input)) {
-          // Later instances have waited for this UPGRADE.
+          // Later instances were waiting for this UPGRADE.
           this.#ordering.regencyOpened();
           this.#synchronization.progress();
         }
@@ -337,7 +337,7 @@ export class Core {
     const votes = this.#ordering.stop();
     const syncs = this.#synchronization.stop();
     const messages = votes && !this.#context.holdsJournal ? [...syncs, ...votes] : null;
-    // Nor with an UPGRADE, which a release without levels could not read at the next start.
+    // The record is also omitted if it holds an UPGRADE, which a release without levels could not read at the next start.
     const upgrades = messages?.some((message) => "batch" in message && holdsUpgrade(message.batch));
     this.#context.emit({ type: "stopping", messages: upgrades ? null : messages });
   }
@@ -355,7 +355,7 @@ export class Core {
         this.#voteRecovery.sawVote(from, message);
         return this.#ordering.receive(from, message);
       case "PROPOSE":
-        // No tick need follow (`voting`).
+        // Arm the timers here, because the driver may skip the tick (see `voting`).
         this.#wakeForTimers();
         this.#ordering.chain.awaited.received(from, message);
         return this.#ordering.receive(from, message);
@@ -429,7 +429,7 @@ export class Core {
     return this.#caution.untilUs;
   }
 
-  /** W other members have decided many more instances. */
+  /** True if W other members have decided many more instances. */
   get behind(): boolean {
     return this.#catchUp.behind;
   }
@@ -460,7 +460,7 @@ export class Core {
     this.#vouching.tick();
     this.#wakeTime.tick();
     this.#ordering.propose();
-    // Every tick sets the next timer, or one that fires slightly early would be the last.
+    // Every tick sets the next timer. Otherwise a timer that fired slightly early would be the last one.
     this.#context.emit({ type: "wake", atUs: this.#statusAtUs + intervalUs });
     if (this.#waiting) this.#wakeForTimers();
   }

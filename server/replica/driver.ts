@@ -5,7 +5,7 @@
  * In each turn the core gets the time and may propose. Then messages are flushed, one decided batch is executed and
  * answered, and messages are flushed again. So the next proposal leaves before the last decided batch executes.
  *
- * Intake, execution, archive, view change and shutdown call the driver directly, each through an interface of its own.
+ * Intake, execution, archive, view transition and shutdown call the driver directly, each through an interface of its own.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assertNever, isRejection, QuorateError, type Rejection } from "../../protocol/base/errors.ts";
@@ -39,7 +39,7 @@ import { Shutdown } from "./shutdown.ts";
 import { SpaceReporter } from "./space-reporter.ts";
 import { WakeUp } from "./wake-up.ts";
 
-/** The greatest age, in instances, of the root in a READY. For an older one a new root is computed first. */
+/** Maximum age, in instances, of the root in a READY. If it is older, a new root is computed first. */
 const PROVEN_STATE_AGE = 10_000;
 
 export class Driver {
@@ -68,10 +68,10 @@ export class Driver {
   #links: Links | null = null;
   #gateway: Gateway | null = null;
   #turnDue = false;
-  /** An input has given the core the time, and the next turn follows at once. A timer that asks for a turn gives none. */
+  /** True if an input has given the core the time and the next turn is imminent. A turn requested by a timer does not set it. */
   #timeKnown = false;
   #told = { regency: -1, collects: false, direct: false, full: false };
-  /** What the links and the gateway were last told to require. */
+  /** The encryption requirements last applied to the links and the gateway. */
   #encrypts = { links: false, clients: false };
   readonly #recent = new RecentInputs();
 
@@ -84,8 +84,8 @@ export class Driver {
     this.space = new Space(parts);
     this.wakeUp = new WakeUp(parts.clock, () => this.schedule());
     this.authenticity = new Authenticity({ crypto, cluster, self, identity, known: executor.grants });
-    // A statement also needs valid signatures of the administrators. Otherwise a client could fill batches with false
-    // signatures that every replica has to verify.
+    // A statement also needs valid signatures of the administrators. Otherwise a client could fill batches with invalid signatures that
+    // every replica has to verify.
     const authenticate: Authenticate = hooks.authenticating((request, envelope) =>
       request.kind === "administer" && !executor.proven(request)
         ? "unproven"
@@ -133,7 +133,7 @@ export class Driver {
     this.intake = new Intake(parts, this);
   }
 
-  /** Connects the replica to the network. Messages that the core sent before are lost, and it repeats them. */
+  /** Connects the replica to the network. The core resends the messages that it sent before, which were lost. */
   run(links: Links, gateway: Gateway): void {
     // Messages that arrived while the gateway opened may already have ended the replica.
     if (this.halted) return;
@@ -146,13 +146,13 @@ export class Driver {
     this.schedule();
   }
 
-  // ---- what this replica is and knows
+  // ---- replica status
 
   get executedInstance(): number {
     return this.#parts.executor.applied.instance;
   }
 
-  /** The newest instance that the journal or the state contained at the start. */
+  /** The newest instance that the journal or the state contained at startup. */
   get newestAtStart(): number {
     const { newest, lastDecided } = this.#parts.start;
     return Math.max(newest?.instance ?? 0, lastDecided.instance);
@@ -162,7 +162,7 @@ export class Driver {
     return this.archive.source(() => this.core.offerFacts);
   }
 
-  /** The newest state with a root. If it is old or there is none, a checkpoint begins, which a later call finds. */
+  /** The newest state with a root. If it is too old or missing, starts a checkpoint, which a later call returns. */
   requestProvenState(): { readonly instance: number; readonly root: Digest } | null {
     return this.archive.requestRoot(Math.max(1, this.executedInstance - PROVEN_STATE_AGE));
   }
@@ -187,7 +187,7 @@ export class Driver {
     return this.#shutdown.draining;
   }
 
-  /** The journal of the start is executed, and a fetched state cannot be wrong any more (settled.ts). */
+  /** True once the journal found at startup is executed, and any fetched state is known to be correct (settled.ts). */
   get recovered(): boolean {
     return this.executedInstance >= this.#readsFrom;
   }
@@ -208,19 +208,17 @@ export class Driver {
     return this.executedInstance >= least && !this.core.ending && !this.core.behind;
   }
 
-  /**
-   * Grants expire by agreed time, which stands still while nothing is ordered. So this check uses the local clock, too.
-   */
+  /** Grants expire by agreed time, which does not advance while nothing is ordered. So this check uses the local clock, too. */
   admits(client: Digest): boolean {
     return this.#parts.executor.permits(client, this.core.time.nowMs);
   }
 
-  /** What clients are told, so that they can send their requests to the leader alone. */
+  /** The hint that lets clients send their requests to the leader alone. */
   get collector(): CollectorHint {
     const { id: view, faultModel, rotation } = this.#parts.cluster.view;
     const { regency, leads, behind, queue } = this.core;
     const able = this.recovered && !behind && !this.draining && !this.space.diskFull;
-    // With a cautious or crowded leader, clients must send their requests to the other replicas as well.
+    // If the leader is cautious or its queue is crowded, clients must send their requests to the other replicas as well.
     const collects = leads && able && !queue.cautious && !queue.crowded && faultModel !== "malicious" && rotation === 0;
     return { view, regency, collects, direct: collects && this.core.wantsDirect, full: this.space.refusesSome };
   }
@@ -262,7 +260,7 @@ export class Driver {
     }
   }
 
-  /** Another replica's MACs for the replies that the leader sends for all. */
+  /** Collects another replica's MACs for the replies that the leader sends on behalf of all. */
   #collect(from: ReplicaId, { view, instance, macs }: MessageOf<"REPLY_MACS">): void {
     const { cluster } = this.#parts;
     if (view !== cluster.view.id || !memberOf(cluster.view, from)) return;
@@ -287,13 +285,13 @@ export class Driver {
   }
 
   /**
-   * Work that can wait, such as execution, follows in the next turn. Between the own WRITE and the decision there is none, so votes
-   * leave at once, and a vote without an effect needs nothing.
+   * Work that can wait, such as execution, is deferred to the next turn. Between this replica's WRITE and the decision there is no such
+   * work, so votes are flushed immediately, and a vote without effects schedules nothing.
    */
   input(input: Input): void {
     if (this.#shutdown.closing) return;
     this.guard(() => {
-      // After an idle time the core would otherwise use the time of its last tick.
+      // After an idle period the core would otherwise use the time of its last tick.
       const timed = !this.#timeKnown && this.#giveTime("time");
       if (this.#step(input) || timed || !(isVote(input) || input.type === "progress")) {
         if (advancesRound(input) && this.core.voting && !this.#execution.due) this.#links?.flush();
@@ -337,7 +335,7 @@ export class Driver {
     if (this.#execution.due) this.schedule();
   };
 
-  /** Tells the clients when their `collector` hint has changed. */
+  /** Notifies clients when their `collector` hint has changed. */
   #tellClients(): void {
     const { regency, collects, direct, full } = this.collector;
     const told = this.#told;
@@ -346,7 +344,7 @@ export class Driver {
     this.#gateway?.collectorChanged?.();
   }
 
-  /** True if this had an effect; likewise `#step`. */
+  /** Like `#step`, returns true if the core emitted any effects. */
   #giveTime(type: "tick" | "time"): boolean {
     const { clock } = this.#parts;
     return this.#step({ type, nowUs: clock.nowUs(), wallMs: clock.wallMs() });
@@ -481,7 +479,7 @@ export class Driver {
   }
 
   /**
-   * A write has failed. On a full disk the replica goes on answering reads: if it halted, more than f full disks would
+   * A write has failed. On a full disk the replica keeps answering reads: if it halted, more than f full disks would
    * leave no quorum for them. Any other failure halts it.
    */
   failed(error: unknown): void {
@@ -525,7 +523,7 @@ export class Driver {
     this.#viewTransition.leaveIfOver();
   }
 
-  /** For replies that the leader sends for all, only the MACs go out, to the leader. */
+  /** If the leader replies on behalf of all replicas, this replica sends only its MACs, to the leader. */
   #reply({ batch: { instance }, replies, envelopes }: Executed): void {
     const { leader, regency } = this.core;
     const macs = this.intake.replies.executed({ instance, replies, envelopes, leader }, this.#gateway);
@@ -537,7 +535,7 @@ export class Driver {
     return this.#execution.cut(then);
   }
 
-  // ---- messages that do not come from the core; they leave in the next turn
+  // ---- messages that do not come from the core; they are sent in the next turn
 
   send(to: ReplicaId, message: Message): void {
     this.audience.send(to, message);
@@ -553,7 +551,7 @@ export class Driver {
     return this.#links?.queuedBytes(to) ?? 0;
   }
 
-  // ---- the end (shutdown.ts)
+  // ---- shutdown (shutdown.ts)
 
   get ended(): Promise<Ending> {
     return this.#shutdown.ended;

@@ -1,8 +1,8 @@
 /**
- * Executes decided batches in order, and writes the state behind (write-behind.ts).
+ * Executes decided batches in order, and writes the state in the background (write-behind.ts).
  *
  * Invariants:
- * 1. A batch is executed only when it is *durable*: the own journal holds it as decided. So the state store is never
+ * 1. A batch is executed only when it is *durable*: the local journal holds it as decided. So the state store is never
  *    ahead of the journal. This delays no reply, because replies wait for the journal anyway.
  * 2. The state of a view does not reach the disk before the view link to it, or the next start could not prove the
  *    view.
@@ -18,7 +18,7 @@ import { WriteBehind, type WritingReplica } from "./write-behind.ts";
 export interface Executed {
   readonly batch: Batch;
   readonly replies: readonly OrderedReply[];
-  /** As the leader proposed them. Empty if the batch did not come in a proposal. */
+  /** The envelopes that the leader proposed. Empty if the batch did not come in a proposal. */
   readonly envelopes: readonly Uint8Array[];
   readonly tookUs: number;
   /** The batch raised the level. */
@@ -29,7 +29,7 @@ export class Execution {
   readonly #parts: ReplicaParts;
   readonly #writeBehind: WriteBehind;
   readonly #indexWriter: IndexWriter;
-  /** Not executed yet, oldest first. */
+  /** Decisions that are not executed yet, oldest first. */
   readonly #decided: Decision[] = [];
   #durableUpTo: number;
 
@@ -52,7 +52,7 @@ export class Execution {
     this.#durableUpTo = instance;
   }
 
-  /** The next batch is durable, and the state store is not too far behind. */
+  /** True if the next batch is durable and the state store is not too far behind. */
   get due(): boolean {
     const next = this.#decided[0];
     return next !== undefined && next.instance <= this.#durableUpTo && !this.#writeBehind.full;

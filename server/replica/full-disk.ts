@@ -1,5 +1,5 @@
 /**
- * What a replica still does on a full disk (protocol section 8). It acts as if no write ever completed, so it sends
+ * The effects that a replica still performs on a full disk (protocol section 8). It acts as if no write ever completed, so it sends
  * nothing that must wait for one, and it requests nothing. It still decides and executes what its journal holds, so a
  * batch that a quorum has journaled is seen by a quorum of reads.
  */

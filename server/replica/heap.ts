@@ -1,7 +1,7 @@
 /**
  * Measures how full the heap is, which holds all keys (protocol section 8). The measure is the memory in use after the
  * last full collection, plus the service's net growth since. Garbage does not count, so a busy replica does not refuse
- * too early, and one whose keys were deleted accepts again before V8 has collected them.
+ * too early, and one whose keys were deleted accepts writes again before V8 has collected them.
  */
 import { constants, PerformanceObserver } from "node:perf_hooks";
 import { getHeapSpaceStatistics, getHeapStatistics } from "node:v8";
@@ -13,7 +13,7 @@ import type { ProcessMemory } from "./process-memory.ts";
 const MIB = 1024 * 1024;
 /**
  * The share of the heap that keys may not fill. It is for transient data: requests, unwritten changes, caches, and
- * tables that double when they grow. Also, V8 may end the process when consecutive collections leave over 80 % in use.
+ * tables that double when they grow. Also, V8 may abort the process when consecutive collections leave over 80 % in use.
  */
 const RESERVE = 0.3;
 const RESERVE_BYTES_MIN = 64 * MIB;
@@ -23,31 +23,30 @@ const RESERVE_BYTES_MIN = 64 * MIB;
 const FINE = 0.93;
 /**
  * The replica halts after `FULL_TIMES` consecutive full collections that leave less than this share of the reserve
- * free. A single one may have another cause than the keys, such as a burst of requests.
+ * free. A single one may be caused by something other than the keys, such as a burst of requests.
  */
 const FULL = 0.5;
 const FULL_TIMES = 2;
 /**
- * V8 collects nothing in an idle replica, which would never notice that keys fit again. So one that refuses keys
- * collects by itself when the last collection is this old, and at least `PAUSE_TIMES` times as old as a collection
- * takes.
+ * V8 runs no GC in an idle replica, which would never notice that keys fit again. So a replica that is refusing keys forces a GC when the
+ * last one is this old, and at least `PAUSE_TIMES` times as old as a GC takes.
  */
 const COLLECTED_MS_MAX = 5_000;
 const PAUSE_TIMES = 100;
-/** The limit of each cache, for a heap of 1 GiB and more. */
+/** Maximum size of each cache, reached with a heap of 1 GiB or more. */
 const CACHE_BYTES_MAX = 32 * MIB;
 /** The process is measured after this many bytes of requests or batches. */
 const LOOK_BYTES = 2 * MIB;
 
-/** V8, except in tests. */
+/** Heap statistics: from V8, or from a fake in tests. */
 export interface HeapFigures {
-  /** Of the old generation. */
+  /** Maximum size of the old generation. */
   readonly bytesMax: number;
   /** Bytes of the old generation, including garbage. */
   used(): number;
   /** Calls back after each full collection, until the returned function is called. */
   collected(then: () => void): () => void;
-  /** A full collection, now. */
+  /** Forces a full collection. */
   collect(): void;
   nowMs(): number;
 }
@@ -73,15 +72,15 @@ export class Heap {
   #alarm: Alarm | null = null;
   /** Bytes in use after the last full collection. */
   #live = 0;
-  /** Bytes that the service held then; null until the next look. */
+  /** Bytes that the service held at that collection; null until the next check. */
   #heldThen: number | null = 0;
   #heldWhenGuarded = 0;
   /** Consecutive full collections that left too much in use. */
   #fullTimes = 0;
-  /** When the last full collection ended, and how long one of our own takes. */
+  /** When the last full collection ended, and how long a forced one takes. */
   #collectedAtMs = Number.NEGATIVE_INFINITY;
   #collectionMs = 0;
-  /** The report of our own collection is awaited. */
+  /** True while waiting for the report of a forced collection. */
   #collecting = false;
 
   /** Without `process`, only the heap is bounded. */
@@ -93,7 +92,7 @@ export class Heap {
       this.#live = figures.used();
       this.#heldThen = null;
       const full = this.#live > figures.bytesMax - this.#reserveBytes * FULL;
-      // Only V8's own collections show that V8 needs memory, and could soon end the process.
+      // Only V8's own collections show that V8 needs memory, and could soon abort the process.
       if (!full) this.#fullTimes = 0;
       else if (!this.#collecting) this.#fullTimes++;
       this.#collecting = false;
@@ -105,22 +104,22 @@ export class Heap {
     return Math.max(this.#figures.bytesMax * RESERVE, RESERVE_BYTES_MIN);
   }
 
-  /** For each cache. Caches live in the reserve, so they may grow while new keys are refused. */
+  /** The limit for each cache. Caches use the reserve, so they may grow while new keys are refused. */
   get cacheBytesMax(): number {
     return Math.min(CACHE_BYTES_MAX, this.#figures.bytesMax / 32);
   }
 
-  /** For changes that are not on disk yet, which pile up while the disk is slow. */
+  /** The limit for changes that are not on disk yet, which pile up while the disk is slow. */
   get unwrittenBytesMax(): number {
     return Math.min(this.#figures.bytesMax / 8, this.inFlightBytesMax);
   }
 
-  /** For requests that wait to be ordered. */
+  /** The limit for requests waiting to be ordered. */
   get inFlightBytesMax(): number {
     return this.#process?.inFlightBytesMax ?? Number.POSITIVE_INFINITY;
   }
 
-  /** The process's limit leaves less for keys than the heap's. */
+  /** True if the process's memory limit leaves less room for keys than the heap limit does. */
   get #isCramped(): boolean {
     return this.#liveBytesMax < this.bytesMax - this.#reserveBytes;
   }
@@ -129,7 +128,7 @@ export class Heap {
     return Math.min(this.bytesMax - this.#reserveBytes, this.#process?.heapBytesMax ?? Number.POSITIVE_INFINITY);
   }
 
-  /** Requests, batches or stored entries of this size have been taken into memory. */
+  /** Accounts for requests, batches or stored entries that were read into memory. */
   passed(bytes: number): void {
     this.#passedBytes += bytes;
     if (this.#passedBytes >= LOOK_BYTES) this.#lookAtProcess();
@@ -187,7 +186,7 @@ export class Heap {
     this.#collectionMs = this.#collectedAtMs - beganMs;
   }
 
-  /** @throws QuorateError MEMORY_FULL when the keys do not fit. Otherwise V8 would soon end the process without saying why. */
+  /** @throws QuorateError MEMORY_FULL when the keys do not fit. Otherwise V8 would soon abort without an explanation. */
   readonly require = (): void => {
     if (this.#fullTimes < FULL_TIMES) return;
     const { bytesMax } = this.#figures;
@@ -202,7 +201,7 @@ export class Heap {
 }
 
 /**
- * In bytes. V8's own limit includes the young generation (48 MiB up to Node.js 22, 192 MiB later), so an option that
+ * The old generation's limit in bytes. V8's own limit includes the young generation (48 MiB up to Node.js 22, 192 MiB later), so an option that
  * sets the old generation is preferred.
  */
 function oldGenerationMax(): number {

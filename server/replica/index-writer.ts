@@ -7,7 +7,7 @@ import { type PaceClock, Slices } from "../archive/pause.ts";
 import type { Executor } from "../service/executor.ts";
 import type { IndexChange, IndexUpdate, ServiceIndex } from "../service/store/contract.ts";
 
-/** A group may have to wait for one such write. */
+/** Maximum size of one index write, which a state write may have to wait for. */
 const WRITE_BYTES = 8 * 1024 * 1024;
 
 export interface SavingReplica {
@@ -28,9 +28,9 @@ export class IndexWriter {
   readonly #replica: SavingReplica;
   /** Stays true after a failure. */
   #busy = false;
-  /** Its parts are on disk. */
+  /** An update whose parts are on disk, but which is not committed yet. */
   #written: { readonly update: IndexUpdate; readonly instance: number } | null = null;
-  /** An update can become due only by a batch, or by another update. */
+  /** The instance last checked. Only a batch or another update can make an update due. */
   #lookedAt = -1;
 
   constructor(parts: Parts, replica: SavingReplica) {
@@ -38,7 +38,7 @@ export class IndexWriter {
     this.#replica = replica;
   }
 
-  /** In each turn, between batches. */
+  /** Call in each turn, between batches. */
   look(): void {
     const { executor, storage } = this.#parts;
     const { space } = this.#replica;
@@ -69,7 +69,7 @@ export class IndexWriter {
     );
   }
 
-  /** Gives up when the replica ends, or disk or heap become scarce. */
+  /** Aborts if the replica halts, or runs low on disk space or heap. */
   async #write(update: IndexUpdate, instance: number): Promise<void> {
     const { storage, clock } = this.#parts;
     const slices = new Slices(clock);

@@ -13,7 +13,7 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { InstanceSteps } from "../../protocol/status.ts";
 import type { Decision } from "../consensus/state/contract.ts";
 
-/** Above 1, because messages of later instances can arrive before the running one is decided. */
+/** Greater than 1, because messages of later instances can arrive before the running one is decided. */
 const SLOTS = 4;
 const KEPT = 4;
 
@@ -45,7 +45,7 @@ export interface StepsOptions {
   /** The installed regency. Messages of other regencies are not recorded. */
   readonly regency: () => number;
   readonly leader: (regency: number, instance: number) => ReplicaId;
-  /** Before the replica started. */
+  /** The last decided instance at startup. */
   readonly lastDecided: number;
 }
 

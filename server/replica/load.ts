@@ -17,7 +17,7 @@ import type { Heap } from "./heap.ts";
 
 export interface LoadOptions {
   readonly crypto: Crypto;
-  /** With its first view. The executor finds the newest in the stored state. */
+  /** The cluster with its first view. The executor finds the newest view in the stored state. */
   readonly cluster: Cluster;
   readonly storage: Storage;
   readonly service: ServiceFactory;
@@ -25,19 +25,19 @@ export interface LoadOptions {
   readonly clientLimits?: ExecutorOptions["limits"];
   readonly garbage?: Collector | undefined;
   readonly heap?: Pick<Heap, "require" | "cacheBytesMax" | "passed"> | undefined;
-  /** For the trees: is told of the stored changes, and of all later ones. */
+  /** The trees' listener, which is notified of the stored changes and all later ones. */
   readonly listener?: ChangeListener | undefined;
 }
 
-/** "unusable": it was incomplete, damaged or too old. */
+/** "unusable" means that the saved index was incomplete, damaged or too old. */
 export type IndexUse = "used" | "none" | "unusable";
 
-/** From all entries. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL, CONFIG_INVALID */
+/** Loads all entries. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL, CONFIG_INVALID */
 export function loadedExecutor(options: LoadOptions): Promise<Executor> {
   return loadedWhole(options, newExecutor(options));
 }
 
-/** With the saved index, if there is one that fits. @throws like `loadedExecutor` */
+/** Uses the saved index if there is a usable one. @throws the same errors as `loadExecutor` */
 export async function loadedQuickly(options: LoadOptions): Promise<{ executor: Executor; savedIndex: IndexUse }> {
   const found = await attempt(options);
   if (!Array.isArray(found)) return found;
@@ -46,7 +46,7 @@ export async function loadedQuickly(options: LoadOptions): Promise<{ executor: E
   return { executor, savedIndex: "unusable" };
 }
 
-/** If the saved index is unusable, the names of its parts. The executor that has some of them is dropped. */
+/** If the saved index is unusable, returns the names of its parts and discards the partly loaded executor. */
 async function attempt(options: LoadOptions): Promise<{ executor: Executor; savedIndex: IndexUse } | string[]> {
   const { storage, heap, listener } = options;
   const executor = newExecutor(options);

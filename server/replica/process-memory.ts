@@ -7,10 +7,10 @@ import { totalmem } from "node:os";
 import { getHeapStatistics } from "node:v8";
 
 const MIB = 1024 * 1024;
-/** As in launch.sh. */
+/** These two values must match launch.sh. */
 const OUTSIDE_BYTES = 256 * MIB;
 const HEAP_SHARE = 3 / 4;
-/** Shares of the limit: for what stays in memory; from which garbage is collected; at which data in flight is least. */
+/** Fractions of the limit: for long-lived data; at which a GC is forced; at which in-flight data is throttled most. */
 const LASTING_SHARE = 0.75;
 const COLLECT_SHARE = 0.85;
 const THROTTLED_SHARE = 0.9;
@@ -20,10 +20,10 @@ const GROWTH_SHARE = 1 / 24;
 const COPIES = 12;
 /** Enough for the largest request. */
 const IN_FLIGHT_BYTES_MIN = 4 * MIB;
-/** Memory outside the heap counts as lasting if it was in use for one to two such periods. */
+/** Memory outside the heap counts as long-lived if it was in use for one to two such periods. */
 const PERIOD_MS = 2_500;
 
-/** The heap that `kv-server` chooses. */
+/** The heap size that `kv-server` chooses. */
 export function heapFor(memoryBytes: number): number {
   return Math.max(0, memoryBytes - OUTSIDE_BYTES) * HEAP_SHARE;
 }
@@ -39,7 +39,7 @@ function memoryLimit(): number {
   return Math.min(...limits.filter((bytes) => bytes > 0));
 }
 
-/** On Linux without mapped files, such as LevelDB's tables: the kernel drops those pages before it kills a process. */
+/** On Linux, excludes mapped files, such as LevelDB's tables: the kernel drops those pages before it kills a process. */
 function residentBytes(): number {
   try {
     const kib = /^RssAnon:\s*(\d+)/m.exec(readFileSync("/proc/self/status", "latin1"))?.[1];
@@ -66,11 +66,11 @@ function systemFigures(): ProcessFigures {
 
 export class ProcessMemory {
   readonly limitBytes: number;
-  /** As of the last look. */
+  /** As of the last measurement. */
   residentBytes = 0;
   readonly #figures: ProcessFigures;
   #leastSinceCollection = 0;
-  /** The least memory outside the heap in the previous and the current period. */
+  /** The minimum memory outside the heap in the previous and the current period. */
   #outside = { before: 0, now: 0, sinceMs: Number.NEGATIVE_INFINITY };
 
   constructor(figures: ProcessFigures = systemFigures()) {
@@ -78,12 +78,12 @@ export class ProcessMemory {
     this.limitBytes = figures.limitBytes;
   }
 
-  /** What the lasting memory outside the heap leaves for live data in the heap. */
+  /** The room for live heap data after subtracting long-lived memory outside the heap. */
   get heapBytesMax(): number {
     return this.limitBytes * LASTING_SHARE - Math.min(this.#outside.before, this.#outside.now);
   }
 
-  /** For each queue of requests or changes. It shrinks as the process approaches its limit. */
+  /** The limit for each queue of requests or changes. It shrinks as the process approaches its limit. */
   get inFlightBytesMax(): number {
     return Math.max(IN_FLIGHT_BYTES_MIN, (this.limitBytes * THROTTLED_SHARE - this.residentBytes) / COPIES);
   }

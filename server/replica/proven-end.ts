@@ -1,5 +1,5 @@
 /**
- * The end of a view that another replica proves first (protocol section 7): catches up to the instance below the view
+ * Finishes a view whose end another replica has already proven (protocol section 7): catches up to the instance below the view
  * link's, and takes the last batch from the link itself. membership/view-transition.ts lists all steps.
  *
  * Invariant: a view link that waits here is verified, and its instance is not decided here yet.

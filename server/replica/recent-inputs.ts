@@ -1,4 +1,4 @@
-/** The names of the core's last inputs, which are logged when a replica halts. */
+/** Summaries of the core's last inputs, which are logged when a replica halts. */
 import type { Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Input } from "../consensus/state/contract.ts";

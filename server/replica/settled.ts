@@ -1,6 +1,6 @@
 /**
  * A fetched state may still be wrong when it is installed (decision 021). The note "settled" in the state store names
- * the instance after which it is certainly right. Until that is executed, the replica answers no reads, sends no
+ * the instance after which it is known to be correct. Until that is executed, the replica answers no reads, sends no
  * results, and signs no roots.
  */
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -13,11 +13,11 @@ export async function noteSettled(state: Pick<StateStore, "writeNote">, instance
   await state.writeNote(NOTE, new Writer(8).u53(instance).finish());
 }
 
-/** 0 if the state is right already. */
+/** 0 if the state is known to be correct. */
 export function settledFrom(state: Pick<StateStore, "note">): number {
   const note = state.note(NOTE);
   if (!note) return 0;
   const instance = decoded(() => new Reader(note).u53());
-  // Checksums catch damaged notes, so this is a bug. The state then never counts as right.
+  // Checksums catch damaged notes, so this is a bug. The state then is never trusted.
   return isRejection(instance) ? Number.MAX_SAFE_INTEGER : instance;
 }

@@ -1,9 +1,8 @@
 /**
- * Ends a running replica once, for one reason (`Ending`). The host then begins the next stage.
- *
- * - `stop` and `leave` end it cleanly: the core stops, its sent messages are journaled, the durable batches are
+ * Shuts down a running replica once, for one reason (`Ending`). The host then begins the next stage.
+ * - `stop` and `leave` shut down cleanly: the core stops, its sent messages are journaled, the durable batches are
  *   executed, and the state is written.
- * - `halt` and `finish` end it at once and write nothing, as after a full disk or a bug.
+ * - `halt` and `finish` stop immediately and write nothing, e.g. after a full disk or a bug.
  */
 import { encodeMessage, type Message } from "../../protocol/ordering/messages.ts";
 import type { InputOf } from "../consensus/state/contract.ts";
@@ -21,11 +20,11 @@ export interface EndingReplica {
 export class Shutdown {
   /** After it resolves, the replica does not touch the disk. */
   readonly ended: Promise<Ending>;
-  /** About to end: new requests are refused. */
+  /** Shutdown has begun: new requests are refused. */
   draining = false;
   /** The state is being written: no input is accepted. */
   closing = false;
-  /** Ended, cleanly or after a failure. */
+  /** The replica has stopped, cleanly or after a failure. */
   halted = false;
   readonly #parts: Pick<ReplicaParts, "clock" | "storage">;
   readonly #replica: EndingReplica;
@@ -62,7 +61,7 @@ export class Shutdown {
     if (this.#leaving || this.#replica.space.diskFull) return;
     this.#leaving = true;
     this.draining = true;
-    // The step of the core that found the reason must finish first.
+    // The core step that triggered the shutdown must finish first.
     this.#parts.clock.defer(() => void this.#close(ending));
   }
 

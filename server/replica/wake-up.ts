@@ -1,4 +1,4 @@
-/** The one timer that wakes the replica. It can be moved to an earlier time, never to a later one. */
+/** The single timer that wakes the replica. It can be moved to an earlier time, never to a later one. */
 import type { Clock } from "../ports/clock.ts";
 
 export class WakeUp {

@@ -14,11 +14,11 @@ import type { ReplicaParts } from "./contract.ts";
 import type { WakeUp } from "./wake-up.ts";
 
 const INTERVAL_US = 400_000;
-/** Execution waits while more bytes of executed batches are not in the state store. */
+/** Execution pauses while more than this many bytes of executed batches are missing from the state store. */
 const UNWRITTEN_BYTES_MAX = 128 * 1024 * 1024;
-/** Heap memory of an unwritten change, besides its own bytes. */
+/** Heap overhead of an unwritten change. */
 const CHANGE_BYTES = 256;
-/** Cuts that may wait for the disk. */
+/** Maximum number of cuts waiting for the disk. */
 const CUTS_MAX = 4;
 
 export interface WritingReplica {
@@ -47,14 +47,14 @@ export class WriteBehind {
   readonly #executor: Executor;
   readonly #store: StateStore;
   readonly #replica: WritingReplica;
-  /** Not handed to the store yet, oldest first. */
+  /** Cuts not yet handed to the store, oldest first. */
   readonly #cuts: Cut[] = [];
   #active = false;
   #work: Promise<void> | null = null;
   #lastUs = 0;
-  /** Of the executed batches whose changes are not in a group yet. */
+  /** Size of the executed batches whose changes are not in a group yet. */
   #unwrittenBytes = 0;
-  /** Of the batches whose changes are in `#cuts`. */
+  /** Size of the batches whose changes are in `#cuts`. */
   #cutBytes = 0;
 
   constructor(parts: Parts, replica: WritingReplica) {
@@ -85,7 +85,7 @@ export class WriteBehind {
   }
 
   /**
-   * Must run before the next instance executes. Once the present state is on disk, `then` gets its snapshot and must
+   * Must run before the next instance executes. Once the current state is on disk, `then` gets its snapshot and must
    * close it. Returns false, and never calls `then`, if too many cuts are waiting.
    */
   cut(then: (snapshot: StateSnapshot) => void): boolean {

@@ -28,7 +28,7 @@ import { ClientKeyring, type ClientKeys } from "./client-keyring.ts";
 
 /** The public keys of clients in the replicated state. */
 export interface KnownClients {
-  /** Of a client that has or had a grant. */
+  /** The keys of a client that has or had a grant. */
   keysOf(client: Digest): Uint8Array | null;
   /** Whether the client's keys may be taken from its own messages. */
   knows(client: Digest): boolean;
@@ -55,13 +55,13 @@ export class Authenticity {
     return this.keyring.keysOf(client, null) ?? this.keyring.keysOf(client, this.#known.keysOf(client) ?? given);
   }
 
-  /** Of this replica's MAC among the one per replica that a client sends. */
+  /** The index of this replica's MAC in a client's MAC vector. */
   get position(): number {
     return this.#position;
   }
 
   /**
-   * Accepts only signed requests from this client from now on. For when W members, and so a correct one, could not
+   * Accepts only signed requests from this client from now on. Called when W members, and therefore a correct one, could not
    * authenticate a request: the client may have sent a wrong MAC. The oldest such client is evicted.
    */
   demandSignatures(client: Digest): void {
@@ -73,7 +73,7 @@ export class Authenticity {
     return this.#cluster.signedRequests || this.#mustSign.has(client);
   }
 
-  /** A signature is not verified here: the result is then the check for the verifier. */
+  /** For a signed request, returns the signature check to run instead of verifying it here. */
   judge(request: Request, envelope: Envelope): Authentication {
     if (request.cluster !== this.#cluster.id) return "unproven";
     if (envelope.view !== this.#cluster.view.id) return "unproven";

@@ -1,4 +1,4 @@
-/** What the answer to a REPEAT needs to know about requests that are not in the queue yet (protocol section 3, "Slow links"). */
+/** Tracks large requests that are not in the queue yet, in order to answer a REPEAT (protocol section 3, "Slow links"). */
 import { type Digest, EMPTY, latin1 } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { REPEAT_BYTES_MIN, type Repeat } from "../../protocol/gateway/large-requests.ts";
@@ -23,7 +23,7 @@ export class Bodies {
     return this.#clock.nowUs() < this.#expectedUntilUs;
   }
 
-  /** A piece of a large proposal has come from the leader. */
+  /** Call when a piece of a large proposal arrives from the leader. */
   proposalArrives(): void {
     this.#expectedUntilUs = this.#clock.nowUs() + EXPECTED_US;
   }
@@ -47,7 +47,7 @@ function nameOf(request: Uint8Array): string {
   return latin1(glance(request)?.name ?? EMPTY);
 }
 
-/** The request that a REPEAT stands for, without its commands. Its digest is only the client's word, so it must never be ordered. */
+/** The request that a REPEAT stands for, without its commands. Its digest is only the client's claim, so it must never be ordered. */
 export function withoutBody(
   crypto: Crypto,
   cluster: Digest,

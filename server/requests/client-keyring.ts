@@ -20,11 +20,11 @@ type Connected = Pick<ClientConnection, "client" | "id" | "administers" | "close
 
 export interface ClientKeys {
   readonly publicKeys: PublicKeys;
-  /** As they are sent: 64 bytes. */
+  /** The public keys in wire format: 64 bytes. */
   readonly publicBytes: Uint8Array;
-  /** For the MACs of requests. */
+  /** The key for request MACs. */
   readonly incoming: MacKey;
-  /** For the MACs of replies. */
+  /** The key for reply MACs. */
   readonly outgoing: MacKey;
 }
 
@@ -35,7 +35,7 @@ export class ClientKeyring {
   /** An approximate LRU in two generations, each at most half of `CLIENTS_KEPT_MAX`. A use promotes to `#clients`. */
   #clients = new Map<Digest, ClientKeys>();
   #before = new Map<Digest, ClientKeys>();
-  /** Never evicted: a watch gets reports without sending anything. */
+  /** Keys of connected clients. Never evicted, because a watch receives reports without sending anything. */
   readonly #connected = new Map<Digest, { readonly keys: ClientKeys; readonly connections: Map<number, Connected> }>();
 
   constructor(options: { crypto: Crypto; cluster: Digest; mine: Pick<Identity, "boxSecret"> }) {

@@ -65,7 +65,7 @@ export class FairTasks<T> {
     this.#pauseEndUs = pauseEndUs;
   }
 
-  /** When the next task may run: 0 for now, Infinity if none waits. */
+  /** When the next task may run: 0 for now, Infinity if none is waiting. */
   get dueUs(): number {
     let dueUs = Number.POSITIVE_INFINITY;
     for (const client of this.#lanes.keys()) {

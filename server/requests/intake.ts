@@ -1,10 +1,9 @@
 /**
- * Takes in the requests of clients (protocol sections 2, 3 and 8):
- * 1. Is there room in the queues? Asked before any hash or MAC. If not, the answer is BUSY, as often as `BusyAllowance`
- *    permits.
- * 2. Is the request authentic? The intake stage (intake-stage/) checks that.
- * 3. Does the client have rights, and was the request executed before? The state says that.
- * 4. The core gets the request with its original bytes, so that nobody has to encode it again.
+ * Admits client requests (protocol sections 2, 3 and 8):
+ * 1. Queue space is checked before any hash or MAC. Without space the answer is BUSY, as often as `BusyAllowance` permits.
+ * 2. The intake stage (intake-stage/) authenticates the request.
+ * 3. The state shows whether the client has rights, and whether the request was already executed.
+ * 4. The core receives the request with its original bytes, so it is never re-encoded.
  */
 
 import { type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
@@ -46,7 +45,7 @@ import { Revocations } from "./revocations.ts";
 import type { Space } from "./space.ts";
 import { type WatchedReplica, Watches } from "./watches/watches.ts";
 
-/** Answers to a client that has lost its rights, before its connection is closed. */
+/** Number of answers to a client that has lost its rights before its connection is closed. */
 const TURNED_AWAY_MAX = 64;
 
 export interface IntakeParts {
@@ -74,7 +73,7 @@ export interface IntakeParts {
   readonly verifier: Verifier;
   readonly openIntakeStage: OpenIntakeStage;
   readonly observer: Pick<DriverObserver, "clientFault">;
-  /** Is told the size of each read's result (files/gc-trigger.ts). */
+  /** Receives the size of each read's result (files/gc-trigger.ts). */
   readonly garbage?: { read(bytes: number): void } | undefined;
   readonly heap?: { readonly inFlightBytesMax: number; passed(bytes: number): void } | undefined;
 }
@@ -87,7 +86,7 @@ export interface Signed {
 }
 
 export interface ServingReplica extends WatchedReplica {
-  /** `answer` gives null for any other request than `sign` (server/proofs/notary.ts). */
+  /** `answer` returns null for requests other than `sign` (server/proofs/notary.ts). */
   readonly notary?: { answer(request: Request, replier: number): Signed | null };
   readonly authenticity: Authenticity;
   readonly space: Pick<Space, "diskFull" | "refusesGrowth">;
@@ -96,7 +95,7 @@ export interface ServingReplica extends WatchedReplica {
     readonly behind: boolean;
     readonly queue: Pick<RequestQueue, "room" | "askedAgain" | "askedHere" | "find">;
   };
-  /** About to stop: new requests get BUSY. */
+  /** Shutting down: new requests get BUSY. */
   readonly draining: boolean;
   /** Protocol section 3, "Unordered requests". */
   readonly answersReads: boolean;
@@ -131,7 +130,7 @@ interface Received {
 
 type Asking = Pick<Received, "connection" | "request">;
 
-/** What this replica answers without ordering: an unordered request, or one whose `answer` sends the reply and returns its cost. */
+/** A request that is answered without ordering: an unordered request, or one whose `answer` sends the reply and returns its cost. */
 type Task = Received | (Asking & { readonly answer: () => number });
 
 interface Size {
@@ -203,11 +202,11 @@ export class Intake {
     return this.#stage.close();
   }
 
-  /** Takes one REQUEST frame. The bytes are copied if the request is accepted. */
+  /** Handles one REQUEST frame. The bytes are copied if the request is accepted. */
   receive(connection: ClientConnection, envelope: Uint8Array, bytes: Uint8Array): void {
     this.#parts.heap?.passed(bytes.length);
     const seen = glance(bytes);
-    // The request would only wait here. The others order it, and it arrives with their logs.
+    // This replica is too far behind to use the request. The others order it, and it arrives with their logs.
     if (seen?.kind === "ordered" && this.#replica.core.behind) {
       this.counts.shed++;
       return;
@@ -228,7 +227,7 @@ export class Intake {
     else if (!isRejection(request)) this.#withoutRoom(connection, request);
   }
 
-  /** Takes one REPEAT frame. Whatever needs the body or its proof is left to the request itself, which "missing" asks for. */
+  /** Handles one REPEAT frame. If the body or its proof is needed, answers "missing", which asks for the full request. */
   repeat(connection: ClientConnection, repeat: Repeat): void {
     const request = withoutBody(this.#parts.crypto, this.#parts.cluster.id, connection, repeat);
     const state = this.#replica.admits(request.client)
@@ -359,7 +358,7 @@ export class Intake {
     this.#submit(received);
   }
 
-  /** For a statement or a RESOLVE. If the result is false, the request has been answered. */
+  /** Rate-limits a statement or a RESOLVE. Returns false if the request has already been answered. */
   #takesRepeatable({ connection, request }: Received): boolean {
     const { executor, clock } = this.#parts;
     const isStatement = request.kind === "administer";
@@ -383,7 +382,7 @@ export class Intake {
     else this.#metered(received, known.result?.length ?? 0, send);
   }
 
-  /** For requests that a correct client sends only rarely. The first answer is not delayed. */
+  /** Throttles requests that a correct client sends only rarely. The first answer is not delayed. */
   #throttled(received: Received, send: () => void): void {
     const answer = (): number => {
       send();
@@ -420,7 +419,9 @@ export class Intake {
     return executor.applied.instance < settledFrom ? null : executor.lookup(request);
   }
 
-  /** An executed request gets a small answer again, one that is queued already gets none, and any other gets BUSY. */
+  /**
+   * Handles a request that does not fit. An executed one gets its reply again if that is small, a queued one gets none, and any other gets BUSY.
+   */
   #withoutRoom(connection: ClientConnection, request: Request): null {
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
     const known = request.kind === "unordered" ? null : this.#lookup(request);
@@ -506,7 +507,7 @@ export class Intake {
     return cost;
   }
 
-  /** For a client whose rights have ended since it connected. An executed request still gets its result. */
+  /** Refuses a client that has lost its rights since it connected. An executed request still gets its result. */
   #turnAway(connection: ClientConnection, request: Request): null {
     const known = this.#lookup(request);
     if (!known) this.#refuse(connection, request, "NOT_PERMITTED");

@@ -11,11 +11,11 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { DEBT_MS_MAX, REQUEST_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import type { Clock } from "../ports/clock.ts";
 
-/** Replicas of unequal speed do not pause in step, and a write waits for any of a quorum. */
+/** Large, because replicas of unequal speed do not pause in step, and a write waits for every replica of a quorum. */
 const PAUSE_TIMES = 10;
 const FREE_COST = 4 * REQUEST_COST;
 const SMALLER_TIMES = 4;
-/** Another client counts for as long as the pause would last, but at least this long after it was served. */
+/** Another client counts as active for as long as the pause would last, but at least this long after it was served. */
 const RECENT_US_MIN = 10_000;
 /** Shorter pauses add up until a timer can measure them. */
 const TIMER_US = 1_000;

@@ -1,4 +1,6 @@
-/** Replaces results that a client of a released package cannot decode by an error that names the cause (protocol/store/large-values.ts). */
+/**
+ * Replaces results that a client of a released package cannot decode with an error that names the cause (protocol/store/large-values.ts).
+ */
 
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { REQUEST_BYTES_MAX } from "../../protocol/base/limits.ts";
@@ -6,7 +8,7 @@ import { decodeResults, encodeResults } from "../../protocol/store/commands.ts";
 import { hasLargeValue, isLarge, UNREADABLE_VALUE } from "../../protocol/store/large-values.ts";
 import { decodeStoreResult, encodeStoreResult } from "../../protocol/store/store-commands.ts";
 
-/** Null if the client can read all results. All replicas make the same bytes, so they still form a quorum. */
+/** Null if the client can read all results. All replicas produce the same bytes, so they still form a quorum. */
 export function readableResults(encoded: Uint8Array): Uint8Array | null {
   const results = decoded(() => decodeResults(encoded));
   if (isRejection(results)) return null;

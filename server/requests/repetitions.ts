@@ -1,6 +1,6 @@
 /**
  * A token bucket per client for costly requests that cause no debt: statements and RESOLVEs that were executed before,
- * and statements with false signatures (protocol section 8, "Replays and forbidden requests").
+ * and statements with invalid signatures (protocol section 8, "Replays and forbidden requests").
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 

@@ -60,7 +60,7 @@ export class Replies {
   readonly collector: ReplyCollector;
   readonly #parts: Parts;
   readonly #replica: ReplyingReplica;
-  /** The highest sequence of its session that was executed while a connection was open, whoever answered. */
+  /** For each connection, the highest sequence of its session that was executed while it was open, whichever replica replied. */
   readonly #executedUpTo = new WeakMap<ClientConnection, number>();
   #gateway: Pick<Gateway, "connectionOf"> | null = null;
 
@@ -71,9 +71,7 @@ export class Replies {
     this.collector = new ReplyCollector(cluster.view, executor.applied.instance, (replies) => this.#collected(replies));
   }
 
-  /**
-   * Keeps `#executedUpTo` for the reports about expired sessions. Must see every batch, even one that gets no replies.
-   */
+  /** Maintains `#executedUpTo` for the reports about expired sessions. Must see every batch, even one that gets no replies. */
   note(replies: readonly OrderedReply[], gateway: Pick<Gateway, "connectionOf"> | null): void {
     for (const { request, status } of replies) {
       const connection = status === "OK" && gateway?.connectionOf(request.client, request.session);
@@ -85,8 +83,8 @@ export class Replies {
   }
 
   /**
-   * Sends the replies to an executed batch. A request that went only to the leader is answered by it for all replicas:
-   * returns the MACs that the leader needs for those, or null if there are none.
+   * Sends the replies to an executed batch. The leader answers on behalf of all replicas if a request was sent only to it. Returns the MACs
+   * that the leader needs for those replies, or null if there are none.
    */
   executed(
     { instance, replies, envelopes, leader }: ExecutedReplies,
@@ -110,15 +108,14 @@ export class Replies {
   }
 
   /**
-   * Whether the leader answers for all. The mark in the envelope is only the leader's word, so it does not count if the
-   * client has asked here, too.
+   * Whether the leader answers for all. The flag in the envelope is only the leader's claim, so it is ignored if the client also sent the request here.
    */
   #isCollected({ status, request, result }: OrderedReply, envelope: Uint8Array | undefined): boolean {
     if (status !== "OK" || !envelope || !asksCollector(envelope) || isLostIfWithheld(result)) return false;
     return !this.#replica.core.queue.askedHere(request.key);
   }
 
-  /** To the newest connection of each session, in one write per connection if it supports that. */
+  /** Sends to each session's newest connection, in one write per connection if supported. */
   #sendAll<T extends Pick<OrderedReply, "request">>(
     replies: readonly T[],
     send: (connection: ClientConnection, reply: T) => void,

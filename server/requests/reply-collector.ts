@@ -2,7 +2,7 @@
  * Lets the leader answer for all replicas (protocol section 3, "One answer for all"). The others send it the MACs of
  * their replies, one message per batch, and each client gets one frame with the result and the MACs of a quorum.
  *
- * - A reply leaves only after the leader has executed the request and has a quorum of MACs, including its own.
+ * - A reply is sent only after the leader has executed the request and has a quorum of MACs, including its own.
  * - The leader cannot check the other MACs: only the client has their keys.
  * - Memory is bounded. If a reply is evicted, the client must send its request again, to all replicas.
  */
@@ -11,9 +11,9 @@ import { AUTHENTICATOR_BYTES } from "../../protocol/ordering/request.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { OrderedReply } from "../service/executor.ts";
 
-/** Collected at the same time. */
+/** Maximum number of instances being collected at once. */
 const INSTANCES_MAX = 64;
-/** Of the kept requests and results. The newest instance stays even if it has more. */
+/** Maximum size of the retained requests and results. The newest instance is kept even if it exceeds this. */
 const BYTES_MAX = 16 * 1024 * 1024;
 
 export interface CollectedMac {
@@ -121,7 +121,7 @@ export class ReplyCollector {
   }
 }
 
-/** The MAC for the request at this place of the batch; null if it is missing (`macsByPlace`). */
+/** The MAC for the request at this index in the batch; null if it is missing (`macsByPlace`). */
 function macAt(macs: Uint8Array, place: number): Uint8Array | null {
   const start = place * AUTHENTICATOR_BYTES;
   const end = start + AUTHENTICATOR_BYTES;
@@ -130,7 +130,7 @@ function macAt(macs: Uint8Array, place: number): Uint8Array | null {
   return null;
 }
 
-/** Joins the MACs in the order of the batch's requests. Zeros stand for a missing one. */
+/** Joins the MACs in the order of the batch's requests. A missing MAC is all zeros. */
 export function macsByPlace(macs: readonly (Digest | string | null)[]): Uint8Array {
   const bytes = allocate(macs.length * AUTHENTICATOR_BYTES).fill(0);
   macs.forEach((mac, place) => {

@@ -12,10 +12,10 @@ import type { Authenticate } from "../consensus/state/contract.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { OrderedReply } from "../service/executor.ts";
 
-/** Longer reasons are cut, because clients show no more. */
+/** Longer reasons are truncated, because clients display no more than this. */
 const REASON_CHARACTERS_MAX = 64;
 
-/** A request that a client wants to be ordered, with all its commands. */
+/** A request that a client has submitted for ordering, with all its commands. */
 export interface RequestToVerify {
   readonly client: Digest;
   readonly session: number;
@@ -25,7 +25,7 @@ export interface RequestToVerify {
 
 /**
  * Decides whether this replica accepts a request: null accepts it, and a short reason refuses it with all its commands,
- * so that the client gets REFUSED. It is asked about requests from clients, forwarded ones, and those in a proposal
+ * so that the client gets REFUSED. It is called for requests from clients, forwarded ones, and those in a proposal
  * that were not accepted before. If it throws, the request is refused.
  */
 export type RequestVerifier = (request: RequestToVerify) => string | null;
@@ -46,7 +46,7 @@ export interface ReplyToSend {
 }
 
 /**
- * Decides whether this replica sends a reply. It is asked for every ordered request that is executed, even if the
+ * Decides whether this replica sends a reply. It is called for every ordered request that is executed, even if the
  * client is connected elsewhere, and for every repeated answer, but not for batches that are replayed after a restart.
  * If it throws, the error is logged and the reply is sent.
  */
@@ -67,12 +67,12 @@ export class RequestHooks {
     this.#logger = options.logger;
   }
 
-  /** `leaves` needs the commands of the request. */
+  /** True if there is a replier hook, which needs the request's commands. */
   get judgesReplies(): boolean {
     return this.#replier !== null;
   }
 
-  /** The reason, or null if the request is accepted. */
+  /** The reason for refusing the request, or null if it is accepted. */
   refusal(request: Request): string | null {
     if (this.#verifier === null || request.kind !== "ordered") return null;
     const { client, session, sequence, commands } = request;

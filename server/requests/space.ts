@@ -1,6 +1,4 @@
-/**
- * Whether disk or heap is scarce, and which requests are refused for that (protocol section 8, "Space", "Full disks").
- */
+/** Tracks whether disk or heap space is low, and which requests are refused as a result (protocol section 8, "Space", "Full disks"). */
 import type { Request } from "../../protocol/ordering/request.ts";
 import { LOW_DISK, LOW_MEMORY, type Shortage } from "../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
@@ -31,7 +29,7 @@ export class Space {
     this.#logger = logger;
   }
 
-  /** Below `diskReserveBytes`: only commands that make the state larger are refused. */
+  /** Free space is below `diskReserveBytes`: only commands that grow the state are refused. */
   set diskLow(low: boolean) {
     if (low !== this.#diskLow)
       this.#logger[low ? "warn" : "info"](
@@ -47,7 +45,7 @@ export class Space {
     return this.#diskLow;
   }
 
-  /** The heap is nearly full: only commands that need more memory for good are refused. */
+  /** The heap is nearly full: only commands that permanently use more memory are refused. */
   set memoryLow(low: boolean) {
     if (low !== this.#memoryLow)
       this.#logger[low ? "warn" : "info"](
@@ -57,7 +55,7 @@ export class Space {
     this.#memoryLow = low;
   }
 
-  /** What this replica measures. */
+  /** The shortage that this replica measures locally. */
   get shortage(): Shortage {
     return (this.#diskLow || this.diskFull ? LOW_DISK : 0) | (this.#memoryLow ? LOW_MEMORY : 0);
   }

@@ -1,13 +1,13 @@
 /**
  * Measures how fast checkpoint and log arrive, and estimates the time until the replica votes: the missing bytes at that
- * rate, plus the local work that follows. The time that writing the chunks took tells how fast this machine is.
+ * rate, plus the local work that follows. The time that writing the chunks took indicates how fast this machine is.
  */
 import type { TransferState } from "../recovery/transfer-contract.ts";
 
 /** `bytesPerSecond` is the mean over this time. */
 const WINDOW_US = 5_000_000;
 const WINDOW_US_MIN = 1_000_000;
-/** Local work, in multiples of the time for writing the state. Executing log on it takes another load and a root. */
+/** Local work, in multiples of the time for writing the state. Replaying log requires another load and a root computation. */
 const START_TIMES = 0.8;
 const REPLAY_TIMES = 1.1;
 
@@ -27,7 +27,7 @@ export class Pace {
     this.#writingUs += tookUs;
   }
 
-  /** For each new donor. */
+  /** Call for each new donor. */
   restart(): void {
     this.#samples = [];
     this.#fetchedUs = null;
@@ -44,7 +44,7 @@ export class Pace {
     const [first = last] = this.#samples;
     const spanUs = atUs - first.atUs;
     this.bytesPerSecond = spanUs > 0 ? (Math.max(0, receivedBytes - first.bytes) * 1_000_000) / spanUs : 0;
-    // New writes add to what is missing. It also jumps when the size of the log becomes known.
+    // New writes add to the missing bytes, which also jump when the size of the log becomes known.
     const shrinking = ((first.missingBytes - missingBytes) * 1_000_000) / spanUs;
     const rate = shrinking > 0 ? Math.min(shrinking, this.bytesPerSecond) : this.bytesPerSecond;
     const writeUs = (bytesTotal * this.#writingUs) / Math.max(1, this.#writtenBytes);

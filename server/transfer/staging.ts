@@ -3,11 +3,11 @@
  * then batches are executed on them. A step reports null if the donor was dropped meanwhile. The current state is not
  * touched.
  *
- * Whose fault an error is:
+ * Errors are attributed as follows:
  * - Until the state is *believed* (confirmed by f members besides the donor), an error in loading it or in executing
  *   batches is the donor's, and the state is reported as unusable.
  * - If the local disk fails, the promise rejects.
- * - An unknown level is nobody's fault: the donor may run a later release. If the proven log raises the state to that
+ * - An unknown level is not a fault: the donor may run a later release. If the proven log raises the state to that
  *   level, the promise rejects.
  */
 
@@ -87,7 +87,7 @@ export class Staging {
     this.#believed = true;
   }
 
-  /** Makes the present step end soon, without a result. */
+  /** Aborts the current step as soon as possible, without a result. */
   abandon(): void {
     this.#abandoned = true;
     this.#builder?.stop();
@@ -100,7 +100,7 @@ export class Staging {
 
   async add(chunks: readonly StagedChunk[]): Promise<StagingReport> {
     const fit = await this.#open.add(chunks);
-    // They cannot belong to the same image as the chunks staged before.
+    // These chunks cannot belong to the same image as the chunks staged before.
     if (!fit) return { type: "unusable", error: null };
     return { type: "staged", digests: chunks.map((chunk) => chunk.digest) };
   }
@@ -117,7 +117,7 @@ export class Staging {
   #newExecutor(state: StateStore): StagingReport {
     const { crypto, cluster, views, service, levelNewest, clientLimits: limits } = this.#options;
     const { applied } = state;
-    // A state holds its view only after the first view change. Before that the executor needs the first view.
+    // A state holds its view only after the first reconfiguration. Before that the executor needs the first view.
     const founding = foundingOf({ ...cluster, view: views.chain.genesis });
     this.#loaded = false;
     try {
@@ -128,7 +128,7 @@ export class Staging {
     return { type: "completed" };
   }
 
-  /** Waits for the first batch, because a checkpoint that is confirmed at its own instance may need none. */
+  /** Loads the state lazily, for the first batch: a checkpoint that is confirmed at its own instance may need no batch. */
   async #load(state: StateStore, executor: Executor): Promise<StagingReport | null> {
     if (this.#loaded) return { type: "completed" };
     // LevelDB itself would keep each table that it reads mapped into memory.
@@ -203,7 +203,7 @@ export class Staging {
     return root === null ? null : this.#undone(state, { type: "tried", instance, root });
   }
 
-  /** Forgets the batch that was tried. */
+  /** Undoes the batch that was tried. */
   #undone(state: StateStore, report: StagingReport): StagingReport {
     const made = this.#newExecutor(state);
     if ("error" in made) throw made.error;

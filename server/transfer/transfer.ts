@@ -27,7 +27,7 @@ const TICK_US = 100_000;
 const REPORT_US = 5_000_000;
 
 export interface TransferParts {
-  /** With the newest known view, whose members are asked. */
+  /** The cluster with the newest known view, whose members are asked. */
   readonly cluster: Cluster;
   readonly views: Views;
   readonly self: ReplicaId;
@@ -44,7 +44,7 @@ export interface TransferParts {
   readonly verifier: Verifier;
   readonly logger: DriverLogger;
   readonly send: (to: ReplicaId, message: Message) => void;
-  /** Counts, for the metrics, that a replica sent something false. */
+  /** Counts invalid data from a replica, for the metrics. */
   readonly fault: (from: ReplicaId, code: string) => void;
 }
 
@@ -88,7 +88,7 @@ export class Transfer {
     return { phase, donor, sources, instance, bytes, bytesTotal, ...pace, startedMs: this.#startedMs };
   }
 
-  /** The transfer ended without a new state, because the missing log will do. */
+  /** True if the transfer ended without a new state, because fetching the missing log suffices. */
   get needless(): boolean {
     return this.#needless;
   }
@@ -151,7 +151,7 @@ export class Transfer {
     this.#cancelTick = clock.at(nowUs + TICK_US, () => this.#tick());
   }
 
-  /** An input that an effect causes at once waits in a queue, because `step` is not reentrant. */
+  /** Inputs that an effect triggers synchronously are queued, because `step` is not reentrant. */
   #input(input: TransferInput): void {
     if (!this.#settle || !this.#running) return;
     this.#inputs.push(input);

@@ -15,7 +15,7 @@ export interface Raw {
   readonly request: Uint8Array;
 }
 
-/** With the digest, so that the event loop need not compute it. All else it reads from the request itself. */
+/** Includes the digest, so that the event loop need not compute it. It reads everything else from the request itself. */
 export type Answer =
   | { readonly type: "authentic" | "unproven" | "forged"; readonly digest: Digest }
   | { readonly type: "malformed"; readonly code: string };
@@ -30,7 +30,7 @@ const ANSWERS = ["authentic", "unproven", "forged", "malformed"] as const;
 const HEADER_BYTES = 8;
 const LENGTHS_BYTES = 12;
 
-/** Into an ArrayBuffer of its own, which can be transferred; likewise `encodeAnswers`. */
+/** Encodes into a dedicated ArrayBuffer that can be transferred, as does `encodeAnswers`. */
 export function encodeRaw(position: number, requests: readonly Raw[]): ArrayBuffer {
   let length = HEADER_BYTES;
   for (const { keys, envelope, request } of requests) {

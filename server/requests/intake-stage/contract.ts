@@ -15,10 +15,7 @@ import type { ClientConnection } from "../../network/base/contract.ts";
 import type { Verifier } from "../../ports/verifier.ts";
 import type { ClientKeys } from "../client-keyring.ts";
 
-/**
- * "unproven": the client's keys are unknown, or this replica's MAC is wrong. "forged": a valid MAC, but a false
- * signature.
- */
+/** "unproven": the client's keys are unknown, or this replica's MAC is wrong. "forged": a valid MAC, but an invalid signature. */
 export type Proof = "authentic" | "unproven" | "forged";
 
 /** A well-formed request, and whether its envelope proves it authentic. */
@@ -34,16 +31,16 @@ export type Outcome = Judged | Rejection;
 export interface StageOptions {
   readonly crypto: Crypto;
   readonly cluster: Digest;
-  /** Of this replica in its view, and so of its MAC among those that a client sends. */
+  /** This replica's index in its view, which is also that of its MAC in a client's MAC vector. */
   position(): number;
   /** The keys that this thread knows, or else `given` if they match the client's id. */
   keysOf(client: Digest, given: Uint8Array | null): ClientKeys | null;
   readonly verifier: Verifier;
-  /** Runs a callback of asynchronous work, unless the replica has halted. An error in it ends the replica. */
+  /** Runs a callback of asynchronous work, unless the replica has halted. An error in it halts the replica. */
   guard(work: () => void): void;
   /** Returns false if the connection is closed. The stage then drops its other waiting requests. */
   judged(connection: ClientConnection, outcome: Outcome): boolean;
-  /** A worker thread has ended unexpectedly, which is a bug. */
+  /** Reports that a worker thread exited unexpectedly, which is a bug. */
   failed(error: Error): void;
 }
 
@@ -52,7 +49,7 @@ export interface IntakeStage {
   readonly waiting: number;
   /** Copies the request and begins to check it. False if there is no room for it. */
   submit(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): boolean;
-  /** Drops the waiting requests, and ends the threads. */
+  /** Drops the waiting requests, and terminates the threads. */
   close(): Promise<void>;
 }
 

@@ -24,7 +24,7 @@ export interface Examiner {
   keysOf(client: Digest, given: Uint8Array | null): ClientKeys | null;
 }
 
-/** A signature is not verified yet: `authentication` is then the check. */
+/** For a signed request, `authentication` is the signature check that is still to be run. */
 export interface Examined {
   readonly request: Request;
   readonly envelope: Envelope;

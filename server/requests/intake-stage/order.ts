@@ -54,7 +54,7 @@ export class ConnectionOrder {
     return load.requests < INTAKE_REQUESTS_PER_CLIENT_MAX && load.bytes + bytes <= INTAKE_BYTES_PER_CLIENT_MAX;
   }
 
-  /** A request of this connection has no outcome yet. */
+  /** True if a request of this connection has no outcome yet. */
   waits(connection: ClientConnection): boolean {
     return this.#lines.size > 0 && this.#lines.has(connection);
   }
@@ -77,7 +77,7 @@ export class ConnectionOrder {
     return place;
   }
 
-  /** Releases every outcome of the connection that waits for no earlier one. */
+  /** Records the outcome, and releases all of the connection's outcomes that are not waiting for an earlier one. */
   settle(place: QueuedRequest, outcome: Outcome): void {
     assert(place.outcome === null, "a request has one outcome");
     place.outcome = outcome;

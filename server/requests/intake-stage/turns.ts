@@ -2,7 +2,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 
 export class Turns<T> {
-  /** In the order of the clients' turns. */
+  /** In round-robin order. */
   readonly #lines = new Map<Digest, T[]>();
   #size = 0;
 

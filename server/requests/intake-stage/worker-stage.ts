@@ -18,7 +18,7 @@ import { InThreadStage } from "./in-thread.ts";
 import { ConnectionOrder, type QueuedRequest } from "./order.ts";
 import { Turns } from "./turns.ts";
 
-/** What a worker starts with. Its only secret is the one from which MAC keys are derived. */
+/** A worker's startup data. Its only secret is the one from which MAC keys are derived. */
 export interface WorkerData {
   readonly cluster: Digest;
   readonly boxSecret: Uint8Array;
@@ -27,9 +27,9 @@ export interface WorkerData {
 /** The limits of one batch. A single request may exceed `BATCH_BYTES`. */
 const BATCH_REQUESTS = 64;
 const BATCH_BYTES = 1024 * 1024;
-/** From this size on a request always goes to a worker, in a buffer of its own that is transferred there and back. */
+/** From this size on a request always goes to a worker, in a dedicated buffer that is transferred there and back. */
 const LARGE_BYTES = 16 * 1024;
-/** One to work on, and one to begin right afterwards. */
+/** Batches per worker: one in progress and one queued. */
 const BATCHES_AHEAD = 2;
 
 interface Small extends Raw {
@@ -53,7 +53,7 @@ interface Batch {
 
 interface Thread {
   readonly worker: Worker;
-  /** Not answered yet, oldest first. */
+  /** Unanswered batches, oldest first. */
   readonly batches: Batch[];
 }
 
@@ -160,7 +160,7 @@ class WorkerStage implements IntakeStage {
     this.#options.guard(() => {
       const batch = thread.batches.shift();
       assert(batch, "a worker answers what it was given");
-      // New work first, so that the worker is busy while this thread handles the answers.
+      // Hand over new work first, so that the worker is busy while this thread handles the answers.
       this.#feed();
       const answers = decodeAnswers(encoded);
       const { small, large } = batch;

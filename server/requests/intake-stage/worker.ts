@@ -1,6 +1,6 @@
 /**
  * A worker thread of the intake (batches.ts). It verifies signatures itself, so that the thread pool stays free for
- * consensus, and keeps nothing between messages but clients' keys. An error here ends the replica.
+ * consensus, and keeps nothing between messages but clients' keys. An error here halts the replica.
  */
 
 import { parentPort, workerData } from "node:worker_threads";

@@ -1,6 +1,4 @@
-/**
- * Which changes a watch wants (docs/internals/store.md, "Watches"). Equal filters have the same name, to share reports.
- */
+/** A watch's filter on changes (docs/internals/store.md, "Watches"). Equal filters have the same name, so they can share reports. */
 import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { joinedRanges, type KeyRange } from "../../../protocol/store/key-ranges.ts";

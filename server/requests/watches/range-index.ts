@@ -8,7 +8,7 @@
  */
 import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
 
-/** Never empty. `number` is unique. */
+/** A non-empty range. `number` is unique. */
 export interface OwnedRange<T> extends KeyRange {
   readonly number: number;
   readonly owner: T;
@@ -21,7 +21,7 @@ interface Chunk<T> {
 
 const CHUNK_RANGES_MAX = 256;
 
-/** Whether the key is below `end`; null is no end. */
+/** Whether the key is below `end`; null means unbounded. */
 function reaches(end: string | null, key: string): boolean {
   return end === null || end > key;
 }
@@ -36,7 +36,7 @@ function isBefore(a: OwnedRange<unknown>, b: OwnedRange<unknown>): boolean {
   return a.from === b.from ? a.number < b.number : a.from < b.from;
 }
 
-/** Binary search: all items that fulfil `before` must come first. */
+/** Binary search: all items that satisfy `before` must come first. */
 function countWhere<T>(items: readonly T[], before: (item: T) => boolean): number {
   let low = 0;
   let high = items.length;
@@ -87,7 +87,7 @@ export class RangeIndex<T> {
   take(key: string): OwnedRange<T>[] {
     const taken: OwnedRange<T>[] = [];
     const before = countWhere(this.#chunks, ({ ranges }) => (ranges[0]?.from ?? "") <= key);
-    // Backwards, so that removing an empty chunk moves none that is still to be searched.
+    // Iterate backwards, so that removing an empty chunk does not shift those still to be searched.
     for (let at = before - 1; at >= 0; at--) {
       const chunk = this.#chunks[at] as Chunk<T>;
       if (!reaches(chunk.end, key)) continue;

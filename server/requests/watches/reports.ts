@@ -1,5 +1,5 @@
 /**
- * Makes the reports of watches from the history (docs/internals/store.md, "Watches"): all changes that match a filter
+ * Builds watch reports from the history (docs/internals/store.md, "Watches"): all changes that match a filter
  * in an interval of revisions. Their bytes depend on nothing else, so all replicas send the same, and watches with
  * equal filters and intervals share one report.
  *
@@ -28,7 +28,7 @@ const REPORT_BYTES = RANGE_BYTES_MAX;
 const REPORT_CHANGES = WATCH_CHANGES_MAX - DELETED_KEYS_MAX - EARLIER_LIMITS.txnParts;
 /** No revision is added after this many changes were examined, matching or not. */
 const LOOKED_AT_MAX = 1_000;
-/** Of the reports that are cached for other watches. */
+/** Maximum size of the reports cached for other watches. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024;
 
 /** A watch's progress: its client has all changes up to `told`, and none matches from there up to `clean`. */
@@ -40,9 +40,9 @@ export interface Cursor {
 export class Report {
   readonly after: number;
   readonly upTo: number;
-  /** In changes. */
+  /** Number of changes. */
   readonly size: number;
-  /** Clients of the released packages cannot decode one of the values. */
+  /** True if released clients cannot decode one of the values. */
   readonly hasLargeValue: boolean;
   readonly #crypto: Crypto;
   readonly #stamps: boolean;
@@ -102,10 +102,7 @@ export class Reports {
     this.#keptBytes = 0;
   }
 
-  /**
-   * The report after `told`, as long as is allowed. Reading begins at `clean`, whose later changes the store must still
-   * have.
-   */
+  /** The longest allowed report after `told`. Reading begins at `clean`, so the store must still have the changes after it. */
   next(history: StoreHistory, filter: Filter, { told, clean }: Cursor): Report {
     const name = `${filter.name}${told}.${clean}`;
     const kept = this.#kept.get(name);

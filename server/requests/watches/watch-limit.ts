@@ -6,10 +6,10 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { WATCH_RANGES_TOTAL_MAX } from "../../../protocol/base/limits.ts";
 import type { StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 
-/** A range counts once more for each this many bytes of its two ends, which bounds the memory of all watches. */
+/** A range counts as one extra range per this many bytes of its bounds, which limits the memory of all watches. */
 const KEY_BYTES_PER_RANGE = 1_024;
 
-/** In ranges of the limit. At least 1, because a watch without ranges needs memory, too. */
+/** A watch's size, counted in ranges. At least 1, because a watch without ranges also needs memory. */
 export function sizeOf({ ranges }: Pick<StoreCommandOf<"watch">, "ranges">): number {
   let size = 0;
   for (const { from, to } of ranges) size += 1 + Math.floor((from.length + (to?.length ?? 0)) / KEY_BYTES_PER_RANGE);

@@ -53,19 +53,16 @@ const ANSWERS_MAX = 128;
 /** The time to the next round if no batch begins a new period; shorter while a watch is behind. */
 const ROUND_US = 30_000;
 const BEHIND_ROUND_US = 10_000;
-/** After this long a watch gets a report even without changes, so that its client learns how far it is up to date. */
+/** After this long a watch gets a report even without changes, so that its client learns the current revision. */
 const QUIET_US = 10_000_000;
 /** Backpressure: no more reports while this many bytes are queued for the connection. */
 const UNREAD_BYTES_MAX = 256 * 1024;
 /** Work per turn of the event loop. An examined watch or change counts 1, a report `ANSWER_WORK` plus 1 per KiB. */
 const TURN_WORK = 2_000;
 const ANSWER_WORK = 4;
-/**
- * New revisions that are compared with the index. With more, as after a time without reads, each watch reads the
- * history.
- */
+/** Maximum new revisions to compare with the index. Beyond that, e.g. after a period without reads, each watch reads the history. */
 const LOOK_MAX = 20_000;
-/** Watches that may be ahead (invariant 2). */
+/** Maximum number of watches that are ahead (invariant 2). */
 const AHEAD_MAX = 256;
 
 const NOT_PERMITTED: StoreResult = {
@@ -96,7 +93,7 @@ export interface WatchedReplica {
 /** A connection that has watches. */
 interface Feed {
   readonly connection: ClientConnection;
-  /** By the sequences of their requests. */
+  /** Keyed by the sequence of the watch request. */
   readonly watches: Map<number, Watch>;
   readonly due: Set<Watch>;
   /** Reports left in this round. */
@@ -111,11 +108,11 @@ interface Watch extends Cursor {
   readonly filter: Filter;
   readonly size: number;
   readonly ranges: readonly OwnedRange<Watch>[];
-  /** Its ranges that are out of the index at the moment. */
+  /** The watch's ranges that are currently not in the index. */
   missing: OwnedRange<Watch>[];
   told: number;
   clean: number;
-  /** A report must go out even without changes. */
+  /** True if a report must be sent even without changes. */
   owed: boolean;
   answeredUs: number;
   /** The client's rights at the last successful check, if there was one. */
@@ -136,17 +133,17 @@ export class Watches {
   readonly #index = new RangeIndex<Watch>();
   readonly #reports: Reports;
   readonly #pauses: ReadPauses;
-  /** Left out of a round because their client pauses. */
+  /** Feeds that were skipped in a round because their client is paused. */
   readonly #paused = new Set<Feed>();
   #ranges = 0;
   /** All changes up to this revision were compared with `#index`. */
   #seen = 0;
   readonly #ahead = new Set<Watch>();
-  /** The watches that have had a report, the longest silent first (`QUIET_US`). */
+  /** Watches that have had a report, least recently reported first (`QUIET_US`). */
   readonly #quiet = new Set<Watch>();
   /** The connections with a due watch. */
   readonly #due = new Set<Feed>();
-  /** The connections still to be served in this round, the last one next. */
+  /** The connections still to be served in this round, in reverse order. */
   #round: Feed[] = [];
   /** The period (`PERIOD_MS`) in which the last round began. */
   #period = 0;
@@ -166,7 +163,7 @@ export class Watches {
     return count;
   }
 
-  // ---- the beginning and the end of a watch
+  // ---- starting and ending watches
 
   /** Begins or ends a watch. Null for any other request, or if the service keeps no history. */
   receive(connection: ClientConnection, request: Request, envelope: Envelope): "taken" | "BUSY" | "NOT_READY" | null {
@@ -245,7 +242,7 @@ export class Watches {
 
   // ---- finding the watches that are due
 
-  /** Once per turn of the event loop, after the execution of a batch. */
+  /** Call once per event loop turn, after executing a batch. */
   turn(): void {
     if (this.#feeds.size === 0 || !this.#replica.answersReads) return;
     const { history } = this.#parts.executor;
@@ -254,7 +251,7 @@ export class Watches {
     this.#look(history);
     this.#wakeQuiet(turn);
     if (this.#round.length === 0 && this.#due.size > 0) this.#beginRound(turn);
-    // Otherwise a read of the same client would come first and begin the next pause.
+    // Serve feeds as soon as their pause ends, or a read by the same client would come first and start the next pause.
     for (const feed of this.#paused) {
       if (this.#pauses.endUs(feed.connection.account) === null && this.#paused.delete(feed)) this.#round.push(feed);
     }
@@ -283,7 +280,7 @@ export class Watches {
     else if (quiet) this.#replica.wakeUp.by(quiet.answeredUs + QUIET_US);
   }
 
-  /** Makes due the watches that match the changes since the last call. */
+  /** Marks the watches that match the changes since the last call as due. */
   #look(history: StoreHistory): void {
     const { revision, compacted } = history;
     if (revision === this.#seen) return;
@@ -367,7 +364,7 @@ export class Watches {
     }
     const report = this.#reports.next(history, filter, watch);
     if (report.size > WATCH_CHANGES_MAX && !feed.connection.acceptsLargeAnswers) {
-      // This client could not read the report. On `compacted` its program reads the keys again and continues.
+      // This client cannot decode the report. On `compacted`, the application rereads the keys and continues.
       this.#remove(watch);
       const result: StoreResult = { type: "compacted", oldest: report.upTo };
       return this.#say(feed.connection, watch, { position: history.revision, result });
@@ -444,7 +441,7 @@ export class Watches {
 
 const { watch: WATCH, unwatch: UNWATCH, stamped: STAMPED } = storeCommandSchema.tags;
 
-/** Null unless the request begins or ends a watch, which for most requests the first bytes show. */
+/** Null unless the request starts or ends a watch. For most requests, the first bytes decide this. */
 function watchCommandIn({ commands }: Request, level: number): WatchCommand | StoreCommandOf<"unwatch"> | null {
   const [bytes] = commands;
   if (!bytes || commands.length !== 1) return null;
