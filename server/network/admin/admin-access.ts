@@ -1,12 +1,12 @@
 /**
- * Who may read what at the admin port (protocol section 2, "The admin port"). Health checks, /ready and invitations are
+ * Access control for the admin port (protocol section 2, "The admin port"). Health checks, /ready and invitations are
  * open to all.
  *
  * Guarantees:
  * 1. If `admin.access` is "local", only callers on this machine read anything else without encryption. Others need an
  *    encrypted request, signed with a key that the cluster knows, or for status and metrics the token of
  *    `admin.tokenFile`.
- * 2. A client asks for a snapshot without encryption only if the replica seems unable to encrypt, and says so. The
+ * 2. A client asks for a snapshot without encryption only if the replica seems unable to encrypt, and marks the request accordingly. The
  *    replica refuses such a request as a downgrade attack.
  */
 
@@ -27,11 +27,11 @@ export interface AdminAccessOptions extends AdminRequestCheck {
   readonly keys: () => BoxKeys;
   /** "all": everybody may read the status and the metrics, and snapshots may be sent without encryption. */
   readonly access: "local" | "all";
-  /** Opens the status and the metrics. Null if there is none. */
+  /** The bearer token for status and metrics, or null if there is none. */
   readonly token: string | null;
-  /** Administrators have decided that clients must encrypt. */
+  /** Whether administrators have decided that clients must encrypt. */
   mustEncrypt?(): boolean;
-  /** The keys are those of a client, an administrator or a replica of this cluster. */
+  /** Whether the keys belong to a client, an administrator or a replica of this cluster. */
   knows(keys: PublicKeys): boolean;
 }
 

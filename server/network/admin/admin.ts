@@ -2,8 +2,8 @@
  * The admin port of a replica, on node:http. Answers are never cached.
  * - GET or HEAD /livez, /readyz (alias /health) and /ready answer every caller.
  * - `AdminAccess` guards /metrics, /status, /cluster.json and /snapshot/….
- * - POST /invitation takes the statement with which administrators let a future member fetch the state.
- * - POST /sealed takes an encrypted request for any of these paths, or for one below /governance/. The gateway passes
+ * - POST /invitation accepts the statement with which administrators let a future member fetch the state.
+ * - POST /sealed accepts an encrypted request for any of these paths, or for one below /governance/. The gateway passes
  *   such requests to `answerAtClientPort`.
  */
 import { createServer } from "node:http";
@@ -31,12 +31,12 @@ export interface Health {
 export interface AdminRoutes {
   livez(): Health;
   readyz(): Health;
-  /** Prometheus text. */
+  /** The metrics in Prometheus text format. */
   metrics(): Promise<string>;
   status(): Promise<object>;
-  /** The cluster file with which the replica runs. */
+  /** The cluster file that the replica uses. */
   clusterFile?(): object;
-  /** Without it, the paths below /snapshot/ do not exist. */
+  /** If omitted, the paths below /snapshot/ do not exist. */
   snapshot?(request: SnapshotRequest): Promise<SnapshotAnswer>;
   /** The READY of a future member as JSON, or null while there is none. */
   ready?(): string | null;
@@ -48,12 +48,12 @@ export interface AdminRoutes {
 
 /** A sealed request with a valid signature. It may be a replay of one from the last minute. */
 export interface GovernanceRequest {
-  /** With /governance/, without the query. */
+  /** Includes /governance/, but not the query string. */
   readonly path: string;
   readonly query: URLSearchParams;
-  /** Empty if there is none. The handler may keep it. */
+  /** Empty if the request has no body. The handler may retain it. */
   readonly body: Uint8Array;
-  /** Who signed: a client, an administrator or a member. Only `signKey` is proven; a client's id covers both keys. */
+  /** The signer: a client, an administrator or a member. Only `signKey` is proven; a client's id covers both keys. */
   readonly keys: PublicKeys;
 }
 
@@ -66,9 +66,9 @@ export interface SnapshotAnswer {
 
 export interface Answering {
   readonly routes: AdminRoutes;
-  /** Without it, everybody may read everything, and there are no encrypted requests. */
+  /** If omitted, everybody may read everything, and there are no encrypted requests. */
   readonly access?: AdminAccess;
-  /** A route threw. The caller gets status 500 without the reason. */
+  /** Called when a route throws. The caller gets status 500 without the reason. */
   readonly onError?: (error: unknown) => void;
 }
 
@@ -76,7 +76,7 @@ export interface AdminOptions extends Answering {
   readonly listen: ListenAddress;
   /** Named in the error if the port is taken; "adminPort" by default. */
   readonly setting?: string;
-  /** By default that of `socketBudget`. `onFull` reports each connection that is refused for it. */
+  /** Maximum open connections; defaults to the `socketBudget`. `onFull` reports each connection refused at this limit. */
   readonly socketsMax?: number;
   readonly onFull?: () => void;
 }
@@ -90,7 +90,7 @@ interface Answer {
   readonly status: number;
   readonly type: string;
   readonly body: string | Uint8Array;
-  /** The methods of the path, if the request used another. */
+  /** The allowed methods, if the request used a different one. */
   readonly allow?: string;
 }
 
@@ -100,7 +100,7 @@ const JSON_TYPE = "application/json; charset=utf-8";
 const BYTES = "application/octet-stream";
 const NOT_FOUND: Answer = { status: 404, type: TEXT, body: "not found\n" };
 const UNKNOWN_CALLER = "";
-/** Every invitation is smaller. */
+/** Large enough for any invitation. */
 const BODY_BYTES_MAX = 16 * 1024;
 
 function headersOf(answer: Answer): Record<string, string> {
@@ -129,7 +129,7 @@ function healthAnswer(name: string, health: Health, verbose: boolean): Answer {
 
 interface AdminRequest extends AccessRequest {
   readonly method: string;
-  /** Over HTTP, empty if it is larger than `BODY_BYTES_MAX`. */
+  /** Empty if a plain HTTP body exceeds `BODY_BYTES_MAX`. */
   readonly body: Uint8Array;
 }
 
@@ -172,7 +172,7 @@ async function sealedAnswer(options: Answering, message: Uint8Array, remote: str
 
 /**
  * Answers a sealed request from the gateway; null if it was not encrypted for this replica. Its sender never counts as
- * a caller on this machine, because a proxy in front of the client port would make everybody one.
+ * a caller on this machine, because a proxy in front of the client port would make every caller look local.
  */
 export function answerAtClientPort(options: Answering, message: Uint8Array): Promise<Uint8Array | null> {
   return sealedAnswer(options, message, UNKNOWN_CALLER);
@@ -255,7 +255,7 @@ class Body {
 }
 
 const REQUEST_MS_MAX = 10_000;
-/** By default Node looks for late requests only every 30 s, and until then silent callers would keep their sockets. */
+/** By default Node checks for timed-out requests only every 30 s, and until then silent callers would keep their sockets. */
 const TIMEOUTS = { headersTimeout: REQUEST_MS_MAX, requestTimeout: REQUEST_MS_MAX, connectionsCheckingInterval: 2_000 };
 
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */

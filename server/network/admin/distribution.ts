@@ -1,6 +1,6 @@
 /**
- * A histogram for the path of every instance. Unlike those of prom-client it compares no labels, so a value takes
- * nanoseconds. The registry shows it like its own.
+ * A histogram for hot paths. Unlike prom-client's, it does not compare labels, so recording a value takes nanoseconds. The registry exposes
+ * it like any other metric.
  */
 import type { Histogram, Registry } from "prom-client";
 
@@ -51,7 +51,7 @@ export class Distribution {
     }
   }
 
-  /** For the registry. */
+  /** Called by the registry. */
   async get(): Promise<object> {
     const { name, help, buckets, label } = this.#options;
     const values: object[] = [];

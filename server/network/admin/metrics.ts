@@ -72,7 +72,7 @@ export class Metrics {
   clientConnections = 0;
   plainClients = 0;
   watches = 0;
-  /** Null if the service keeps none. */
+  /** Null if the service keeps no history. */
   history: (KeptHistory & { readonly oldest: string }) | null = null;
   timeAheadSeconds = 0;
   clockErrorSeconds = 0;
@@ -85,7 +85,7 @@ export class Metrics {
   /** The members against which this replica has evidence. */
   accused: readonly number[] = [];
   logLinesLost = 0;
-  /** Null while no state is fetched. */
+  /** Null unless a state transfer is running. */
   transfer: TransferGauges | null = null;
   trees: readonly TreeGauges[] = [];
   usage: RulesReport["usage"] = [];
@@ -140,7 +140,7 @@ export class Metrics {
     this.#requests.set(result, (this.#requests.get(result) ?? 0) + count);
   }
 
-  /** For a total that another module has counted. */
+  /** Sets a total that another module has counted. */
   setRequests(result: string, total: number): void {
     this.#requests.set(result, total);
   }
@@ -196,7 +196,7 @@ export class Metrics {
     this.#phases.add(seconds, phase);
   }
 
-  /** Prometheus text. */
+  /** The metrics in Prometheus text format. */
   text(): Promise<string> {
     return this.registry.metrics();
   }

@@ -10,7 +10,7 @@ const NEVER_MS = 2 ** 31 - 1;
 
 const late = (ns: number): number => Math.max(0, ns - PERIOD_MS * 1e6);
 
-/** In nanoseconds. */
+/** Lag statistics, in nanoseconds. */
 const FIGURES: Readonly<Record<string, (periods: Histogram) => number>> = {
   min: ({ min }) => late(min),
   max: ({ max }) => late(max),

@@ -1,6 +1,4 @@
-/**
- * Waits, and logs that it waits, for an address or a name that does not exist yet, as at boot before the network is up.
- */
+/** Waits for an address or host name that does not exist yet, e.g. at boot before the network is up, and logs the wait. */
 import { setTimeout as pause } from "node:timers/promises";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import type { FaultLogger } from "./fault-log.ts";
@@ -8,9 +6,7 @@ import type { FaultLogger } from "./fault-log.ts";
 const RETRY_MS = 1_000;
 /** The wait is logged at once, and then every minute. */
 const ATTEMPTS_PER_LINE = 60;
-/**
- * Errors that may end by themselves: the machine lacks the address, the name does not exist, or no name server answers.
- */
+/** Transient errors: the machine lacks the address, the name does not exist, or no name server answers. */
 const MAY_COME: ReadonlySet<unknown> = new Set(["EADDRNOTAVAIL", "ENOTFOUND", "EAI_AGAIN", "EAI_FAIL", "EAI_NODATA"]);
 
 export function isAwaited(error: unknown): boolean {

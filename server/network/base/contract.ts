@@ -1,6 +1,6 @@
 /**
  * The contracts of the network: links between replicas, and the gateway for clients. The real and the simulated
- * implementations pass the same suites. A *peer* is the replica at the other end of a link. Bytes that an event passes
+ * implementations pass the same suites. A *peer* is the replica at the other end of a link. Bytes passed to an event handler
  * are valid only during the call.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -22,12 +22,12 @@ export interface LinkEvents {
   onMessage(from: ReplicaId, payload: Uint8Array): void;
   /** Not called for the bytes that complete a message. */
   onProgress?(from: ReplicaId, progress: Progress): void;
-  /** Messages that were queued before are lost, and must be sent again. */
+  /** Messages queued before this call are lost, and must be resent. */
   onConnected(peer: ReplicaId): void;
   onDisconnected(peer: ReplicaId): void;
-  /** Dialling a member has failed for some time. Not repeated until a link to it was open. */
+  /** Dialling a member has failed for some time. Not reported again until a link has been established. */
   onUnreachable?(peer: ReplicaId, last: { readonly address: string; readonly reason: string }): void;
-  /** Likewise for a member that should dial this replica. */
+  /** A member that should dial this replica has not done so for some time. */
   onAbsent?(peer: ReplicaId): void;
   /** A new connection from `host` is about to replace the peer's open link. */
   onReplaced?(peer: ReplicaId, host: string): void;
@@ -43,7 +43,7 @@ export type LinkFeature = MessageType | "PIECES";
 export interface Traffic {
   readonly sentBytes: number;
   readonly receivedBytes: number;
-  /** What the link has been seen to carry in a round trip plus about 100 ms. Null without flow control. */
+  /** The bytes that the link has been observed to carry in a round trip plus about 100 ms. Null without flow control. */
   readonly windowBytes: number | null;
 }
 
@@ -63,12 +63,12 @@ export interface Links {
   /** Closes the link to an admitted replica, and allows no new one. */
   dismiss?(replica: ReplicaId): void;
   connected(): readonly ReplicaId[];
-  /** Both ends of the link know this feature; others must not be used. False while there is no link. */
+  /** Whether both ends of the link support this feature; unsupported ones must not be used. False while there is no link. */
   knows(peer: ReplicaId, feature: LinkFeature): boolean;
   /** Closes plain links, and refuses new ones. Only early releases cannot encrypt. */
   requireEncryption(): void;
   queuedBytes(peer: ReplicaId): number;
-  /** Lets only this many more bytes of large batches go to the peer. Null lifts the limit. */
+  /** Allows this many more bytes of large batches to be sent to the peer. Null removes the limit. */
   throttle?(peer: ReplicaId, bytes: number | null): void;
   traffic?(peer: ReplicaId): Traffic;
   close(): Promise<void>;
@@ -78,11 +78,11 @@ export interface Links {
 export interface ClientConnection {
   readonly id: number;
   readonly client: Digest;
-  /** Whose share it uses (protocol section 8, "Accounts"). Fixed at AUTH, so what is counted can be released. */
+  /** The account that is charged (protocol section 8, "Accounts"). Fixed at AUTH, so that charges can be released later. */
   readonly account: Digest;
   readonly session: number;
   readonly encrypted: boolean;
-  /** It has proved the signing key of an administrator or a member. */
+  /** True if the client has proved that it holds an administrator's or a member's signing key. */
   readonly administers?: boolean;
   /** The client has sent CAN_LARGE_ANSWERS. */
   readonly acceptsLargeAnswers?: boolean;
@@ -95,9 +95,9 @@ export interface ClientConnection {
    * slowly.
    */
   send(frame: Uint8Array): boolean;
-  /** Corks the connection while `send` runs, so that its frames leave in one write. Null if the library cannot. */
+  /** Corks the connection while `send` runs, so that its frames are sent in one write. Null if the library does not support that. */
   readonly together: ((send: () => void) => void) | null;
-  /** A request of this size found no room. Must be called even if the client gets no BUSY. */
+  /** Reports that a request of this size was shed. Must be called even if the client gets no BUSY. */
   turnedAway(bytes: number): void;
   close(code: number, reason: string): void;
 }
@@ -105,32 +105,32 @@ export interface ClientConnection {
 export interface GatewayEvents {
   admit(client: Digest): boolean;
   accountOf?(client: Digest): Digest;
-  /** A sender that signs with such a key may connect without being a client. By default no key is one. */
+  /** Whether the holder of this key may connect without being a client. False by default. */
   administers?(signKey: Uint8Array): boolean;
-  /** Whether an authenticated client may stay without encryption. True by default. */
+  /** Whether an authenticated client may stay connected without encryption. True by default. */
   admitPlain?(client: Digest): boolean;
   /** `keys` are the client's proven public keys (64 bytes). */
   onAuthenticated?(connection: ClientConnection, keys: Uint8Array): void;
   onRequest(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): void;
-  /** Must answer with a REQUEST_STATE. Without it, the gateway lacks the capability `largeRequests`. */
+  /** Must answer with a REQUEST_STATE. If omitted, the gateway lacks the capability `largeRequests`. */
   onRepeat?(connection: ClientConnection, repeat: Repeat): void;
-  /** The cluster's time, for clients whose clock is wrong. By default they are told none. */
+  /** The cluster's time, for clients whose clock is wrong. If omitted, no time is sent. */
   timeMs?(): number;
   /** The encoded view links from this view on. Anybody gets them, even before AUTH. None by default. */
   links?(fromView: number): readonly Uint8Array[];
   /** The encoded list of addresses, or null if the replica has none. */
   addresses?(): Uint8Array | null;
-  /** Without it, clients send every request to all replicas. */
+  /** If omitted, clients send every request to all replicas. */
   collector?(): CollectorHint;
-  /** What a PONG says. True by default. */
+  /** The value reported in PONG. True by default. */
   serves?(): boolean;
   /**
    * Answers a sealed request; null if it was not encrypted for this replica. May keep `message`, and never rejects.
-   * Without it, the gateway lacks the capability.
+   * If omitted, the gateway lacks the capability.
    */
   sealed?(message: Uint8Array): Promise<Uint8Array | null>;
   onClosed(connection: ClientConnection): void;
-  /** `client` is known after AUTH. */
+  /** `client` is set after AUTH. */
   onFault(fault: { code: string; remote: string; client?: Digest }): void;
   /** A connection was refused because too many are open. */
   onFull?(): void;
@@ -147,6 +147,6 @@ export interface Gateway {
   requireEncryption(): void;
   /** Approximate number of bytes that clients have not read yet. */
   readonly queuedBytes: number;
-  /** Accepts no more connections, then closes every connection with GOING_AWAY. */
+  /** Stops accepting connections, then closes every connection with GOING_AWAY. */
   close(): Promise<void>;
 }

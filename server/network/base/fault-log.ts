@@ -7,7 +7,7 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 
 export interface Fault {
   readonly source: "link" | "gateway" | "message";
-  /** Null without authentication. Then the address, without its port, identifies the sender. */
+  /** Null for an unauthenticated sender, which is then identified by its address without the port. */
   readonly from: ReplicaId | null;
   readonly code: string;
   /** `host:port` or `host`; may be empty. */
@@ -23,7 +23,7 @@ export interface FaultLogger {
 export interface FaultLogOptions {
   readonly logger: FaultLogger & { readonly info: FaultLogger["warn"] };
   readonly count: (fault: Fault) => void;
-  /** Monotonic, in milliseconds. */
+  /** A monotonic clock, in milliseconds. */
   readonly now: () => number;
   /** One minute by default. */
   readonly periodMs?: number;
@@ -66,7 +66,7 @@ export class FaultLog {
     }
     const { source, from, code, remote } = fault;
     const client = fault.client === undefined ? {} : { client: hex(fault.client) };
-    // A replica that has just restarted holds proposals of a correct leader, too.
+    // Not a warning: a replica that has just restarted also holds a correct leader's proposals.
     this.#options.logger[code.startsWith("HELD") ? "info" : "warn"](
       { source, from, code, remote, ...client, suppressed: kind.suppressed },
       `refused: ${name}`,
@@ -80,7 +80,7 @@ export class FaultLog {
   }
 }
 
-/** For `host:port`, `[v6]:port`, and addresses without a port. */
+/** Accepts `host:port`, `[v6]:port`, and addresses without a port. */
 export function withoutPort(remote: string): string {
   if (remote.startsWith("[")) return remote.slice(1, remote.indexOf("]"));
   const colon = remote.indexOf(":");

@@ -17,7 +17,7 @@ export interface ListenOptions {
 }
 
 const SANDBOX = "a sandbox or system security policy forbids it";
-/** Errors that another address or port would not cure. */
+/** Errors that another address or port would not fix. */
 const NOT_THE_ADDRESS: Readonly<Record<string, string>> = {
   EACCES: SANDBOX,
   EPERM: SANDBOX,

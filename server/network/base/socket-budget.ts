@@ -4,15 +4,15 @@
  */
 import { readFileSync } from "node:fs";
 
-/** For the stores, links and other files, but at most half of all descriptors. */
+/** Descriptors reserved for the stores, links and other files, but at most half of all descriptors. */
 const RESERVED = 4_096;
 const ADMIN_MAX = 256;
 const ADMIN_SHARE = 8;
-/** If the real limit cannot be read. Such systems allow at least so many. */
+/** The limit assumed if the real one cannot be read. Such systems allow at least this many. */
 const DESCRIPTORS_ASSUMED = 8_192;
 
 export interface SocketBudget {
-  /** The limit of open files of the process. */
+  /** The process's limit on open files. */
   readonly descriptors: number;
   readonly clients: number;
   readonly admin: number;
@@ -24,7 +24,7 @@ export function socketBudget(descriptors = descriptorsMax()): SocketBudget {
   return { descriptors, clients: outsiders - admin, admin };
 }
 
-/** At its start, Node.js raises this limit as far as the system allows. */
+/** At startup, Node.js raises this limit as far as the system allows. */
 function descriptorsMax(): number {
   try {
     const limit = /^Max open files\s+(\d+)/m.exec(readFileSync("/proc/self/limits", "utf8"))?.[1];

@@ -32,7 +32,7 @@ export class Strangers<T> {
     if (source && --source.count === 0) this.#sources.delete(source.name);
   }
 
-  /** The oldest connection of the sources with the most. */
+  /** The oldest connection from the sources with the most connections. */
   nextToEvict(): T | undefined {
     let chosen: T | undefined;
     let most = 0;

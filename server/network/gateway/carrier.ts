@@ -12,10 +12,10 @@ export interface Carrier {
   readonly queuedBytes: number;
   /** The frame must not change afterwards. False, without sending, if the queue limit would be exceeded. */
   send(frame: Uint8Array): boolean;
-  /** Corks the socket while `send` runs, so that its frames leave in one write. Null if the library cannot. */
+  /** Corks the socket while `send` runs, so that its frames are sent in one write. Null if the library does not support that. */
   readonly together: ((send: () => void) => void) | null;
   end(code: number, reason: string): void;
-  /** Only if the carrier can encrypt frames itself. */
+  /** Present only if the carrier can encrypt frames itself. */
   readonly encryption?: CarrierEncryption;
 }
 
@@ -37,7 +37,7 @@ export interface Receiver {
 /** The limits that a WebSocket server applies itself. */
 export interface CarrierLimits {
   readonly frameBytesMax: number;
-  /** Unread bytes of one connection. */
+  /** Maximum unread bytes per connection. */
   readonly queueBytesMax: number;
   readonly handshakeMs: number;
   readonly idleMs: number;

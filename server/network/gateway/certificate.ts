@@ -1,6 +1,6 @@
 /**
- * The operator's certificate for `wss:`. Its files are read every `LOOK_MS`, so a renewal needs no restart. While they
- * are wrong, the old certificate stays and there is an alarm. Without any usable certificate, `ws:` is still served.
+ * The operator's certificate for `wss:`. Its files are read every `LOOK_MS`, so a renewal needs no restart. While they are invalid, the old
+ * certificate stays in use and an alarm is raised. Without any usable certificate, `ws:` is still served.
  */
 
 import { createPrivateKey, X509Certificate } from "node:crypto";
@@ -12,14 +12,14 @@ import { QuorateError } from "../../../protocol/base/errors.ts";
 import type { Alarm } from "../../../protocol/status.ts";
 import type { DriverLogger } from "../../ports/logger.ts";
 
-/** Absolute paths of files in PEM form. */
+/** Absolute paths of PEM files. */
 export interface CertificateFiles {
   /** The replica's certificate, then any intermediate ones. */
   readonly certFile: string;
   readonly keyFile: string;
 }
 
-/** A certificate and its key, checked. */
+/** A validated certificate and its key. */
 export interface Pem {
   readonly cert: string;
   readonly key: string;
@@ -98,7 +98,7 @@ export class Certificate {
     this.#logger = logger;
     this.#nowMs = nowMs;
     this.look();
-    // A second look at once, so that the alarm is there from the start.
+    // Check again immediately, so that the alarm is raised at startup.
     if (this.#fault !== null) this.look();
     this.#timer = setInterval(() => this.look(), LOOK_MS);
     this.#timer.unref();
@@ -113,7 +113,7 @@ export class Certificate {
     return this.#alarm;
   }
 
-  /** A fault counts only the second time in a row, because somebody may be replacing the two files right now. */
+  /** An error counts only if it occurs twice in a row, because the two files may be in the middle of being replaced. */
   look(): void {
     const fault = this.#load();
     const lasting = fault !== null && fault === this.#fault;

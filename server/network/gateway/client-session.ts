@@ -1,6 +1,6 @@
 /**
- * The gateway's rules for a client connection, whatever carries it (protocol sections 2, 3 and 8): HELLO with a fresh
- * nonce, AUTH with a MAC over it, WELCOME, then requests. It also bounds the time of a handshake, the connections and
+ * The gateway's rules for a client connection, independent of the transport (protocol sections 2, 3 and 8): HELLO with a fresh
+ * nonce, AUTH with a MAC over it, WELCOME, then requests. It also bounds the handshake time, the number of connections and
  * their unread bytes.
  */
 
@@ -57,7 +57,7 @@ export interface GatewayLimits extends CarrierLimits {
   readonly connectionsMax: number;
   readonly connectionsPerClientMax: number;
   readonly strangersMax: number;
-  /** Unread bytes of all connections. */
+  /** Maximum unread bytes across all connections. */
   readonly queuesBytesMax: number;
 }
 
@@ -80,8 +80,8 @@ export type Authenticate = (
 
 /**
  * The sender must be a client, with a MAC that is valid for this replica and nonce. An administrator must also sign,
- * because the MAC does not prove possession of the signing key. It keeps the box key that it came with first: each other
- * one would be a further client, with its own share of the connections and queues.
+ * because the MAC does not prove possession of the signing key. An administrator must keep its first box key: each new one would count as
+ * another client, with its own share of connections and queues.
  */
 export function authenticator(options: {
   crypto: Crypto;
@@ -117,9 +117,9 @@ export function authenticator(options: {
   };
 }
 
-/** The simulator has its own. */
+/** The time source, which the simulator replaces. */
 export interface SessionTime {
-  /** Monotonic. */
+  /** A monotonic clock. */
   nowMs(): number;
   /** Repeats `run` until the returned function is called. */
   every(periodMs: number, run: () => void): () => void;
@@ -160,10 +160,10 @@ const QUIET_LOOKS_MAX = 3;
  */
 const ANSWER_MS_MIN = 250;
 const ANSWERS_AT_ONCE_MAX = 8;
-/** Clients of the first release show this to their user. The reason of a close frame has at most 123 bytes. */
+/** Clients of the first release show this to their user. A close reason has at most 123 bytes. */
 export const PLAIN_REASON = "this cluster accepts only encrypted connections: install a newer release of the client";
 
-/** Its WebSocket server sees a `Receiver`, and the replica a `ClientConnection`. */
+/** One client connection. The WebSocket server sees it as a `Receiver`, and the replica as a `ClientConnection`. */
 export class ClientSession implements ClientConnection, Receiver {
   readonly id: number;
   client: Digest = "";
@@ -174,8 +174,8 @@ export class ClientSession implements ClientConnection, Receiver {
   authenticated = false;
   administers = false;
   /**
-   * The client came back while it is cut off for flooding. It gets no answer until the handshake times out, because
-   * after a refusal it would connect again at once.
+   * True if the client reconnected while barred for flooding. It gets no answer until the handshake times out, because after a refusal it
+   * would reconnect immediately.
    */
   held = false;
   closed = false;
@@ -186,7 +186,7 @@ export class ClientSession implements ClientConnection, Receiver {
   quietLooks = 0;
   /** Null if the gateway cannot encrypt. */
   encryption: GatewayEncryption | null = null;
-  /** The time of the rate limit: each answer moves it forward by `ANSWER_MS_MIN`. */
+  /** The rate limiter's virtual time: each answer advances it by `ANSWER_MS_MIN`. */
   answersPaidMs = 0;
   readonly together: ((send: () => void) => void) | null;
   readonly #owner: ClientSessions;
@@ -272,7 +272,7 @@ export class ClientSession implements ClientConnection, Receiver {
     else this.fail("BAD_FRAME", "TEXT_FRAME");
   }
 
-  /** Null stands for a frame that could not be decrypted. */
+  /** `bytes` is null if the frame could not be decrypted. */
   decrypted(bytes: Uint8Array | null): void {
     if (this.closed) return;
     if (bytes === null) {
@@ -414,7 +414,7 @@ export class ClientSessions implements Receivers<ClientSession> {
     return this.#bySession.get(client)?.get(session);
   }
 
-  /** `came` closes the connection if this request makes a flood. */
+  /** The flood guard closes the connection if this request makes the client a flooder. */
   request(session: ClientSession, envelope: Uint8Array, request: Uint8Array): void {
     this.floods.came(session.account, request.length, this.#time.nowMs());
     if (!session.closed) this.events.onRequest(session, envelope, request);

@@ -1,7 +1,7 @@
 /**
- * Cuts off clients that *flood*: they send many times their share, and go on although they are refused (protocol
+ * Cuts off clients that *flood*: they send many times their share, and continue although they are refused (protocol
  * section 8, "Floods"). Even refusals take time, and the WebSocket libraries cannot pause one connection. So the
- * client's connections are closed, and it is *barred* from new ones for a while. Traffic is judged in time windows.
+ * client's connections are closed, and it is *barred* from new ones for a while. Traffic is measured in time windows.
  *
  * Invariants:
  * 1. A client is never cut off if it is the only one, if at least half of the others send as much, or if it was refused
@@ -20,9 +20,9 @@ const WINDOW_MS = 250;
 const STRIKES = 4;
 /** A flood is more than this many times the client's share of the served traffic, and of the median of all clients. */
 const SHARES = 8;
-/** And its refused part costs at least this much in a window. Less disturbs nobody. */
+/** A flood's refused requests also cost at least this much per window. Less than that is harmless. */
 const AWAY_COST_MIN = 500 * REQUEST_COST;
-/** The bar doubles each time, up to `BARRED_MS_MAX`, and begins here again after `FORGIVEN_MS` without one. */
+/** The initial ban. It doubles each time up to `BARRED_MS_MAX`, and resets after `FORGIVEN_MS` without a ban. */
 const BARRED_MS_MIN = 10_000;
 const BARRED_MS_MAX = 60_000;
 const FORGIVEN_MS = 120_000;
@@ -57,7 +57,7 @@ export class FloodGuard {
     this.#of(client).came += requestCost(bytes, 0);
   }
 
-  /** A request found no room. Must be called even if the client gets no BUSY. */
+  /** Records a shed request. Must be called even if the client gets no BUSY. */
   turnedAway(client: Digest, bytes: number, isAdded = false): void {
     this.#of(client).away += requestCost(bytes, 0);
     if (!isAdded) this.#of(client).parentAway += requestCost(bytes, 0);
@@ -87,7 +87,7 @@ export class FloodGuard {
     this.#windowMs = nowMs;
     let served = 0;
     for (const { came, away } of traffic.values()) served += came - away;
-    // With the median, nobody floods when all clients overload the replica, or when it serves nobody for a moment.
+    // The median ensures that no client counts as flooding when all overload the replica, or when it briefly serves none.
     const typical = lowerMedian([...traffic.values()].map(({ came }) => came)) ?? 0;
     const most = SHARES * Math.max(served / traffic.size, typical);
     for (const [client, { came, away, parentAway }] of traffic) {

@@ -34,7 +34,7 @@ export class GatewayEncryption {
     this.#options = options;
   }
 
-  /** The client has begun a handshake, so all that follows is encrypted. */
+  /** True once the client has begun a handshake. Everything after that is encrypted. */
   get begun(): boolean {
     return this.#handshake !== null;
   }

@@ -21,7 +21,7 @@ class UwsCarrier implements Carrier {
   readonly remote: string;
   readonly #socket: UwsSocket<Data>;
   readonly #queueBytesMax: number;
-  /** Data may be buffered. Only then is the amount asked for, which is a call into C++. */
+  /** True if data may be buffered. The amount is queried only then, because that is a call into C++. */
   buffered = false;
 
   constructor(socket: UwsSocket<Data>, queueBytesMax: number) {

@@ -19,7 +19,7 @@ const CORKED_BYTES_MAX = 16 * 1024;
 
 class WsCarrier implements Carrier {
   readonly remote: string;
-  /** The bytes that the socket had read at the last look, and how many looks have found no more. */
+  /** The socket's byte count at the last check, and the number of consecutive checks without new bytes. */
   readBytes = 0;
   silentLooks = 0;
   readonly stream: Socket;
@@ -31,7 +31,7 @@ class WsCarrier implements Carrier {
     this.stream = options.stream;
     this.remote = options.stream.remoteAddress ?? "unknown";
     this.#queueBytesMax = options.queueBytesMax;
-    // As in uWebSockets.js, the immediate answers to the frames of one read leave in one write.
+    // As in uWebSockets.js, the immediate answers to the frames of one read are sent in one write.
     this.stream.prependListener("data", () => this.stream.cork()).on("data", () => this.stream.uncork());
   }
 
@@ -99,7 +99,7 @@ export async function openWsGateway(
   const closeSilent = pemOf && acceptTls(server, { pemOf, firstByteMs: limits.handshakeMs });
   server.on("upgrade", (request, socket, head) => webSockets.handleUpgrade(request, socket, head, accept));
   const port = await listening(server, options);
-  // The server goes on if it cannot accept a connection (too many open files).
+  // The server keeps running if it cannot accept a connection (too many open files).
   server.on("error", () => sessions.fault("ACCEPT_FAILED", "unknown"));
   const watch = setInterval(() => dropIdle(carriers), limits.idleMs / IDLE_LOOKS);
   return {
@@ -119,7 +119,9 @@ export async function openWsGateway(
   };
 }
 
-/** Pings a client that was silent for half of `idleMs`, and cuts it off after all of it. A part of a large frame counts as a sign of life. */
+/**
+ * Pings a client that was silent for half of `idleMs`, and disconnects it after the full time. A part of a large frame counts as a sign of life.
+ */
 function dropIdle(carriers: ReadonlySet<WsCarrier>): void {
   for (const carrier of carriers) {
     const { bytesRead } = carrier.stream;

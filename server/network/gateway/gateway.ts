@@ -1,6 +1,6 @@
 /**
  * Opens the gateway for clients (protocol sections 2, 3 and 8): the rules of client-session.ts on uWebSockets.js, or on
- * ws where that has no binary or the port accepts TLS. Either can run on its own thread (thread/).
+ * ws if the former has no binary or the port accepts TLS. Either can run on its own thread (thread/).
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
@@ -26,7 +26,7 @@ export interface GatewayOptions {
   readonly crypto: Crypto;
   readonly identity: Identity;
   readonly cluster: Digest;
-  /** The view that HELLO names: that of the replica when the gateway opened. */
+  /** The view reported in HELLO: the replica's view when the gateway opened. */
   readonly view: number;
   readonly replica: number;
   readonly listen: ListenAddress;
@@ -34,13 +34,11 @@ export interface GatewayOptions {
   /** "auto" by default. */
   readonly implementation?: Implementation;
   readonly limits?: Partial<GatewayLimits>;
-  /**
-   * Makes the port accept `wss:` beside `ws:`, always with the library ws. Returns the current certificate, or null.
-   */
+  /** Makes the port accept `wss:` as well as `ws:`, always using the ws library. Returns the current certificate, or null. */
   readonly tls?: (() => Pem | null) | undefined;
-  /** Open connections, authenticated or not; by default that of `socketBudget`. */
+  /** Maximum open connections, authenticated or not; defaults to the `socketBudget`. */
   readonly socketsMax?: number;
-  /** Moves sockets and encryption to a thread. `failed` reports its unexpected end, which is a bug. */
+  /** Moves sockets and encryption to a thread. `failed` reports an unexpected exit, which is a bug. */
   readonly thread?: { readonly failed: (error: Error) => void };
 }
 

@@ -17,7 +17,7 @@ import {
 } from "../../../protocol/gateway/client-frames.ts";
 import type { ClientConnection } from "../base/contract.ts";
 
-/** Together about three times what the event loop spends on the dearest answers: the metrics, or a chunk. */
+/** These costs are about three times what the event loop spends on the most expensive answers: the metrics, or a chunk. */
 export const REQUEST_MS = 20;
 export const BYTES_PER_MS = 100_000;
 export const BURST_MS = 500;
@@ -42,7 +42,7 @@ interface Waiting {
 export class SealedQueue {
   readonly #answer: (message: Uint8Array) => Promise<Uint8Array | null>;
   readonly #time: Time;
-  /** In the order of the clients' turns. No list is empty. */
+  /** In round-robin order. No list is empty. */
   readonly #waiting = new Map<Digest, Waiting[]>();
   readonly #running = new Map<Digest, number>();
   readonly #unanswered = new WeakMap<SealedSender, number>();
@@ -54,7 +54,7 @@ export class SealedQueue {
     this.#time = time;
   }
 
-  /** False if the connection has too many requests without an answer. */
+  /** False if the connection has too many unanswered requests. */
   add(sender: SealedSender, { id, message }: SealedFrame): boolean {
     const unanswered = this.#unanswered.get(sender) ?? 0;
     if (unanswered >= SEALED_PER_CONNECTION_MAX) return false;

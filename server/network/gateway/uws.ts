@@ -16,9 +16,7 @@ export interface UwsSocket<Data> {
    */
   send(message: Uint8Array, isBinary: boolean, compress: boolean): number;
   getBufferedAmount(): number;
-  /**
-   * If the one write cannot send everything, up to 16 KiB stay buffered. Only the result of the next `send` shows this.
-   */
+  /** If the single write cannot send everything, up to 16 KiB stay buffered. Only the result of the next `send` shows this. */
   cork(send: () => void): void;
   /** Sends a close frame after the buffered data. Calls the close handler immediately. */
   end(code: number, reason: string): void;
@@ -84,7 +82,7 @@ export async function loadUws(): Promise<Uws> {
   return createRequire(packed)(existsSync(packed) ? packed : "uWebSockets.js") as Uws;
 }
 
-/** In one line, or null if uWebSockets.js runs here. */
+/** A one-line reason why uWebSockets.js cannot be loaded, or null if it can. */
 export async function whyNoUws(): Promise<string | null> {
   try {
     await loadUws();
@@ -97,7 +95,7 @@ export async function whyNoUws(): Promise<string | null> {
   }
 }
 
-/** Null means the fallback. @throws Error if `implementation` is "uws" and the library cannot be loaded */
+/** Returns null if ws should be used. @throws Error if `implementation` is "uws" and the library cannot be loaded */
 export async function uwsFor(implementation: Implementation): Promise<Uws | null> {
   if (implementation === "ws") return null;
   try {
@@ -110,7 +108,7 @@ export async function uwsFor(implementation: Implementation): Promise<Uws | null
 
 export interface UwsListener {
   readonly port: number;
-  /** Accepts no more connections. Open ones stay open. */
+  /** Stops accepting connections. Open ones stay open. */
   stop(): void;
 }
 
@@ -156,7 +154,7 @@ function listenToken(app: UwsApp, at: { host: string; port: number; flags: numbe
   return token;
 }
 
-/** Finds the reason by listening there with node:net. */
+/** Finds out why listening failed, by trying the same address with node:net. */
 async function whyNot(options: ListenOptions): Promise<unknown> {
   const probe = createServer();
   try {

@@ -1,5 +1,5 @@
 /**
- * The large messages for one connection, until the peer has acknowledged them (protocol section 2, "Flow control").
+ * Holds the large messages for one connection until the peer has acknowledged them (protocol section 2, "Flow control").
  *
  * Invariants
  * 1. No message is queued while an equal one is queued or in flight.
@@ -11,11 +11,11 @@ import type { BulkType } from "../../../protocol/ordering/progress.ts";
 import { LANES, type Lane, type PieceHeader } from "./pieces.ts";
 import { PIECE_BYTES_MIN, SendWindow } from "./send-window.ts";
 
-/** So much of each end tells messages apart: by instance, index, or client and sequence, and by envelope or proof. */
+/** This many bytes from each end identify a message: they cover its instance, index, or client and sequence, and its envelope or proof. */
 const KEY_BYTES = 128;
-/** A peer for which a PROPOSE waits this long cannot keep up with the writes. */
+/** If a PROPOSE is queued for this long, the peer cannot keep up with the writes. */
 const STALE_US = 10_000_000;
-/** The running instance, and an early proposal. */
+/** Undecided proposals: the running instance's, and an early one. */
 const UNDECIDED_MAX = 2;
 
 interface Queued {
@@ -36,12 +36,12 @@ export class BulkQueue {
   readonly #byKey = new Map<string, Queued>();
   readonly #inFlight: { readonly bytes: number; readonly completes: Queued | null }[] = [];
   #nextLane: Lane = 0;
-  /** For lane 0; null without a limit. */
+  /** The remaining quota of lane 0; null if unlimited. */
   #quotaBytes: number | null = null;
   #proposals = 0;
   #bytes = 0;
 
-  /** Queued or in flight. */
+  /** Bytes queued or in flight. */
   get bytes(): number {
     return this.#bytes;
   }
@@ -66,7 +66,7 @@ export class BulkQueue {
     this.#quotaBytes = bytes === null ? null : (this.#quotaBytes ?? 0) + bytes;
   }
 
-  /** Null if nothing waits, or the window is full. */
+  /** The next piece to send, or null if the queue is empty or the window is full. */
   next(nowUs: number): Piece | null {
     const room = this.#window.room(nowUs);
     if (room === 0) return null;
@@ -88,7 +88,7 @@ export class BulkQueue {
     return { type: queued.type, size: payload.length, bytes };
   }
 
-  /** False if fewer pieces are in flight. */
+  /** Returns false if fewer than `count` pieces are in flight. */
   acknowledged(count: number, nowUs: number): boolean {
     if (count > this.#inFlight.length) return false;
     for (const { bytes, completes } of this.#inFlight.splice(0, count)) {

@@ -17,7 +17,7 @@ export type LinkFaultCode =
   | "LINK_IDENTITY"
   /** A wrong key, or changed bytes. */
   | "LINK_MAC"
-  /** The peer cannot encrypt, which level 3 demands. */
+  /** The peer cannot encrypt, which level 3 requires. */
   | "LINK_PLAIN"
   /** A frame was replayed, lost or out of order. */
   | "LINK_COUNTER"
@@ -31,7 +31,7 @@ export type LinkFaultCode =
   | "LINK_QUEUE"
   /** Too many unauthenticated connections; the oldest is evicted. */
   | "LINK_FLOOD"
-  /** An own message above `MESSAGE_BYTES_MAX` was dropped. */
+  /** An outgoing message above `MESSAGE_BYTES_MAX` was dropped. */
   | "LINK_MESSAGE_SIZE";
 
 const LENGTH_BYTES = 4;
@@ -67,7 +67,7 @@ export class FrameSplitter {
     this.bytesMax = bytesMax;
   }
 
-  /** What has arrived of an unfinished body. */
+  /** Bytes received of an incomplete body. */
   get partialBytes(): number {
     return this.#body === null ? 0 : this.#bodyBytes;
   }

@@ -1,6 +1,6 @@
 /**
  * The handshake of a replica link, without I/O (protocol section 2). The lower id dials. Nothing else is accepted
- * before its end.
+ * until it completes.
  * 1. Both send HELLO with their role and a nonce, which also has their vocabulary (vocabulary.ts). The role prevents
  *    reflection.
  * 2. Both send PROOF, a MAC over both HELLOs. Its key derives from the permanent shared secret, both HELLOs, and the
@@ -23,7 +23,7 @@ import { bothEncrypt, NONCE_BYTES, type Vocabulary, vocabularyIn } from "./vocab
 
 const MAGIC = 0x5142_4c31; // "QBL1"
 const PROOF_BYTES = 32;
-/** The payload of both Noise messages: the sender opens AES-GCM. Older releases send none, and ignore it. */
+/** The payload of both Noise messages: the sender supports AES-GCM. Older releases send none, and ignore it. */
 const OPENS_GCM = Uint8Array.of(1);
 /** The largest body of a frame before a link is authenticated. */
 export const HANDSHAKE_BODY_BYTES_MAX = 128;
@@ -51,7 +51,7 @@ export function peerSecret(
   return { secret, boxKey: options.member.boxKey };
 }
 
-/** With the replica's own keys. */
+/** The context of a handshake, including the replica's own keys. */
 export interface HandshakeContext extends BoxKeys {
   readonly crypto: Crypto;
   readonly cluster: Digest;
@@ -74,7 +74,7 @@ export type HandshakeStep =
   | {
       readonly type: "done";
       readonly peer: ReplicaId;
-      /** To send before the first frame; may be empty. */
+      /** Bytes to send before the first frame; may be empty. */
       readonly bytes: Uint8Array;
       readonly cipher: FrameCipher;
       readonly vocabulary: Vocabulary;
@@ -118,7 +118,7 @@ interface LinkKeys {
   readonly receive: MacKey;
 }
 
-/** Gets the body of each received frame, in order. */
+/** Consumes the body of each received frame, in order. */
 export class Handshake {
   readonly #context: HandshakeContext;
   readonly #role: LinkRole;

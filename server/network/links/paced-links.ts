@@ -1,6 +1,6 @@
 /**
  * Adds flow control to real or simulated links (protocol section 2, "Flow control"). Large messages travel in
- * acknowledged pieces, so that all other messages overtake them and the receiver sees their progress. A peer of an
+ * acknowledged pieces, so that all other messages overtake them and the receiver sees their progress. A peer on an
  * earlier release gets whole messages, in order.
  */
 import { LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
@@ -24,7 +24,7 @@ class Flow {
 }
 
 export class PacedLinks implements Links {
-  /** For the inner links. */
+  /** The event handlers to pass to the inner links. */
   readonly events: LinkEvents;
   readonly #outer: LinkEvents;
   readonly #clock: Timing;
@@ -91,10 +91,10 @@ export class PacedLinks implements Links {
   #pump(peer: ReplicaId, { queue }: Flow): boolean {
     let sent = false;
     for (let piece = queue.next(this.#clock.nowUs()); piece; piece = queue.next(this.#clock.nowUs())) {
-      // Pieces in one frame would arrive together.
+      // Flush between pieces, because pieces in one frame would arrive together.
       if (sent) this.#inner.flush();
       this.#transmit(peer, encodeRecord(piece));
-      // With the header in advance, the receiver knows what the bytes of the unfinished frame are.
+      // Send the header first, so that the receiver knows which message an incomplete frame belongs to.
       if (piece.bytes.length > PIECE_BYTES_MAX) this.#inner.flush();
       this.#transmit(peer, piece.bytes);
       sent = true;
@@ -137,7 +137,7 @@ export class PacedLinks implements Links {
     else this.#outer.onMessage(from, result);
   }
 
-  /** An earlier `flush` takes the acknowledgements along, usually in the frame of a vote. */
+  /** An earlier `flush` piggybacks the acknowledgements, usually on a vote. */
   #flushSoon(): void {
     if (this.#flushDue) return;
     this.#flushDue = true;
@@ -164,7 +164,7 @@ export class PacedLinks implements Links {
     return { ...this.#counters(peer), windowBytes: this.#flows.get(peer)?.queue.windowBytes ?? null };
   }
 
-  /** Pieces in the socket's queue are in both numbers, so they are not added. */
+  /** Takes the maximum, not the sum, because pieces in the socket's queue are in both numbers. */
   queuedBytes(peer: ReplicaId): number {
     return Math.max(this.#flows.get(peer)?.queue.bytes ?? 0, this.#inner.queuedBytes(peer));
   }

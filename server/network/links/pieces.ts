@@ -1,6 +1,6 @@
 /**
  * The records with which a link carries large messages in pieces (protocol section 2, "Flow control"). They travel like
- * messages, and begin with a byte with which no message begins.
+ * messages, and begin with a byte that no message starts with.
  * - `0xff | message number | size u32`: the next record is a piece of such a message of this size.
  * - `0xff | 0 | count u32`: this many more pieces have arrived.
  */
@@ -23,7 +23,7 @@ export const LANES: Readonly<Record<BulkType, Lane>> = {
   CHUNK: 1,
 };
 const TYPES = new Map((Object.keys(LANES) as BulkType[]).map((type) => [MESSAGE_NUMBERS[type], type]));
-/** By lane. Smaller messages are sent at once. Those of lane 1 can come in hundreds. */
+/** Minimum size for flow control, by lane; smaller messages are sent immediately. Lane 1 messages can come by the hundred. */
 const BULK_BYTES_MIN = [PACED_BATCH_BYTES_MIN, 1024] as const;
 
 const MARK = 0xff;
@@ -32,7 +32,7 @@ const RECORD_BYTES = 6;
 
 export interface PieceHeader {
   readonly type: BulkType;
-  /** Of the whole message. */
+  /** Size of the whole message. */
   readonly size: number;
 }
 

@@ -1,6 +1,6 @@
 /**
- * *Presents* the chain of views to a replica that perhaps knows no current member, because all were replaced while it was away
- * (protocol section 7, decision 032). Anybody may, because view links carry their own proof. It takes one short connection to the peer port:
+ * *Presents* the chain of views to a replica that may not know any current member, because all were replaced while it was away
+ * (protocol section 7, decision 032). Anyone may do so, because view links carry their own proof. It takes one short connection to the peer port:
  *
  *   -> PRESENT {magic, version, cluster, newest view}   <- KNOWN {newest view}   -> LINKS from there on
  */
@@ -15,7 +15,7 @@ import { FrameSplitter, framed, type LinkFaultCode } from "./frames.ts";
 
 const MAGIC = 0x5142_5631; // "QBV1"
 const KNOWN_BYTES_MAX = 8;
-/** Room for four view links of the greatest size. */
+/** Enough for four view links of the maximum size. */
 const BODY_BYTES_MAX = 4 * (LINK_BYTES_MAX + 4) + 4;
 
 export type PeerAddress = Pick<Member, "host" | "peerPort">;
@@ -52,7 +52,7 @@ export function isPresentation(body: Uint8Array): boolean {
   return body.length >= 4 && new Reader(body).u32() === MAGIC;
 }
 
-/** Without I/O: it gets the body of each received frame, in order. */
+/** The receiving side, without I/O. It consumes the body of each received frame, in order. */
 export class PresentationReceiver {
   readonly #cluster: Digest;
   readonly #chain: ChainPort;
@@ -83,8 +83,8 @@ export class PresentationReceiver {
 }
 
 /**
- * Sends a member as many view links as fit into a frame, on a connection of their own. The member does not confirm
- * them; a link to it opens later if it took them.
+ * Sends a member as many view links as fit into a frame, on a dedicated connection. The member does not confirm
+ * them; a link to it opens later if it accepted them.
  */
 export function present(
   { host, peerPort }: PeerAddress,
@@ -94,7 +94,7 @@ export function present(
   const deadline = setTimeout(() => socket.destroy(), timeoutMs);
   const splitter = new FrameSplitter(KNOWN_BYTES_MAX);
   let answered = false;
-  /** Only one answer counts: the other end may be any process, and could send without end. */
+  /** Only one answer counts: the other end may be any process, and could send endlessly. */
   const answer = (body: Uint8Array): LinkFaultCode | null => {
     const known = answered ? null : decodeKnown(body);
     answered = true;
@@ -138,7 +138,7 @@ function decodeKnown(body: Uint8Array): number | null {
   return isRejection(known) ? null : known;
 }
 
-/** As many as fit into a frame. */
+/** Encodes as many links as fit into a frame. */
 function encodeLinks(links: readonly Uint8Array[]): Uint8Array {
   let bytes = 4;
   const some = links.slice(0, LINKS_PER_ANSWER_MAX).filter((link) => {

@@ -5,7 +5,7 @@
  */
 const KIB = 1024;
 const QUEUE_US = 100_000;
-/** Above 1, so that the window grows about as fast as TCP's over a long distance. */
+/** Greater than 1, so that the window grows about as fast as TCP's over a long distance. */
 const ROUND_TRIPS = 1.5;
 const START_BYTES = 64 * KIB;
 const BYTES_MIN = 16 * KIB;
@@ -25,7 +25,7 @@ const ROUND_TRIP_KEPT_US = 5_000_000;
 
 interface Sample {
   readonly bytes: number;
-  /** Including this piece. */
+  /** Bytes in flight when this piece was sent, including the piece. */
   readonly inFlightBytes: number;
   readonly sentUs: number;
   readonly probes: boolean;
@@ -50,7 +50,7 @@ export class SendWindow {
     return Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES_MIN, Math.floor(this.#bytes / PIECES_PER_WINDOW)));
   }
 
-  /** Whether a message goes as a single piece. */
+  /** Whether a message is sent as a single piece. */
   takesWhole(bytes: number, nowUs: number): boolean {
     return this.#bytes >= Math.max(FAST_BYTES, bytes / 2) && !this.#probes(nowUs);
   }
@@ -66,7 +66,7 @@ export class SendWindow {
     this.#inFlight.push({ bytes, inFlightBytes: this.#inFlightBytes, sentUs: nowUs, probes });
   }
 
-  /** The oldest piece has arrived. */
+  /** Call when the oldest piece is acknowledged. */
   acknowledged(nowUs: number): void {
     const sample = this.#inFlight.shift();
     if (!sample) return;

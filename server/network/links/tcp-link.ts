@@ -18,7 +18,7 @@ export interface TcpLinkEvents {
   onMessage(link: TcpLink, message: Uint8Array): void;
   /** More of an unfinished frame has arrived. */
   onPartial(peer: ReplicaId, bytes: number): void;
-  /** Exactly once. `fault` is null for an ordinary end. */
+  /** Called exactly once. `fault` is null for a normal close. */
   onClosed(link: TcpLink, fault: LinkFaultCode | null): void;
 }
 
@@ -27,7 +27,7 @@ export interface TcpLinkOptions {
   readonly context: HandshakeContext;
   readonly events: TcpLinkEvents;
   readonly handshakeMs: number;
-  /** Null on an accepted connection. */
+  /** The peer being dialled; null for an accepted connection. */
   readonly dials: ReplicaId | null;
   /** Null if connections that begin with view links are refused. */
   readonly chain: ChainPort | null;
@@ -38,12 +38,12 @@ export class TcpLink {
   peer: ReplicaId | null = null;
   vocabulary: Vocabulary = new Set();
   encrypted = false;
-  /** For diagnostics. */
+  /** The remote address, for diagnostics. */
   remote = "";
   /** Set by every chunk, and cleared by tcp-links.ts to detect silence. */
   heard = true;
   closed = false;
-  /** The last error of the operating system. */
+  /** The last socket error. */
   problem = "no answer";
   readonly #socket: Socket;
   readonly #context: HandshakeContext;
@@ -85,7 +85,7 @@ export class TcpLink {
     if (parts.length > 1) this.#socket.uncork();
   }
 
-  /** What the kernel has not accepted yet. */
+  /** Bytes that the kernel has not accepted yet. */
   get unsentBytes(): number {
     return this.#socket.writableLength;
   }
@@ -99,7 +99,7 @@ export class TcpLink {
   }
 
   #late(): void {
-    // If TCP did not even connect, the peer is down, which is no fault.
+    // If TCP did not even connect, the peer is down, which is not a fault.
     this.close(this.#socket.connecting ? null : "LINK_TIMEOUT");
   }
 

@@ -43,9 +43,9 @@ const LIMITS: LinkLimits = {
   unauthenticatedMax: 64,
 };
 
-/** A closed port raises the backoff only this often: the peer is probably starting, and a refused dial costs little. */
+/** A refused connection raises the backoff only this many times: the peer is probably starting, and a refused dial is cheap. */
 const REFUSED_ATTEMPTS_MAX = 4;
-/** Checks within `silenceMs`. */
+/** Number of checks per `silenceMs`. */
 const SILENCE_LOOKS = 4;
 /** A member is reported as unreachable after this many checks without a link. */
 const UNREACHED_LOOKS = 2 * SILENCE_LOOKS;
@@ -57,14 +57,14 @@ export interface TcpLinksOptions {
   readonly cluster: Digest;
   readonly self: ReplicaId;
   readonly identity: Identity;
-  /** Including the replica itself. */
+  /** All members, including this replica. */
   readonly members: readonly Member[];
   readonly listen: ListenAddress;
   readonly events: LinkEvents;
-  /** Sent to members without a link, and extended by view links from any sender. Without it, neither happens. */
+  /** Sent to members without a link, and extended by view links from any sender. If omitted, neither happens. */
   readonly chain?: ChainPort;
   readonly limits?: Partial<LinkLimits>;
-  /** With it, a test imitates another release. */
+  /** Lets a test imitate another release. */
   readonly nonce?: () => Uint8Array;
 }
 
@@ -73,7 +73,7 @@ interface Slot {
   readonly secret: PeerSecret;
   readonly dials: boolean;
   link: TcpLink | null;
-  /** Not authenticated yet. */
+  /** An outgoing connection that is not authenticated yet. */
   dialling: TcpLink | null;
   redial: NodeJS.Timeout | null;
   /** Dials since the last authenticated link. */
@@ -375,7 +375,7 @@ class TcpLinks implements Links {
   }
 }
 
-/** Also a planned redial. */
+/** Closes the slot's connections, and cancels any scheduled redial. */
 function endConnections({ redial, dialling, presenting, link }: Slot): void {
   if (redial) clearTimeout(redial);
   dialling?.close(null);

@@ -25,7 +25,7 @@ const CHECK_BYTES = 8;
 /** The highest message number of the first release, whose nonces name none. */
 const FIRST_RELEASE_LAST = 22;
 
-/** No message has these numbers. */
+/** Feature bits. No message uses these numbers. */
 const PIECES = 62;
 const ENCRYPTS = 63;
 
@@ -37,9 +37,9 @@ assert(
   "there is a bit for each message number",
 );
 
-/** Of this release. */
+/** The vocabulary of this release. */
 export const VOCABULARY: Vocabulary = new Set(TYPES);
-/** Of every release. */
+/** The vocabulary that every release supports. */
 export const FIRST_VOCABULARY: Vocabulary = new Set(TYPES.filter((type) => BITS[type] <= FIRST_RELEASE_LAST));
 
 /** `encrypts` is false only in tests that imitate an earlier release. */

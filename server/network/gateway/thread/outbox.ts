@@ -15,7 +15,7 @@ export class Outbox {
   #counters: Int32Array[] = [];
   #faults: (readonly [string, string])[] = [];
   #full = 0;
-  /** A call of `#offer` is planned. */
+  /** A call of `#offer` is scheduled. */
   #due = false;
 
   /** `loop` is the state of the event loop (`LOOP`). */

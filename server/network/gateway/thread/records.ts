@@ -68,14 +68,14 @@ export interface ThreadData extends ListenOptions {
   readonly tls: { readonly pem: Pem | null } | null;
   /** A shared value of `LOOP`. */
   readonly loop: Int32Array;
-  /** Set to 1 when the thread has no sockets any more. */
+  /** Set to 1 when the thread has closed all its sockets. */
   readonly ended: Int32Array;
 }
 
-/** The event loop is `busy` from the moment when the thread sends events until it has handled them. */
+/** The event loop is `busy` from when the thread sends events until it has handled them. */
 export const LOOP = { ready: 0, busy: 1, exiting: 2 } as const;
 
-/** Begins at 0. */
+/** A shared 32-bit integer, initially 0. */
 export function sharedNumber(): Int32Array {
   return new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 }
@@ -105,7 +105,7 @@ export class Records {
     this.#bytes += HEADER_BYTES + part.length;
   }
 
-  /** Removes all records, and returns them in a buffer of their own. */
+  /** Removes all records, and returns them in a dedicated buffer. */
   take(): ArrayBuffer {
     const target = Buffer.allocUnsafeSlow(this.#bytes);
     let at = 0;

@@ -22,9 +22,9 @@ class Connection implements Receiver {
   cipher: FrameCipher | null = null;
   closed = false;
   readonly #relay: Relay;
-  /** The event loop will end this connection for a message that it was passed. */
+  /** True once a faulty message was passed to the event loop, which will close this connection. */
   #faulty = false;
-  /** The part of `unread` that was in the library's queue at the last `look`. */
+  /** The part of `unread` that was in the library's queue at the last check. */
   #queued = 0;
 
   constructor(relay: Relay, number: number, carrier: Carrier) {
@@ -55,14 +55,14 @@ class Connection implements Receiver {
     this.#relay.outbox.add(EVENT.gone, this.number, bytesOf(fault ?? ""));
   }
 
-  /** In one write, if the library can. */
+  /** Sends the frames in one write, if the library supports that. */
   send(frames: readonly Uint8Array[]): void {
     const { carrier } = this;
     let bytes = 0;
     const send = (): void => {
       for (const frame of frames) {
         bytes += frame.length;
-        // A library may keep a frame long. Without a copy, that would keep the event loop's whole message alive.
+        // A library may retain a frame for a long time. Without a copy, that would keep the event loop's whole message alive.
         if (this.closed || carrier.send(this.cipher?.seal(frame) ?? keepable(frame))) continue;
         this.gone("TOO_SLOW");
         carrier.end(CLOSE_CODES.TOO_SLOW, "TOO_SLOW");
@@ -73,7 +73,7 @@ class Connection implements Receiver {
     if (this.look(bytes)) this.#relay.slow(this);
   }
 
-  /** Updates `unread`. The library got `passed` bytes since the last call. True if it still has some. */
+  /** Updates `unread`, given that the library received `passed` bytes since the last call. Returns true if it still has bytes queued. */
   look(passed = 0): boolean {
     if (this.closed) return false;
     const queued = this.carrier.queuedBytes;
@@ -112,7 +112,7 @@ export class Relay implements Receivers {
     this.#takeOrders = takeOrders;
     this.#crypto = crypto;
     this.outbox = outbox;
-    // The event loop applies the limit, without what encryption and framing add, so the library needs more.
+    // The event loop enforces the limit, excluding encryption and framing overhead, so the library needs a higher one.
     this.limits = { ...limits, queueBytesMax: 2 * limits.queueBytesMax };
   }
 

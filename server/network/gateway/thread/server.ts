@@ -5,8 +5,8 @@
  * Invariants:
  * 1. The frames and events of a connection keep their order, in both directions.
  * 2. The event loop gets at most one message with events in each turn, so clients cannot keep it from its other work.
- * 3. The event loop never waits for the thread, except when the process ends.
- * 4. A frame counts as unread from `send` until the operating system has taken it, also while it is on its way to the
+ * 3. The event loop never waits for the thread, except when the process exits.
+ * 4. A frame counts as unread from `send` until the operating system has taken it, including while it is in transit to the
  *    thread.
  */
 import { Worker } from "node:worker_threads";
@@ -34,15 +34,15 @@ export interface ThreadServerOptions extends GatewayServerOptions<ClientSession>
   readonly implementation: ThreadData["implementation"];
   /** Makes the port accept TLS, too. Returns the current certificate, or null. */
   readonly tls?: (() => Pem | null) | undefined;
-  /** The thread has ended unexpectedly, which is a bug. */
+  /** Reports that the thread exited unexpectedly, which is a bug. */
   readonly failed: (error: Error) => void;
 }
 
 /** A new certificate reaches the thread within this time. */
 const CERTIFICATE_MS = 500;
-/** Orders leave at the end of the current task, or earlier at this size. */
+/** Orders are sent at the end of the current task, or earlier at this size. */
 const ORDERS_BYTES = 1024 * 1024;
-/** How long an ending process waits for the thread to close its sockets. */
+/** How long an exiting process waits for the thread to close its sockets. */
 const EXIT_MS_MAX = 5_000;
 
 interface Orders {
@@ -205,7 +205,7 @@ class ThreadServer implements Orders {
     Atomics.notify(this.#loop, 0);
   };
 
-  /** Node.js aborts if the process ends while a thread has open sockets of uWebSockets.js. */
+  /** Node.js aborts if the process exits while a thread has open sockets of uWebSockets.js. */
   readonly #exit = (): void => {
     Atomics.store(this.#loop, 0, LOOP.exiting);
     Atomics.notify(this.#loop, 0);

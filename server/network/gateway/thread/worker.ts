@@ -1,4 +1,4 @@
-/** The program of the gateway's thread (server.ts). */
+/** The entry point of the gateway's thread (server.ts). */
 import { parentPort, receiveMessageOnPort, workerData } from "node:worker_threads";
 import { assert, assertNever, QuorateError } from "../../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -20,7 +20,7 @@ let pem = tls?.pem ?? null;
 let server: GatewayServer | null = null;
 let uwsServer: UwsServer | null = null;
 
-// Node.js closes its own sockets when a thread ends, but it aborts the process if uWebSockets.js still has one.
+// Node.js closes its own sockets when a thread exits, but it aborts the process if uWebSockets.js still has one.
 process.on("exit", () => {
   uwsServer?.cut();
   Atomics.store(ended, 0, 1);
@@ -47,7 +47,7 @@ function obey(message: ToThread): void {
     case "certificate":
       pem = message.pem;
       return;
-    // The library may be in the middle of a read, so the server ends in the next turn.
+    // The library may be in the middle of a read, so the server is closed in the next turn.
     case "close":
       setImmediate(() => void server?.close().then(() => process.exit()));
       return;
