@@ -7,7 +7,7 @@ import type { HistoryPoint } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ClusterFile, clusterOf, shortId } from "../../protocol/membership/cluster.ts";
 import { editsOf } from "../../protocol/membership/cluster-edits.ts";
-import { decidedBy, followed, type Link, ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decidedBy, followLinks, type Link, ViewChain } from "../../protocol/membership/view-chain.ts";
 import { provenBatches } from "../../server/snapshot/history-proof.ts";
 import { historyIn, type LogFile, readLogFile } from "./log-file.ts";
 
@@ -53,7 +53,7 @@ export async function tailOf(
     if (head?.start.number !== number) continue;
     const { clusterFile, start } = head;
     if (expected) requireCluster(crypto, directory, { found: clusterFile, expected });
-    const chain = followed(crypto, ViewChain.of(clusterOf(crypto, clusterFile).view), links);
+    const chain = followLinks(crypto, ViewChain.of(clusterOf(crypto, clusterFile).view), links);
     if (isRejection(chain)) continue;
     const newest = histories.at(-1);
     const history = newest && historyIn(newest);

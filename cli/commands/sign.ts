@@ -5,7 +5,7 @@ import { requireAdministrators, signersOf } from "../../client/admin/statements.
 import { type ClusterChoice, knownAddresses } from "../../client/files/known-cluster.ts";
 import { addressesBeside } from "../../client/files/view-file.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
-import { countersignedList, isSignedList, type SignedAddressList } from "../../protocol/membership/address-list.ts";
+import { countersignList, isSignedList, type SignedAddressList } from "../../protocol/membership/address-list.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { followViews } from "../cluster/follow.ts";
 import { type Globals, helpTail } from "../input/globals.ts";
@@ -75,7 +75,7 @@ async function signAddresses(
   if (!options.yes) await ask(io, [`set the addresses of the replicas of view ${view.id}, as listed above`]);
   const identities = await administratorsOf(cluster, options.adminKey);
   requireAdministrators(view, identities, { least: 1 });
-  const list = countersignedList(nodeCrypto, view, of.list, signersOf(nodeCrypto, identities));
+  const list = countersignList(nodeCrypto, view, of.list, signersOf(nodeCrypto, identities));
   writeOrderFile(io, path, view.cluster, { type: "addresses", list });
   if (!isSignedList(nodeCrypto, chain, list, view))
     return await writeVerbatim(io, signatureProgressText(path, view, { ...list, io, globals }));

@@ -19,7 +19,7 @@ import {
   partyMember,
   ROLES,
   signPartyFile,
-  verifiedParty,
+  verifyParty,
 } from "../../protocol/governance/party-file.ts";
 import { encodeAddressFile, type KnownAddresses } from "../../protocol/membership/address-list.ts";
 import type { ClusterFile } from "../../protocol/membership/cluster.ts";
@@ -56,7 +56,7 @@ export async function writeParty({ directory, name, address, joins, mirrored }: 
   const identities = byRole(() => newIdentity(nodeCrypto));
   const place = joins ? { join: { clusterId: joins.clusterFile.clusterId, replica: joins.id } } : {};
   const file = signPartyFile(nodeCrypto, { name, level: LEVEL_NEWEST, address, ...place }, identities);
-  const party = verifiedParty(nodeCrypto, file, name);
+  const party = verifyParty(nodeCrypto, file, name);
   await writeDirectory(directory, async (staging) => {
     for (const role of ROLES) {
       writeFileSync(join(staging, `${role}.key`), keyFileText(role, identities[role]), { mode: 0o600, flush: true });

@@ -7,7 +7,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { CHARTER_FILE } from "../../protocol/governance/charter.ts";
 import { isName } from "../../protocol/governance/names.ts";
-import { partyNamedKeys, verifiedParty } from "../../protocol/governance/party-file.ts";
+import { partyNamedKeys, verifyParty } from "../../protocol/governance/party-file.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { readCharter } from "../../server/snapshot/charter-state.ts";
 
@@ -21,7 +21,7 @@ export function charterNames({ path, file }: ClusterChoice, warn: (text: string)
   if (charter instanceof QuorateError) warn(`no names are shown: ${charter.message}`);
   if (charter === null || charter instanceof QuorateError) return new Map();
   const kept = (charter.kept?.names ?? []).filter(({ name }) => isName(name));
-  const parties = charter.parties.map((party) => verifiedParty(nodeCrypto, party, CHARTER_FILE));
+  const parties = charter.parties.map((party) => verifyParty(nodeCrypto, party, CHARTER_FILE));
   return new Map([
     ...kept.map(({ key, name }) => [key, name] as const),
     ...parties.flatMap((party) => partyNamedKeys(nodeCrypto, party).map((key) => [hex(key), party.name] as const)),

@@ -17,7 +17,7 @@ import type { KnownAddresses } from "../../protocol/membership/address-list.ts";
 import { changedView, REFUSALS } from "../../protocol/membership/next-view.ts";
 import { type Change, completeReconfiguration, readyOf } from "../../protocol/membership/reconfiguration.ts";
 import {
-  countersigned,
+  countersign,
   type SignedStatement,
   type SigningAdministrator,
   signStatement,
@@ -112,7 +112,7 @@ export class ViewAdministration {
     const { crypto } = this.#options;
     const { signatures } = signed;
     const by = { signatures, known: this.view.administrators, administrators: this.#signers };
-    return { ...signed, signatures: countersigned(crypto, statementBytes(this.view.cluster, signed), by) };
+    return { ...signed, signatures: countersign(crypto, statementBytes(this.view.cluster, signed), by) };
   }
 
   /**

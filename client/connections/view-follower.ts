@@ -13,10 +13,10 @@ import {
   decodeAddressFile,
   encodeAddressFile,
   type KnownAddresses,
+  newestValidList,
   replaces,
-  takenList,
 } from "../../protocol/membership/address-list.ts";
-import { decodeChain, encodeChain, followed, ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeChain, encodeChain, followLinks, ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 
 /**
@@ -102,7 +102,7 @@ export class ViewFollower {
 
   take({ fromView, links }: Links): LinksVerdict {
     if (fromView !== this.view.id || links.length === 0) return "nothing";
-    const chain = followed(this.#crypto, this.#chain, links);
+    const chain = followLinks(this.#crypto, this.#chain, links);
     if (isRejection(chain)) return "invalid";
     this.#chain = chain;
     this.#save();
@@ -112,7 +112,7 @@ export class ViewFollower {
 
   /** False for an old list, or one that the client cannot verify yet. Neither is a fault. */
   takeAddresses(bytes: Uint8Array): boolean {
-    const list = takenList(this.#crypto, this.known, bytes);
+    const list = newestValidList(this.#crypto, this.known, bytes);
     if (list === null || !replaces(list, this.#list)) return false;
     this.#list = list;
     const file = encodeAddressFile(this.#chain, list);

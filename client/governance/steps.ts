@@ -18,7 +18,7 @@ import {
   partyFileSchema,
   partyGrant,
   partyNamedKeys,
-  verifiedParty,
+  verifyParty,
 } from "../../protocol/governance/party-file.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
@@ -294,7 +294,7 @@ function memberChanges({ n, f, mode }: View, leaving: readonly ReplicaId[], memb
 function partyIn(crypto: Crypto, { file }: JoiningParty): Party {
   const parsed = partyFileSchema.safeParse(file);
   if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `the party file: ${firstIssue(parsed.error)}`);
-  return verifiedParty(crypto, parsed.data, "the party file");
+  return verifyParty(crypto, parsed.data, "the party file");
 }
 
 function welcomeSteps(

@@ -1,7 +1,7 @@
 /** Reads a party file that another party sent, however a mail program or an editor saved it. */
 import { QuorateError } from "../base/errors.ts";
 import type { Crypto } from "../crypto/contract.ts";
-import { PARTY_FILE_BYTES_MAX, type Party, partyFileSchema, verifiedParty } from "../governance/party-file.ts";
+import { PARTY_FILE_BYTES_MAX, type Party, partyFileSchema, verifyParty } from "../governance/party-file.ts";
 import { firstIssue } from "../membership/cluster.ts";
 import { hasSecretKey, jsonFileText } from "./file-text.ts";
 import { hostFault } from "./host-name.ts";
@@ -21,7 +21,7 @@ export function partyFrom(crypto: Crypto, bytes: Uint8Array, name: string): Part
   if (hasSecretKey(text)) throw invalid("is a secret key file: if it was sent, its party needs new keys");
   const parsed = partyFileSchema.safeParse(JSON.parse(text), { error: settingFault });
   if (!parsed.success) throw invalid(`is not a party file (${firstIssue(parsed.error)})`);
-  const party = verifiedParty(crypto, parsed.data, name);
+  const party = verifyParty(crypto, parsed.data, name);
   const fault = hostFault(party.address.host);
   if (fault !== null) throw invalid(`has an unreachable host (${fault})`);
   return party;

@@ -74,7 +74,7 @@ export function partyFileText(file: PartyFile): string {
 }
 
 /** `source` names the file in messages. @throws QuorateError CONFIG_INVALID */
-export function verifiedParty(crypto: Crypto, file: PartyFile, source: string): Party {
+export function verifyParty(crypto: Crypto, file: PartyFile, source: string): Party {
   const invalid = (why: string): QuorateError =>
     new QuorateError("CONFIG_INVALID", `${source}: ${why}; ask its party for the file that kv party init wrote`, {
       name: source,

@@ -16,7 +16,7 @@ import type { Crypto } from "../crypto/contract.ts";
 import {
   administratorsOf,
   checksOf,
-  countersigned,
+  countersign,
   readSignatures,
   type SigningAdministrator,
   type StatementSignature,
@@ -65,14 +65,14 @@ export function signAddressList(
   return { ...list, signatures: signaturesOn(signedBytes(cluster, list), administrators) };
 }
 
-export function countersignedList(
+export function countersignList(
   crypto: Crypto,
   view: View,
   list: SignedAddressList,
   administrators: readonly SigningAdministrator[],
 ): SignedAddressList {
   const by = { signatures: list.signatures, known: view.administrators, administrators };
-  return { ...list, signatures: countersigned(crypto, signedBytes(view.cluster, list), by) };
+  return { ...list, signatures: countersign(crypto, signedBytes(view.cluster, list), by) };
 }
 
 function signedBytes(cluster: Digest, list: AddressList): Uint8Array {
@@ -116,7 +116,7 @@ export function replaces(list: AddressList, known: AddressList | null): boolean 
  * The list that a replica sent if it is valid and newer, and otherwise the known one. Only administrators of the newest
  * view count, so that the stolen key of a former one cannot change an address.
  */
-export function takenList(
+export function newestValidList(
   crypto: Crypto,
   { chain, list }: KnownAddresses,
   bytes: Uint8Array,

@@ -18,10 +18,10 @@ import type { Crypto } from "../crypto/contract.ts";
 import { isSmallOrder } from "../crypto/ed25519.ts";
 import {
   type AdministrationResult,
-  administered,
   administratorsOf,
   decodeSignedStatement,
   type SignedStatement,
+  statementChecks,
 } from "../ordering/administration.ts";
 import { BATCH_HEADER_BYTES, BATCH_REQUEST_HEADER_BYTES, type Batch } from "../ordering/batch.ts";
 import { faultsTolerated, type Member, memberOf, type ReplicaId, type View, viewOf } from "../ordering/view.ts";
@@ -108,7 +108,7 @@ function statementOf({ requests, attaches = false }: DecidedBatch): SignedStatem
 }
 
 function signedByAdministrators(crypto: Crypto, view: View, signed: SignedStatement): boolean {
-  const checks = administered(view.cluster, signed, administratorsOf(view));
+  const checks = statementChecks(view.cluster, signed, administratorsOf(view));
   if (isRejection(checks)) return false;
   return checks.every(({ publicKey, statement, signature }) => crypto.verifyRelayed(publicKey, statement, signature));
 }

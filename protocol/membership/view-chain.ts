@@ -174,7 +174,7 @@ export class ViewChain {
  * Extends `chain` by these links, oldest first. A rejection means that their sender lied. Verification stops at the
  * first invalid signature, so a forgery costs little.
  */
-export function followed(crypto: Crypto, chain: ViewChain, encoded: readonly Uint8Array[]): ViewChain | Rejection {
+export function followLinks(crypto: Crypto, chain: ViewChain, encoded: readonly Uint8Array[]): ViewChain | Rejection {
   let reached = chain;
   for (const bytes of encoded) {
     const link = decodeLink(bytes);
@@ -214,7 +214,7 @@ export function linksOfChain(bytes: Uint8Array): Uint8Array[] | Rejection {
 /** Verifies all view links. */
 export function decodeChain(crypto: Crypto, genesis: View, bytes: Uint8Array): ViewChain | Rejection {
   const links = linksOfChain(bytes);
-  return isRejection(links) ? links : followed(crypto, ViewChain.of(genesis), links);
+  return isRejection(links) ? links : followLinks(crypto, ViewChain.of(genesis), links);
 }
 
 function proven(crypto: Crypto, chain: ViewChain, link: Link): ViewChain | null {

@@ -111,7 +111,7 @@ export function signaturesOn(
 }
 
 /** Adds the given administrators' signatures to the existing ones, and drops invalid ones. `known` lists the keys that may sign. */
-export function countersigned(
+export function countersign(
   crypto: Pick<Crypto, "verify">,
   signed: Uint8Array,
   by: {
@@ -173,7 +173,7 @@ export function readSignatures(reader: Reader): readonly StatementSignature[] {
 }
 
 /**
- * Null for another kind of request, or an unknown type. Reads one byte, and checks no signature (see `administered`).
+ * Null for another kind of request, or an unknown type. Reads one byte, and checks no signature (see `statementChecks`).
  */
 export function statementTypeOf(request: Pick<Request, "kind" | "commands">): StatementType | null {
   if (request.kind !== "administer") return null;
@@ -206,7 +206,7 @@ export function decodeUpgrade(body: Uint8Array): number {
   return level;
 }
 
-/** Null if the request has no UPGRADE. Checks no signature (see `administered`). */
+/** Null if the request has no UPGRADE. Checks no signature (see `statementChecks`). */
 export function upgradeIn(
   request: Pick<Request, "kind" | "commands">,
 ): { readonly signed: SignedStatement; readonly level: number } | null {
@@ -228,7 +228,7 @@ export function standsAlone(request: Pick<Request, "kind" | "commands">): boolea
  * The signatures that the caller must verify; one bad signature makes the statement invalid. A rejection if there are
  * fewer than the threshold, or one is not by an administrator.
  */
-export function administered(
+export function statementChecks(
   cluster: Digest,
   signed: SignedStatement,
   administrators: Administrators,
@@ -236,7 +236,7 @@ export function administered(
   return checksOf(statementBytes(cluster, signed), signed.signatures, administrators);
 }
 
-/** Like `administered`, for any bytes. */
+/** Like `statementChecks`, for any bytes. */
 export function checksOf(
   statement: Uint8Array,
   signatures: readonly StatementSignature[],
@@ -255,7 +255,7 @@ export function isAdministered(
   signed: SignedStatement,
   administrators: Administrators,
 ): boolean {
-  const checks = administered(cluster, signed, administrators);
+  const checks = statementChecks(cluster, signed, administrators);
   if (isRejection(checks)) return false;
   return checks.every(({ publicKey, statement, signature }) => crypto.verifyRelayed(publicKey, statement, signature));
 }

@@ -136,19 +136,19 @@ export function viewOf(crypto: Crypto, options: ViewOptions): View {
     const least = replicasFor({ f, mode });
     throw new QuorateError(
       "CONFIG_INVALID",
-      `${n} replicas cannot tolerate f=${f} in ${mode} mode; it takes at least ${least}`,
+      `${n} replicas cannot tolerate f=${f} in ${mode} mode; at least ${least} are required`,
       { n, f, mode },
     );
   }
   const { administratorThreshold = 1 } = options;
   const administrators = new Set(options.administrators.map(latin1)).size;
   if (administratorThreshold > Math.max(1, administrators)) {
-    const few = `${administrators} different administrators cannot give the ${administratorThreshold} signatures it takes`;
+    const few = `${administrators} distinct administrators cannot provide the ${administratorThreshold} required signatures`;
     throw new QuorateError("CONFIG_INVALID", `${few}; lower administratorThreshold`, { administratorThreshold });
   }
   const rotation = options.rotation ?? 0;
   if (rotation > 0 && mode === "cft") {
-    throw new QuorateError("CONFIG_INVALID", "the malicious fault model takes mode bft; cft trusts every replica");
+    throw new QuorateError("CONFIG_INVALID", "the malicious fault model requires mode bft; cft trusts every replica");
   }
   const idsBelow = options.idsBelow ?? Math.max(0, ...members.map(({ id }) => id + 1));
   const base = { ...options, members, n, f, rotation, idsBelow, administratorThreshold };

@@ -9,7 +9,7 @@
 import { type Digest, hex, sameBytes, utf8 } from "../base/bytes.ts";
 import { isRejection, type QuorateError } from "../base/errors.ts";
 import type { Crypto } from "../crypto/contract.ts";
-import { decidedBy, decodeLink, followed, type Link, timeOfLink, type ViewChain } from "../membership/view-chain.ts";
+import { decidedBy, decodeLink, followLinks, type Link, timeOfLink, type ViewChain } from "../membership/view-chain.ts";
 import type { Member, View } from "../ordering/view.ts";
 import { type Note, parseNote } from "./note.ts";
 import { noteKey, type ReceiptParts, type SignedNote } from "./receipt.ts";
@@ -107,7 +107,7 @@ export function chainWith({ crypto, chain }: Pick<Trust, "crypto" | "chain">, li
       throw refusal("LINK", `the link from view ${from} is not the change that is known to have ended this view`);
     }
   }
-  const longer = followed(crypto, chain, links.slice(newest));
+  const longer = followLinks(crypto, chain, links.slice(newest));
   if (isRejection(longer)) throw refusal("LINK", "a view link is damaged, or a quorum of its view has not signed it");
   return longer;
 }

@@ -13,7 +13,7 @@ import { type Digest, sameBytes } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { decodeInvitation, type Invitation } from "../../protocol/membership/reconfiguration.ts";
-import { administered, administratorsOf, decodeSignedStatement } from "../../protocol/ordering/administration.ts";
+import { administratorsOf, decodeSignedStatement, statementChecks } from "../../protocol/ordering/administration.ts";
 import { isVerified } from "../../protocol/ordering/certificate.ts";
 import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 
@@ -57,7 +57,7 @@ export class Invitations {
     if (member.id < view.idsBelow) return null;
     if (this.at(nowMs, view).length >= INVITED_MAX && !this.#invited.has(member.id)) return null;
     if (signed.number < (this.#invited.get(member.id)?.number ?? 0)) return null;
-    const checks = administered(this.#cluster, signed, administratorsOf(view));
+    const checks = statementChecks(this.#cluster, signed, administratorsOf(view));
     if (isRejection(checks)) return null;
     const valid = checks.every((check) => isVerified(this.#crypto, check));
     if (!valid) return null;

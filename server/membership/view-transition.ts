@@ -20,7 +20,7 @@ import type { Executor } from "../service/executor.ts";
 import type { Views } from "./views.ts";
 
 /** The timeout for step 3. */
-const LOG_PATIENCE_US = 10_000_000;
+const LOG_TIMEOUT_US = 10_000_000;
 
 interface Parts {
   readonly views: Views;
@@ -39,7 +39,7 @@ export class ViewTransition {
   readonly #parts: Parts;
   readonly #replica: ChangingReplica;
   readonly #view: View;
-  #cancelPatience: (() => void) | null = null;
+  #cancelTimeout: (() => void) | null = null;
 
   constructor(parts: Parts, replica: ChangingReplica) {
     this.#parts = parts;
@@ -59,7 +59,7 @@ export class ViewTransition {
     const link = views.chain.linkFrom(this.#view.id);
     if (!link) return;
     this.#replica.input({ type: "viewLink", link });
-    this.#cancelPatience ??= clock.at(clock.nowUs() + LOG_PATIENCE_US, () => this.#giveUpLog());
+    this.#cancelTimeout ??= clock.at(clock.nowUs() + LOG_TIMEOUT_US, () => this.#giveUpLog());
   }
 
   /** The replicas that have the log of this view may be gone. */
@@ -80,6 +80,6 @@ export class ViewTransition {
   }
 
   close(): void {
-    this.#cancelPatience?.();
+    this.#cancelTimeout?.();
   }
 }

@@ -12,7 +12,7 @@ import { sameBytes } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";
 import { LINKS_PER_ANSWER_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
-import { decodeLink, encodeLink, followed, type Link, ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeLink, encodeLink, followLinks, type Link, ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { Message, MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { StateStore } from "../../storage/base/contract.ts";
@@ -64,7 +64,7 @@ export class Views {
     let viewId = 0;
     for (let note = state.note(noteOf(0)); note; note = state.note(noteOf(viewId))) {
       if (viewId === this.#chain.newest.id) {
-        const longer = followed(this.#parts.crypto, this.#chain, [note]);
+        const longer = followLinks(this.#parts.crypto, this.#chain, [note]);
         if (isRejection(longer)) break;
         this.#chain = longer;
       }
@@ -136,7 +136,7 @@ export class Views {
     const proven: Uint8Array[] = [];
     let reached = this.#chain;
     for (const link of fresh) {
-      const longer = followed(crypto, reached, [link]);
+      const longer = followLinks(crypto, reached, [link]);
       if (isRejection(longer)) break;
       reached = longer;
       proven.push(link);
@@ -167,7 +167,7 @@ export class Views {
     const { newest } = this.#chain;
     const fresh = this.#fresh(links);
     if (fresh.length === 0) return false;
-    const longer = followed(crypto, this.#chain, fresh);
+    const longer = followLinks(crypto, this.#chain, fresh);
     if (isRejection(longer)) {
       this.#heardUs.set(from, nowUs() + LIE_PAUSE_US);
       misbehaved(from);

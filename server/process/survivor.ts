@@ -19,7 +19,7 @@ import { historySegment } from "../archive/log-server.ts";
 import type { ServerConfig } from "../config.ts";
 import { decidedInstance } from "../consensus/state/restart.ts";
 import { Views } from "../membership/views.ts";
-import { loadedExecutor } from "../replica/load.ts";
+import { loadExecutor } from "../replica/load.ts";
 import { replay } from "../replica/recover.ts";
 import { settledFrom } from "../replica/settled.ts";
 import { kvService } from "../service/kv-service.ts";
@@ -107,7 +107,7 @@ export class Survivor {
     const { cluster } = this.#config;
     const { state } = storage;
     if (needsFounding(cluster, state)) return null;
-    const executor = await loadedExecutor({ crypto, cluster, storage, service: kvService });
+    const executor = await loadExecutor({ crypto, cluster, storage, service: kvService });
     const { decided, last } = await this.#executable();
     await replay(crypto, storage, executor, last);
     if (last === 0) return null;

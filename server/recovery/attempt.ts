@@ -49,7 +49,7 @@ export interface AttemptOptions {
   readonly emit: (effect: TransferEffect) => void;
 }
 
-export type Ending =
+export type AttemptOutcome =
   | { readonly type: "complete" }
   | FetchFailure
   /** Another donor may be better. */
@@ -172,7 +172,7 @@ export class Attempt {
   }
 
   /** Takes the next possible step. Null while the attempt continues. */
-  advance(): Ending | null {
+  advance(): AttemptOutcome | null {
     const fault = this.#historyFault();
     if (fault) return { type: "lied", code: fault };
     if (this.#stage === "fetching") return this.#fetch();
@@ -206,7 +206,7 @@ export class Attempt {
     return next && timestampMsOf(next) < header.timestampMs ? "CHECKPOINT_TIME" : null;
   }
 
-  #fetch(): Ending | null {
+  #fetch(): AttemptOutcome | null {
     const { fetch, donor } = this;
     if (fetch.complete) {
       this.#stage = "loading";
@@ -270,7 +270,7 @@ export class Attempt {
   }
 
   /** No step is possible. After a while another donor is tried, whether or not this one is at fault. */
-  #stalled(): Ending | null {
+  #stalled(): AttemptOutcome | null {
     const { view, donors, port, logFetch } = this.#options;
     const arriving = Math.min(logFetch.receivedBytes - this.#progressBytes, HISTORY_BYTES_MAX);
     const stalledUs = port.nowUs() - this.#progressUs - allowedUs(port, arriving);

@@ -24,7 +24,7 @@ import type { Certificate, Message, MessageOf } from "../../protocol/ordering/me
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { Claims, type Status } from "./claims.ts";
-import { type Course, GapPace, type LogProgress } from "./log-progress.ts";
+import { type CatchUpRun, GapPace, type LogProgress } from "./log-progress.ts";
 import { LogRequests, RANGE_INSTANCES } from "./log-requests.ts";
 import { type HistoryEffect, OtherHistories, type OtherHistory } from "./other-histories.ts";
 import {
@@ -41,11 +41,11 @@ import {
 
 /** A gap this small is usually closed by votes, so it is fetched only after `SMALL_GAP_WAIT_US` without a decision. */
 const SMALL_GAP = 8;
-const PATIENCE_US = 300_000;
+const SMALL_GAP_WAIT_US = 300_000;
 /** How long an empty replica waits for the STATUS of 2f+1 members (`#awaitsClaims`). */
-const CLAIMS_PATIENCE_US = 5_000_000;
+const CLAIMS_WAIT_US = 5_000_000;
 /** How long the log is fetched from fewer members while W others lack it (`#isScarceForLong`). */
-const SCARCE_PATIENCE_US = 10_000_000;
+const SCARCE_LOG_WAIT_US = 10_000_000;
 /** How far above the last decided instance batches are requested. */
 const AHEAD_MAX = 4 * RANGE_INSTANCES;
 /** With more bytes than this buffered, only the very next batches are requested. */
@@ -116,7 +116,7 @@ export class CatchUp {
   /** When the empty replica first learned that it is more than `emptyLagMax` behind. */
   #claimedUs: number | null = null;
   /** Begins when many instances are missing, and ends when these are decided and few others are missing. */
-  #course: Course | null = null;
+  #course: CatchUpRun | null = null;
   #beyondReach = false;
   readonly #others: OtherHistories;
 
@@ -252,7 +252,7 @@ export class CatchUp {
   }
 
   /** Missing instances. Partly received answers count, or the estimate would jump with each large answer. */
-  #missing({ from, bytes }: Course): number {
+  #missing({ from, bytes }: CatchUpRun): number {
     const { instance } = this.#chain.lastDecided;
     let arrived = bytes > 0 ? (this.#requests.partialBytes * (instance - from)) / bytes : 0;
     for (const range of [...this.#segments.values(), ...this.#verifying].map(rangeOf))
@@ -283,7 +283,7 @@ export class CatchUp {
     if (gap <= 0 || this.#chain.executionLags || this.#isBeyondReach(instance)) return;
     const nowUs = this.#context.nowUs;
     if (this.#awaitsClaims(instance, nowUs)) return;
-    if (gap <= SMALL_GAP && nowUs - this.#movedUs < PATIENCE_US) return;
+    if (gap <= SMALL_GAP && nowUs - this.#movedUs < SMALL_GAP_WAIT_US) return;
     if (this.#chain.awaitsBatch?.()) return;
     for (;;) {
       const { from, to } = this.#nextWanted(instance);
@@ -341,7 +341,7 @@ export class CatchUp {
     const { emptyLagMax } = this.#context.options;
     if (instance > 0 || this.highestClaim <= emptyLagMax) return false;
     this.#claimedUs ??= nowUs;
-    return this.#claims.statuses.size < view.witnesses && nowUs - this.#claimedUs < CLAIMS_PATIENCE_US;
+    return this.#claims.statuses.size < view.witnesses && nowUs - this.#claimedUs < CLAIMS_WAIT_US;
   }
 
   /**
@@ -382,7 +382,7 @@ export class CatchUp {
     const course = this.#course;
     const lacking = course ? [...this.#lacks.values()].filter((instance) => instance > course.from).length : 0;
     this.#scarceSinceUs = lacking >= view.weakQuorum ? (this.#scarceSinceUs ?? nowUs) : null;
-    return this.#scarceSinceUs !== null && nowUs - this.#scarceSinceUs >= SCARCE_PATIENCE_US + outOfReachMs * 1_000;
+    return this.#scarceSinceUs !== null && nowUs - this.#scarceSinceUs >= SCARCE_LOG_WAIT_US + outOfReachMs * 1_000;
   }
 
   // ---- answers

@@ -11,16 +11,16 @@ import { chooseDonor, type DonorChoice, isStale } from "./donor-choice.ts";
 import type { Offer, Offers } from "./offers.ts";
 
 /** How long to wait for the OFFERs of all members before choosing among those received. */
-const OFFERS_PATIENCE_US = 1_000_000;
+const OFFERS_WAIT_US = 1_000_000;
 /** After this long without a usable checkpoint, the members are asked for one at the newest decided instance. */
 const NO_DONOR_US = 5_000_000;
 /** How long the search lasts if fetching the log is an alternative. */
 const OPTIONAL_US = 20_000_000;
 /** How long to wait for a newer checkpoint before using a stale one, plus the time to compute it at this rate. */
-const YOUNGER_PATIENCE_US = 10_000_000;
+const YOUNGER_WAIT_US = 10_000_000;
 const IMAGE_BYTES_PER_US = 20;
 /** How long a slow donor is tolerated. It doubles with each slow attempt, so a transfer over a slow link still finishes. */
-const SLOW_PATIENCE_US = 60_000_000;
+const SLOW_TIMEOUT_US = 60_000_000;
 
 export interface DonorSearchOptions {
   readonly view: View;
@@ -43,7 +43,7 @@ export class DonorSearch {
   #sinceUs = 0;
   /** While the offers are stale: the instance from which roots, and so new checkpoints, are requested. Otherwise 0. */
   #youngerFrom = 0;
-  #slowPatienceUs = SLOW_PATIENCE_US;
+  #slowTimeoutUs = SLOW_TIMEOUT_US;
   readonly #liars = new Set<ReplicaId>();
   readonly #tried = new Set<ReplicaId>();
   /** Roots of checkpoints that a member failed to deliver. They are skipped until its next offer. */
@@ -69,14 +69,14 @@ export class DonorSearch {
   /** While there is no donor, the instance from which members are asked for roots; 0 for none. */
   get rootsFrom(): number {
     if (this.#youngerFrom > 0) return this.#youngerFrom;
-    if (this.#searchedUs < OFFERS_PATIENCE_US && !(this.beginning && this.#offersAreIn())) return 0;
+    if (this.#searchedUs < OFFERS_WAIT_US && !(this.beginning && this.#offersAreIn())) return 0;
     const above = this.#position + 1;
     return this.#searchedUs < NO_DONOR_US ? above : Math.max(above, this.#options.offers.target);
   }
 
   /** True if no donor has been dropped yet, and one can be expected soon. */
   get beginning(): boolean {
-    return this.#tried.size === 0 && this.#options.nowUs() - this.#startedUs < YOUNGER_PATIENCE_US;
+    return this.#tried.size === 0 && this.#options.nowUs() - this.#startedUs < YOUNGER_WAIT_US;
   }
 
   /** The W-th highest claim, which f faulty members cannot raise. */
@@ -146,12 +146,12 @@ export class DonorSearch {
 
   /** Whether to abandon a slow attempt for any other donor, even one that was tried: it may have failed only once. */
   outwaited(donor: ReplicaId, waitedUs: number): boolean {
-    return waitedUs >= this.#slowPatienceUs && this.#choose(donor) !== null;
+    return waitedUs >= this.#slowTimeoutUs && this.#choose(donor) !== null;
   }
 
   /** Ensures that the next donor is a different one, even if all have been tried. */
   wasSlow(donor: ReplicaId): void {
-    this.#slowPatienceUs *= 2;
+    this.#slowTimeoutUs *= 2;
     if (!this.other(donor)) this.#tried.clear();
   }
 
@@ -200,7 +200,7 @@ export class DonorSearch {
   #awaitsYounger({ donor, header }: DonorChoice): boolean {
     if (this.#youngerFrom > 0 && header.instance >= this.#youngerFrom) return false;
     const logBytes = this.#credible((offer) => offer.logBytes);
-    if (this.#searchedUs >= YOUNGER_PATIENCE_US + logBytes / IMAGE_BYTES_PER_US) return false;
+    if (this.#searchedUs >= YOUNGER_WAIT_US + logBytes / IMAGE_BYTES_PER_US) return false;
     const { target } = this.#options.offers;
     const offer = this.#options.offers.of(donor);
     if (!offer || !isStale(header, offer, target)) return false;
@@ -211,7 +211,7 @@ export class DonorSearch {
   /** True if all other members have sent an OFFER, or have had time to. */
   #offersAreIn(): boolean {
     const { view, offers, nowUs } = this.#options;
-    if (nowUs() - this.#startedUs < OFFERS_PATIENCE_US) return offers.all.size >= view.n - 1 && !offers.checking;
-    return !offers.checking || this.#searchedUs >= 2 * OFFERS_PATIENCE_US;
+    if (nowUs() - this.#startedUs < OFFERS_WAIT_US) return offers.all.size >= view.n - 1 && !offers.checking;
+    return !offers.checking || this.#searchedUs >= 2 * OFFERS_WAIT_US;
   }
 }

@@ -25,7 +25,7 @@ interface Sample {
 }
 
 /** Where and when catching up began, and the bytes learned since. */
-export interface Course {
+export interface CatchUpRun {
   readonly from: number;
   /** The instance that W members had decided when catch-up began. */
   readonly to: number;

@@ -26,7 +26,7 @@ import { ROUTES } from "../../protocol/ordering/message-routes.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
 import { linkBytesPerSMin } from "../../protocol/ordering/progress.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { Attempt, type Ending } from "./attempt.ts";
+import { Attempt, type AttemptOutcome } from "./attempt.ts";
 import type { DonorChoice } from "./donor-choice.ts";
 import { DonorSearch } from "./donor-search.ts";
 import { LogFetch } from "./log-fetch.ts";
@@ -310,7 +310,7 @@ export class StateTransfer {
   }
 
   /** A null `ending` means that the attempt continues. */
-  #end(attempt: Attempt, ending: Ending | null): void {
+  #end(attempt: Attempt, ending: AttemptOutcome | null): void {
     switch (ending?.type) {
       case undefined:
         return;

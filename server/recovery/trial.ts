@@ -24,7 +24,7 @@ import type { TransferPort } from "./transfer-contract.ts";
 import type { Witnesses } from "./witnesses.ts";
 
 /** Time without progress before the first trial. */
-const PATIENCE_US = 3_000_000;
+const FIRST_WAIT_US = 3_000_000;
 
 export interface TrialOptions {
   readonly view: View;
@@ -38,7 +38,7 @@ export class Trial {
   /** The end of the proven history, above which the trial runs; 0 before the first. */
   #tryAfter = 0;
   /** Exponential backoff: otherwise a faulty member could cause one trial after another, and leave the others no time to answer. */
-  #patienceUs = PATIENCE_US;
+  #waitUs = FIRST_WAIT_US;
   #asked: { readonly member: ReplicaId; readonly instance: number; readonly timeout: AnswerTimeout } | null = null;
   /** Members that did not answer. They are asked again once all others have been silent, too. */
   readonly #silent = new Set<ReplicaId>();
@@ -60,9 +60,9 @@ export class Trial {
     const members = this.#options.witnesses.at(end + 1);
     if (members.length === 0) return null;
     if (this.#tryAfter === end) this.#ask(members, end + 1);
-    else if (this.#options.port.nowUs() - progressUs >= this.#patienceUs) {
+    else if (this.#options.port.nowUs() - progressUs >= this.#waitUs) {
       this.#tryAfter = end;
-      this.#patienceUs *= 2;
+      this.#waitUs *= 2;
     }
     return null;
   }

@@ -33,15 +33,15 @@ export interface LoadOptions {
 export type IndexUse = "used" | "none" | "unusable";
 
 /** Loads all entries. @throws QuorateError STORAGE_DAMAGED, STORAGE_FAILED, LEVEL_UNKNOWN, MEMORY_FULL, CONFIG_INVALID */
-export function loadedExecutor(options: LoadOptions): Promise<Executor> {
-  return loadedWhole(options, newExecutor(options));
+export function loadExecutor(options: LoadOptions): Promise<Executor> {
+  return loadAllEntries(options, newExecutor(options));
 }
 
 /** Uses the saved index if there is a usable one. @throws the same errors as `loadExecutor` */
-export async function loadedQuickly(options: LoadOptions): Promise<{ executor: Executor; savedIndex: IndexUse }> {
+export async function loadWithSavedIndex(options: LoadOptions): Promise<{ executor: Executor; savedIndex: IndexUse }> {
   const found = await attempt(options);
   if (!Array.isArray(found)) return found;
-  const executor = await loadedExecutor(options);
+  const executor = await loadExecutor(options);
   executor.savedIndex?.discard(found);
   return { executor, savedIndex: "unusable" };
 }
@@ -61,7 +61,7 @@ async function attempt(options: LoadOptions): Promise<{ executor: Executor; save
       heap?.require();
     }
   }
-  if (!index || names.length === 0) return { executor: await loadedWhole(options, executor), savedIndex: "none" };
+  if (!index || names.length === 0) return { executor: await loadAllEntries(options, executor), savedIndex: "none" };
   if (!isWhole) return names;
   const skipped = decoded(() => index.restored(storage.state.applied.instance));
   if (isRejection(skipped)) return names;
@@ -99,7 +99,7 @@ function listen(executor: Executor, listener: ChangeListener | undefined): void 
   throw new QuorateError("CONFIG_INVALID", "only the key-value store can be mirrored; remove the setting mirrored");
 }
 
-async function loadedWhole(options: LoadOptions, executor: Executor): Promise<Executor> {
+async function loadAllEntries(options: LoadOptions, executor: Executor): Promise<Executor> {
   listen(executor, options.listener);
   await load(options, executor, [{ from: "", to: KEYS_END }]);
   return executor;

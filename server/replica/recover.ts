@@ -14,7 +14,7 @@ import type { View } from "../../protocol/ordering/view.ts";
 import type { InstanceRecord, Storage } from "../../storage/base/contract.ts";
 import { decidedInstance, regenciesIn, type Start, startOf } from "../consensus/state/restart.ts";
 import type { Executor } from "../service/executor.ts";
-import { type IndexUse, type LoadOptions, loadedQuickly } from "./load.ts";
+import { type IndexUse, type LoadOptions, loadWithSavedIndex } from "./load.ts";
 import { settledFrom } from "./settled.ts";
 
 const CHUNK_BYTES = 8 * 1024 * 1024;
@@ -34,7 +34,7 @@ export async function recover(options: LoadOptions): Promise<Recovered> {
   const { journal, state } = storage;
   const { summary } = journal;
   const { applied } = state;
-  const { executor, savedIndex } = await loadedQuickly(options);
+  const { executor, savedIndex } = await loadWithSavedIndex(options);
   const newest = summary.last > 0 ? await journal.read(summary.last) : null;
   const decided = decidedInstance({ applied: applied.instance, newest });
   await replay(crypto, storage, executor, decided);

@@ -11,7 +11,7 @@ export class BusyAllowance {
   #window = -1;
 
   /** Counts a BUSY for this client; false if it may not get one now. */
-  takes(client: Digest, nowUs: number): boolean {
+  tryTake(client: Digest, nowUs: number): boolean {
     const window = Math.floor(nowUs / BUSY_WINDOW_US);
     if (window !== this.#window) {
       this.#window = window;

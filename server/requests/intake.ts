@@ -68,7 +68,7 @@ export interface IntakeParts {
   >;
   /** Until this instance is executed the state may be wrong, and no answer is taken from it. */
   readonly settledFrom: number;
-  readonly hooks: Pick<RequestHooks, "leaves" | "refusal" | "judgesReplies">;
+  readonly hooks: Pick<RequestHooks, "maySend" | "refusal" | "judgesReplies">;
   readonly clock: Pick<Clock, "nowUs" | "wallMs">;
   readonly verifier: Verifier;
   readonly openIntakeStage: OpenIntakeStage;
@@ -217,7 +217,7 @@ export class Intake {
     if (room && this.#stage.submit(connection, envelope, bytes)) return;
     this.bodies.leavesStage(connection, bytes);
     connection.turnedAway(bytes.length);
-    if (!this.#allowance.takes(connection.account, this.#parts.clock.nowUs())) {
+    if (!this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs())) {
       this.counts.shed++;
       return;
     }
@@ -256,7 +256,7 @@ export class Intake {
     if (core.queue.askedAgain(request.key) || core.behind) return "unwanted";
     const seen = glance(request.bytes);
     if (!draining && seen && this.#room(connection, seen, { bytes, cost: requestCost(bytes, 1) })) return "missing";
-    if (this.#allowance.takes(connection.account, this.#parts.clock.nowUs())) this.#busy(connection, request);
+    if (this.#allowance.tryTake(connection.account, this.#parts.clock.nowUs())) this.#busy(connection, request);
     return "unwanted";
   }
 

@@ -28,7 +28,7 @@ interface Parts {
   readonly crypto: Crypto;
   readonly cluster: Cluster;
   readonly self: ReplicaId;
-  readonly hooks: Pick<RequestHooks, "leaves">;
+  readonly hooks: Pick<RequestHooks, "maySend">;
   readonly executor: Pick<Executor, "applied" | "history">;
 }
 
@@ -95,7 +95,7 @@ export class Replies {
     let collected: (OrderedReply | null)[] | null = null;
     for (let place = 0; place < replies.length; place++) {
       const reply = replies[place] as OrderedReply;
-      if (!this.#parts.hooks.leaves(reply, { repeated: false })) continue;
+      if (!this.#parts.hooks.maySend(reply, { repeated: false })) continue;
       if (this.#isCollected(reply, envelopes[place])) {
         collected ??= new Array<OrderedReply | null>(replies.length).fill(null);
         collected[place] = reply;
@@ -178,7 +178,7 @@ export class Replies {
 
   /** Answers a request that was executed before, unless the application withholds the reply. */
   repeat(connection: ClientConnection, reply: OrderedReply, replier: number): void {
-    if (!this.#parts.hooks.leaves(reply, { repeated: true })) return;
+    if (!this.#parts.hooks.maySend(reply, { repeated: true })) return;
     this.#reply(connection, reply, replier);
   }
 

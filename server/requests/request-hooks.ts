@@ -94,7 +94,7 @@ export class RequestHooks {
   }
 
   /** Whether the application lets this reply be sent. */
-  leaves(reply: OrderedReply, { repeated }: { readonly repeated: boolean }): boolean {
+  maySend(reply: OrderedReply, { repeated }: { readonly repeated: boolean }): boolean {
     if (this.#replier === null || reply.request.kind !== "ordered") return true;
     const { client, session, sequence, commands } = reply.request;
     const { status, instance, result } = reply;

@@ -19,7 +19,7 @@ import {
   charterIn,
   isChartered,
 } from "../../protocol/governance/charter.ts";
-import { partyGrant, partyNamedKeys, verifiedParty } from "../../protocol/governance/party-file.ts";
+import { partyGrant, partyNamedKeys, verifyParty } from "../../protocol/governance/party-file.ts";
 import { clusterOf } from "../../protocol/membership/cluster.ts";
 import { editsOf } from "../../protocol/membership/cluster-edits.ts";
 import { decodeGrant } from "../../protocol/ordering/grants.ts";
@@ -63,7 +63,7 @@ export function charterEntries(crypto: Crypto, charter: Charter, revision = 1): 
   const { settings, kept, formerNames = [] } = charter;
   const { level, clients, quotaBytes: bytes } = settings;
   if (level > LEVEL_NEWEST) throw levelUnknown(level, LEVEL_NEWEST);
-  const parties = charter.parties.map((file) => verifiedParty(crypto, file, CHARTER_FILE));
+  const parties = charter.parties.map((file) => verifyParty(crypto, file, CHARTER_FILE));
   const { history, clientsMustEncrypt, partyGrants = [], finallyRevoked = [] } = kept ?? {};
   const idOf = (digits: string) => latin1(fromHex(digits));
   const grantOf = (body: string) => decodeGrant(fromHex(body));

@@ -22,7 +22,7 @@ import {
   shortId,
 } from "../../protocol/membership/cluster.ts";
 import { editsOf } from "../../protocol/membership/cluster-edits.ts";
-import { decodeLink, followed, ViewChain } from "../../protocol/membership/view-chain.ts";
+import { decodeLink, followLinks, ViewChain } from "../../protocol/membership/view-chain.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
 import {
   type ChunkSummary,
@@ -184,7 +184,7 @@ async function readFrame(reader: SnapshotReader, options: SnapshotOptions): Prom
   }
   const part = (kind: string): Uint8Array => found.get(kind) as Uint8Array;
   const { clusterFile, cluster } = clusterIn(part("cluster"), options);
-  const chain = followed(crypto, ViewChain.of(cluster.view), links);
+  const chain = followLinks(crypto, ViewChain.of(cluster.view), links);
   if (isRejection(chain)) throw snapshotInvalid(BROKEN_CHAIN);
   const united = unitedChain(crypto, { inFile: chain, known: options.known ?? ViewChain.of(cluster.view) });
   const header = orInvalid("header", () => decode(imageHeaderSchema, part("header")));

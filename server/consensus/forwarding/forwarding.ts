@@ -131,7 +131,7 @@ export class Forwarding implements Listener {
     }
     if (entry) this.#countForwards(entry);
     this.#vouching.proven(digest);
-    this.#ordering.vouched(digest);
+    this.#ordering.markProven(digest);
   }
 
   #countForwards(entry: PendingRequest): void {

@@ -97,7 +97,7 @@ export class Vouching implements Listener {
         continue;
       }
       this.#holders.add(holder, digest);
-      if (this.#holders.count(digest) >= view.weakQuorum) this.#ordering.vouched(digest);
+      if (this.#holders.count(digest) >= view.weakQuorum) this.#ordering.markProven(digest);
     }
   }
 

@@ -173,7 +173,7 @@ export class Synchronization implements Listener {
     if (regency < this.#regency.number) return;
     const news = this.#stops.add(from, { regency, named });
     if (regency === this.#regency.number) {
-      if (news) this.#lookWhy();
+      if (news) this.#checkCause();
       return;
     }
     // A leader's own STOP is followed at once. Where leaders take turns, its first STOP may have come before its turn,
@@ -202,7 +202,7 @@ export class Synchronization implements Listener {
     const failed = this.#ordering.acting;
     if (this.#ordering.unprovenClients.length > 0) this.#caution.begin();
     this.#regency.install(number);
-    this.#lookWhy();
+    this.#checkCause();
     this.#wanted = Math.max(this.#wanted, number);
     this.#collector.regencyInstalled();
     if (this.#verified && this.#verified.regency < number) this.#verified = null;
@@ -215,7 +215,7 @@ export class Synchronization implements Listener {
   }
 
   /** Enters cautious mode if partly authenticated requests caused this leader change (caution.ts). Late STOPs count too. */
-  #lookWhy(): void {
+  #checkCause(): void {
     if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum) this.#caution.begin();
   }
 
@@ -349,7 +349,7 @@ export class Synchronization implements Listener {
       this.leaveRegency();
       return;
     }
-    this.#regency.proven(instance);
+    this.#regency.markSynced(instance);
     this.#ordering.regencyOpened();
   }
 

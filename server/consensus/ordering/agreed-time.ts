@@ -70,7 +70,7 @@ export class AgreedTime {
   }
 
   /** The longest time from the last decision until a correct leader proposes `wantedMs`, whatever its clock shows. */
-  patienceMs(wantedMs: number): number {
+  waitMsMax(wantedMs: number): number {
     const leftMs = Math.max(0, wantedMs - this.#lastMs);
     return leftMs + Math.min(leftMs, STEP_MS_MAX / AHEAD_SPEED);
   }

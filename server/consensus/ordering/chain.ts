@@ -187,7 +187,7 @@ export class Chain {
   }
 
   /** Keeps a well-formed batch as a candidate of the running instance. */
-  hold(bytes: Uint8Array, own?: readonly Request[]): Candidate | Rejection {
+  addCandidate(bytes: Uint8Array, own?: readonly Request[]): Candidate | Rejection {
     const candidate = this.candidateOf(bytes, { own });
     if (!isRejection(candidate)) this.#running.candidates.set(candidate.digest, candidate);
     return candidate;

@@ -47,10 +47,10 @@ import {
   approved,
   examine,
   examineAgain,
-  invalidity,
   lacksSignature,
+  proposalFault,
+  trustedProposal,
   unprovenClients,
-  unquestioned,
 } from "./proposal.ts";
 import { QuorumFirst } from "./quorum-first.ts";
 import { ViewEnd } from "./view-end.ts";
@@ -221,7 +221,7 @@ export class Ordering implements Listener {
       running.round = new VotingRound(this.#regency.number);
     this.#revoting = revoting;
     running.candidates.set(candidate.digest, candidate);
-    running.round.proposal ??= unquestioned(this.#context, null, candidate);
+    running.round.proposal ??= trustedProposal(this.#context, null, candidate);
   }
 
   /** A SYNC without accept records carries the synchronizer's own batch, which is validated like a PROPOSE. */
@@ -241,9 +241,9 @@ export class Ordering implements Listener {
   }
 
   /** A certificate or decision of this regency shows that a correct replica has verified its SYNC. */
-  #proven(instance: number): void {
+  #markSynced(instance: number): void {
     if (this.#regency.isSynced) return;
-    this.#regency.proven(instance);
+    this.#regency.markSynced(instance);
     this.#replay();
   }
 
@@ -302,7 +302,7 @@ export class Ordering implements Listener {
    */
   onStatus(from: ReplicaId, { decided, digest }: MessageOf<"STATUS">): void {
     const { instance, round } = this.#running;
-    // Without a SYNC, a decision would count as a proof of the regency (`#proven`).
+    // Without a SYNC, a decision would count as a proof of the regency (`#markSynced`).
     if (decided !== instance || !this.#regency.isSynced || this.#context.view.mode === "cft") return;
     if (round.accepts.has(from)) return;
     round.accepts.add({ sender: from, digest, signature: EMPTY, standing: "valid" });
@@ -355,7 +355,7 @@ export class Ordering implements Listener {
     const candidate = this.chain.candidateOf(batch);
     const invalid = isRejection(candidate)
       ? candidate
-      : invalidity(this.#context, this.chain.lastDecided, candidate, envelopes);
+      : proposalFault(this.#context, this.chain.lastDecided, candidate, envelopes);
     if (isRejection(candidate) || invalid) {
       round.refused = true;
       this.#context.tell((part) => part.onLeaderFailed?.(invalid?.code ?? "PROPOSE_INVALID"));
@@ -389,7 +389,7 @@ export class Ordering implements Listener {
   }
 
   /** Marks a request's origin as proven: it came from its client, or W replicas vouch for it. */
-  vouched(digest: Digest): void {
+  markProven(digest: Digest): void {
     if (this.#running.round.proposal?.unproven.delete(digest)) this.progress();
   }
 
@@ -428,7 +428,7 @@ export class Ordering implements Listener {
 
   #onAccepted(certificate: Certificate): void {
     this.#milestones.accepted(certificate);
-    if (certificate.regency === this.#regency.number) this.#proven(certificate.instance);
+    if (certificate.regency === this.#regency.number) this.#markSynced(certificate.instance);
   }
 
   #decide(): void {
@@ -443,7 +443,7 @@ export class Ordering implements Listener {
       this.chain.fetchBatch(instance, digest, voters);
     } else if (votes.count(digest) >= this.#context.view.quorum) {
       this.chain.decide(candidate);
-      this.#proven(instance);
+      this.#markSynced(instance);
     }
   }
 
@@ -528,9 +528,9 @@ export class Ordering implements Listener {
     const { batch, requests, envelopes } = this.freeBatch();
     const regency = this.#regency.number;
     const message: MessageOf<"PROPOSE"> = { type: "PROPOSE", view: view.id, regency, instance, batch, envelopes };
-    const candidate = this.chain.hold(batch, requests);
+    const candidate = this.chain.addCandidate(batch, requests);
     assert(!isRejection(candidate), "a proposal of our own is malformed");
-    round.proposal = unquestioned(this.#context, message, candidate);
+    round.proposal = trustedProposal(this.#context, message, candidate);
     if (this.#queue.waiting === 0) this.#quorumFirst.proposing(batch.length, this.#capacity.windowBytes());
     this.#context.broadcast(message);
     this.progress();

@@ -20,7 +20,7 @@ import type { Accept, RunningInstance } from "../state/running-instance.ts";
 import type { Chain } from "./chain.ts";
 import { isOrderingMessage, type OrderingMessage } from "./future-messages.ts";
 import type { Permission } from "./permission.ts";
-import { unquestioned } from "./proposal.ts";
+import { trustedProposal } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
 
@@ -96,9 +96,9 @@ export class OwnMessages {
   }
 
   #takeUp(message: MessageOf<"PROPOSE">, requests?: readonly Request[]): void {
-    const candidate = this.#chain.hold(message.batch, requests);
+    const candidate = this.#chain.addCandidate(message.batch, requests);
     assert(!isRejection(candidate), "a proposal of our own is malformed");
-    this.#chain.running.round.proposal = unquestioned(this.#context, message, candidate);
+    this.#chain.running.round.proposal = trustedProposal(this.#context, message, candidate);
   }
 
   resend(to: ReplicaId, voted: readonly RunningInstance[]): void {
@@ -160,7 +160,7 @@ export class OwnMessages {
   #resumeAccept({ newest, newestAccepted, forgotten, regency: installed }: Start): void {
     const { running } = this.#chain;
     if (newest?.instance === running.instance) {
-      const candidate = this.#chain.hold(newest.batch);
+      const candidate = this.#chain.addCandidate(newest.batch);
       const fits = !isRejection(candidate) && candidate.digest === newest.digest;
       assert(fits, "the newest journal record contradicts the history");
       const certified = newestAccepted?.instance === newest.instance;

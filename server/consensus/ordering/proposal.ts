@@ -88,7 +88,7 @@ export function viewAfter(crypto: Crypto, view: View, batch: Batch): View | null
 }
 
 /** Why the proposal is invalid, or null; all correct replicas agree. Do not call while `Chain.upgrading`: the level is unknown then. */
-export function invalidity(
+export function proposalFault(
   context: CoreContext,
   position: Position,
   candidate: Candidate,
@@ -116,7 +116,7 @@ export function allowsEarly(view: View): boolean {
 }
 
 /** A proposal that needs no checks: this replica's own batch, or one that a SYNC selected. */
-export function unquestioned(
+export function trustedProposal(
   context: CoreContext,
   message: MessageOf<"PROPOSE"> | null,
   candidate: Candidate,
@@ -128,7 +128,7 @@ export function unquestioned(
 
 /**
  * Finds the requests whose origin is unproven here. They leave the proposal valid, but hold the vote. `then` runs after
- * signatures were verified, if there are any. In cft mode the leader's check is trusted, and `invalidity` has verified
+ * signatures were verified, if there are any. In cft mode the leader's check is trusted, and `proposalFault` has verified
  * an UPGRADE.
  */
 export function examine(

@@ -43,10 +43,10 @@ type WrittenVote = NonNullable<Offer["yourWrite"]>;
 
 const ASK_INTERVAL_US = 500_000;
 /** How long to wait for more answers once there are enough. One more may expose a faulty member. */
-const PATIENCE_US = 2_000_000;
+const MORE_ANSWERS_WAIT_US = 2_000_000;
 
 /** How long to wait for all answers before sending a STOP for the floor, which a faulty member may have raised. */
-const FLOOR_PATIENCE_US = 10_000_000;
+const FLOOR_WAIT_US = 10_000_000;
 
 interface Testimony {
   /** The instance of the member's newest valid certificate, or 0. */
@@ -208,7 +208,7 @@ export class VoteRecovery implements Listener {
     const forgotten = this.#forgotten;
     if (!this.#heard || !forgotten || this.#regency.number >= forgotten.regency) return;
     const waitedUs = this.#context.nowUs - (this.#enoughUs ?? Number.NEGATIVE_INFINITY);
-    if (this.#crashOnly || this.#settled || waitedUs >= FLOOR_PATIENCE_US)
+    if (this.#crashOnly || this.#settled || waitedUs >= FLOOR_WAIT_US)
       this.#context.tell((part) => part.onFloor?.(forgotten.regency));
   }
 
@@ -292,7 +292,7 @@ export class VoteRecovery implements Listener {
     }
     const { nowUs, view } = this.#context;
     this.#enoughUs ??= nowUs;
-    if (testimonies.length >= view.n - 1 || nowUs - this.#enoughUs >= PATIENCE_US) this.#bound(testimonies);
+    if (testimonies.length >= view.n - 1 || nowUs - this.#enoughUs >= MORE_ANSWERS_WAIT_US) this.#bound(testimonies);
   }
 
   #bound(testimonies: readonly Testimony[]): void {

@@ -8,7 +8,7 @@
  *    unknown while a decided batch is not executed.
  * 3. Only an idle leader orders an empty batch, and none before the named time, unless it must report elapsed time that
  *    earlier batches left out (elapsed-time.ts).
- * 4. A correct leader never counts as late, whatever the clocks show (`AgreedTime.patienceMs`).
+ * 4. A correct leader never counts as late, whatever the clocks show (`AgreedTime.waitMsMax`).
  * 5. A leader is blamed only for time in which Q members, this one included, show that they are alive and have decided
  *    nothing further. So a replica that was paused or missed a batch blames no leader.
  * 6. A cluster with a charter wants its first batch as soon as Q members are alive, because instance 0 has no checkpoint
@@ -91,7 +91,7 @@ export class WakeTime {
     this.#lookedUs = nowUs;
     const { overdueSinceUs } = elapsedTime;
     if (wantedMs === null) return overdueSinceUs;
-    const lateUs = this.#waitedUs - agreedTime.patienceMs(wantedMs) * 1_000;
+    const lateUs = this.#waitedUs - agreedTime.waitMsMax(wantedMs) * 1_000;
     return lateUs > 0 ? Math.min(nowUs - lateUs, overdueSinceUs ?? nowUs) : overdueSinceUs;
   }
 }

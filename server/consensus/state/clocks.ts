@@ -11,7 +11,7 @@ import { lowerMedian } from "./median.ts";
 const TELL_US = 1_000_000;
 const SILENCE_US_MAX = 10_000_000;
 /** Readings kept per member. The one with the latest time is used, because network delay makes a clock seem behind. */
-const WORDS_MAX = 4;
+const READINGS_MAX = 4;
 /** How long a correction is cached, unless the clock jumps against the monotonic one. */
 const COMPUTED_US = 250_000;
 const JUMP_MS_MIN = 100;
@@ -21,7 +21,7 @@ export interface ClockOptions {
   readonly toleranceMs: number;
 }
 
-interface Word {
+interface Reading {
   /** The member's clock when the local monotonic clock was 0. */
   readonly baseMs: number;
   readonly atUs: number;
@@ -29,7 +29,7 @@ interface Word {
 
 export class Clocks {
   readonly #options: ClockOptions;
-  readonly #words = new Map<ReplicaId, readonly Word[]>();
+  readonly #readings = new Map<ReplicaId, readonly Reading[]>();
   #toldUs = Number.NEGATIVE_INFINITY;
   #corrected = { ms: 0, ownMs: 0, untilUs: Number.NEGATIVE_INFINITY };
 
@@ -38,8 +38,8 @@ export class Clocks {
   }
 
   heard(replica: ReplicaId, wallMs: number, nowUs: number): void {
-    const word = { baseMs: wallMs - nowUs / 1_000, atUs: nowUs };
-    this.#words.set(replica, [...(this.#words.get(replica) ?? []), word].slice(-WORDS_MAX));
+    const reading = { baseMs: wallMs - nowUs / 1_000, atUs: nowUs };
+    this.#readings.set(replica, [...(this.#readings.get(replica) ?? []), reading].slice(-READINGS_MAX));
     this.#corrected.untilUs = nowUs;
   }
 
@@ -51,7 +51,7 @@ export class Clocks {
 
   /** Whether the member reports its clock. The first release never does. */
   tells(replica: ReplicaId): boolean {
-    return this.#words.has(replica);
+    return this.#readings.has(replica);
   }
 
   /** 0 if the clock is near the median, or if too few clocks are known. */
@@ -65,8 +65,8 @@ export class Clocks {
 
   #compute(ownMs: number, nowUs: number): number {
     const differences = [0];
-    for (const words of this.#words.values()) {
-      const recent = words.filter(({ atUs }) => nowUs - atUs <= SILENCE_US_MAX).map(({ baseMs }) => baseMs);
+    for (const readings of this.#readings.values()) {
+      const recent = readings.filter(({ atUs }) => nowUs - atUs <= SILENCE_US_MAX).map(({ baseMs }) => baseMs);
       if (recent.length > 0) differences.push(Math.max(...recent) - ownMs);
     }
     if (differences.length < this.#options.view.witnesses) return 0;

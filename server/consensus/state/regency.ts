@@ -19,7 +19,7 @@ export class Regency {
     this.#durable = start.regency;
     this.#syncInstance = start.regency === 0 ? 0 : null;
     const { newestCertificate } = start;
-    if (newestCertificate?.regency === start.regency) this.proven(newestCertificate.instance);
+    if (newestCertificate?.regency === start.regency) this.markSynced(newestCertificate.instance);
   }
 
   get number(): number {
@@ -55,7 +55,7 @@ export class Regency {
   }
 
   /** Marks the regency as synced. The proof is the verified SYNC, or a certificate or decision of this regency. */
-  proven(instance: number): void {
+  markSynced(instance: number): void {
     this.#syncInstance ??= instance;
   }
 }

@@ -28,7 +28,7 @@ const US_PER_BYTE = 0.06;
 const BURST_BYTES = 64 * 1024;
 const MEASURED_KEPT_US = 60_000_000;
 /** Factors that probation applies to the request and proposal timeouts, and to the budget. */
-export const PROBATION_PATIENCE = 1 / 16;
+export const PROBATION_TIMEOUT_SHARE = 1 / 16;
 const PROBATION_BUDGET = 1 / 8;
 /** Probation lasts for one turn's worth of led instances, but at least this many. */
 const PROBATION_INSTANCES_MIN = 100;

@@ -7,7 +7,7 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { overlapUs, type Period } from "../state/allowance.ts";
 import type { LedInstance } from "../state/listener.ts";
 import { lowerMedian } from "../state/median.ts";
-import { type LeaderRecord, PROBATION_PATIENCE } from "./leader-record.ts";
+import { type LeaderRecord, PROBATION_TIMEOUT_SHARE } from "./leader-record.ts";
 
 /** A proposal may be held for unproven requests for this fraction of T. By then the members have answered the ASK. */
 const UNPROVEN_SHARE = 1 / 4;
@@ -120,12 +120,12 @@ export class Suspicion {
     const sinceUs = Math.max(regencySinceUs, this.#leaderSinceUs);
     const probation = this.isOnProbation(waiting.acting);
     const fullUs = this.#timeout.timeoutOfUs(waiting.acting, nowUs);
-    const timeoutUs = fullUs * (probation ? PROBATION_PATIENCE : 1);
+    const timeoutUs = fullUs * (probation ? PROBATION_TIMEOUT_SHARE : 1);
     const older: Older = (startUs, ageUs, excusedUntilUs = 0) =>
       startUs !== null && this.#isLate(waiting, { sinceUs: Math.max(startUs, sinceUs), ageUs, excusedUntilUs });
     if (!waiting.synced) {
-      const patienceUs = fullUs * (probation ? PROBATION_SYNC_SHARE : 1);
-      return this.#isLate(waiting, { sinceUs: regencySinceUs, ageUs: patienceUs, excusedUntilUs: 0 })
+      const syncTimeoutUs = fullUs * (probation ? PROBATION_SYNC_SHARE : 1);
+      return this.#isLate(waiting, { sinceUs: regencySinceUs, ageUs: syncTimeoutUs, excusedUntilUs: 0 })
         ? "NO_SYNC"
         : null;
     }

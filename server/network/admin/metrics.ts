@@ -107,7 +107,7 @@ export class Metrics {
     this.#publishRows("prefix", () => this.trees, [
       ["quorate_tree_keys", "Keys in the tree of a mirrored prefix", "keys"],
       ["quorate_tree_bytes", "Memory of the tree of a mirrored prefix", "bytes"],
-      ["quorate_tree_waiting_cuts", "Cuts that the tree of a mirrored prefix has yet to take in", "waitingCuts"],
+      ["quorate_tree_waiting_cuts", "Cuts not yet applied to the tree of a mirrored prefix", "waitingCuts"],
     ]);
     this.#publishRows("party", () => this.usage, [
       ["quorate_party_quota_bytes", "Quota of the party, if it has one", "quota"],
@@ -245,9 +245,9 @@ export class Metrics {
       ],
       ["quorate_history_changes", "Changes in the history", () => this.history?.changes ?? 0],
       ["quorate_history_bytes", "Size of the changes in the history", () => this.history?.bytes ?? 0],
-      ["quorate_history_seconds_max", "Largest age of a change", () => this.history?.most.seconds ?? 0],
-      ["quorate_history_changes_max", "Largest number of changes", () => this.history?.most.changes ?? 0],
-      ["quorate_history_bytes_max", "Largest size of the changes", () => this.history?.most.bytes ?? 0],
+      ["quorate_history_seconds_max", "Retention limit: age of a change", () => this.history?.most.seconds ?? 0],
+      ["quorate_history_changes_max", "Retention limit: number of changes", () => this.history?.most.changes ?? 0],
+      ["quorate_history_bytes_max", "Retention limit: total size of changes", () => this.history?.most.bytes ?? 0],
       ["quorate_pending_proposals", "Proposals that can still be executed", () => this.pendingProposals],
       ["quorate_alarms", "Alarms in /status", () => this.alarms],
       ["quorate_transfer_active", "1 while a state is fetched from other replicas", () => (this.transfer ? 1 : 0)],
@@ -275,7 +275,7 @@ export class Metrics {
         "Proposals held because a request was not authentic yet or the clock disagreed",
         () => this.heldProposals,
       ],
-      ["quorate_leader_handovers_total", "Turns of leaders that ended in order since startup", () => this.handovers],
+      ["quorate_leader_handovers_total", "Leader turns that ended normally since startup", () => this.handovers],
       [
         "quorate_leader_moves_total",
         "Leader changes that administrators ordered since startup",

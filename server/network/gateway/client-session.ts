@@ -416,17 +416,17 @@ export class ClientSessions implements Receivers<ClientSession> {
 
   /** The flood guard closes the connection if this request makes the client a flooder. */
   request(session: ClientSession, envelope: Uint8Array, request: Uint8Array): void {
-    this.floods.came(session.account, request.length, this.#time.nowMs());
+    this.floods.recordRequest(session.account, request.length, this.#time.nowMs());
     if (!session.closed) this.events.onRequest(session, envelope, request);
   }
 
   repeat(session: ClientSession, repeat: Repeat): void {
-    this.floods.came(session.account, 0, this.#time.nowMs());
+    this.floods.recordRequest(session.account, 0, this.#time.nowMs());
     if (!session.closed) this.events.onRepeat?.(session, repeat);
   }
 
   sealed(session: ClientSession, frame: SealedFrame): void {
-    this.floods.came(session.account, frame.message.length, this.#time.nowMs());
+    this.floods.recordRequest(session.account, frame.message.length, this.#time.nowMs());
     if (!session.closed && !this.#sealed?.add(session, frame)) session.fail("BAD_FRAME", "UNEXPECTED_SEALED");
   }
 

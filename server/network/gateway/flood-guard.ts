@@ -52,7 +52,7 @@ export class FloodGuard {
     this.#cutOff = cutOff;
   }
 
-  came(client: Digest, bytes: number, nowMs: number): void {
+  recordRequest(client: Digest, bytes: number, nowMs: number): void {
     if (nowMs >= this.#windowMs + WINDOW_MS) this.#judge(nowMs);
     this.#of(client).came += requestCost(bytes, 0);
   }

@@ -106,7 +106,7 @@ export class ConnectionOrder {
 
   #leave({ connection: { account }, bytes }: QueuedRequest): void {
     const load = this.#clients.get(account);
-    assert(load, "whoever waits is counted");
+    assert(load, "every waiting request is counted");
     load.requests--;
     load.bytes -= bytes;
     if (load.requests === 0) this.#clients.delete(account);

@@ -192,6 +192,6 @@ class WorkerStage implements IntakeStage {
 }
 
 export function workerStage(settings: { workers: number; boxSecret: Uint8Array }): OpenIntakeStage {
-  assert(settings.workers > 0, "a stage on worker threads has one");
+  assert(settings.workers > 0, "a worker stage needs at least one worker");
   return (options) => new WorkerStage(options, settings);
 }

@@ -89,7 +89,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "2: who lost his rights hears of what was executed only what the application lets go",
     foundBy: "test/unit/requests/intake.test.ts",
     file: "server/requests/replies.ts",
-    find: "if (!this.#parts.hooks.leaves(reply, { repeated: true })) return;",
+    find: "if (!this.#parts.hooks.maySend(reply, { repeated: true })) return;",
     replace: "",
   },
   {

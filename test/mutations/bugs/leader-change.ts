@@ -209,7 +209,7 @@ export const BUGS: readonly Mutation[] = [
     replace: "",
   },
   {
-    name: "ballot-survives-regency",
+    name: "round-survives-regency",
     breaks: "safety",
     rule: "4.6: votes count for one regency only: an installed one starts with an empty round",
     foundBy: { suite: "core", seed: 1 },
@@ -293,7 +293,7 @@ export const BUGS: readonly Mutation[] = [
     ],
   },
   {
-    name: "patience-never-grows",
+    name: "timeout-never-grows",
     breaks: "availability",
     rule: "5: T doubles with every regency that ends without a decision",
     foundBy: { suite: "targeted", seed: 1 },

@@ -9,10 +9,10 @@ import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
 import {
   type Administrators,
-  administered,
   administratorsOf,
   decodeAdministrationResult,
   decodeSignedStatement,
+  statementChecks,
   statementDigest,
 } from "../../../protocol/ordering/administration.ts";
 import { decodeGrant, decodeRevocation } from "../../../protocol/ordering/grants.ts";
@@ -102,7 +102,7 @@ export class RightsChecker implements ReplayListener {
 
   #signed(statement: ReturnType<typeof decodeSignedStatement>, administrators: Administrators): boolean {
     const { crypto, cluster } = this.#options;
-    const checks = administered(cluster, statement, administrators);
+    const checks = statementChecks(cluster, statement, administrators);
     return (
       !isRejection(checks) && checks.every((check) => crypto.verify(check.publicKey, check.statement, check.signature))
     );

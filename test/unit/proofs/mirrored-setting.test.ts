@@ -7,7 +7,7 @@ import { parseStatus } from "../../../protocol/status.ts";
 import { loadServerConfig, parseNodeFile } from "../../../server/config.ts";
 import { Metrics } from "../../../server/network/admin/metrics.ts";
 import { Trees } from "../../../server/proofs/trees.ts";
-import { loadedExecutor } from "../../../server/replica/load.ts";
+import { loadExecutor } from "../../../server/replica/load.ts";
 import type { Storage } from "../../../storage/base/contract.ts";
 import { Parties } from "../cli/party/parties.ts";
 import { kv, temporaryFolder } from "../cli/streams.ts";
@@ -73,7 +73,7 @@ describe("the setting", () => {
     const storage = { state: { applied, get: () => undefined } } as unknown as Storage;
     const service = () => ({ load: () => {}, execute: (command: Uint8Array) => command, query: () => null });
     const listener = new Trees(nodeCrypto, ["pub/"]);
-    await expect(loadedExecutor({ crypto: nodeCrypto, cluster, storage, service, listener })).rejects.toThrow(
+    await expect(loadExecutor({ crypto: nodeCrypto, cluster, storage, service, listener })).rejects.toThrow(
       "only the key-value store can be mirrored",
     );
   });

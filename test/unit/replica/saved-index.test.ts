@@ -6,7 +6,7 @@ import { STORE_WRITER } from "../../../protocol/store/stamp.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../protocol/store/store-commands.ts";
 import { Trees } from "../../../server/proofs/trees.ts";
 import { IndexWriter } from "../../../server/replica/index-writer.ts";
-import { type IndexUse, loadedExecutor, loadedQuickly } from "../../../server/replica/load.ts";
+import { type IndexUse, loadExecutor, loadWithSavedIndex } from "../../../server/replica/load.ts";
 import type { ServiceFactory } from "../../../server/service/contract.ts";
 import type { Executor } from "../../../server/service/executor.ts";
 import { KvService, kvService } from "../../../server/service/kv-service.ts";
@@ -68,13 +68,13 @@ class World {
     return world;
   }
 
-  get options(): Parameters<typeof loadedExecutor>[0] {
+  get options(): Parameters<typeof loadExecutor>[0] {
     return { crypto: nodeCrypto, cluster: { ...cluster, clients: "open" }, storage: this.storage, service: kvService };
   }
 
   async start(): Promise<IndexUse> {
     this.trees = new Trees(nodeCrypto, ["k"]);
-    const { executor, savedIndex } = await loadedQuickly({ ...this.options, listener: this.trees });
+    const { executor, savedIndex } = await loadWithSavedIndex({ ...this.options, listener: this.trees });
     this.executor = executor;
     this.writesLeft = Number.POSITIVE_INFINITY;
     let nowUs = 0;
@@ -240,7 +240,7 @@ describe("a start from a saved index", () => {
         await world.write();
         uses[await world.start()] += 1;
         world.expectSame();
-        const { wakeMs, heldBytes } = await loadedExecutor(world.options);
+        const { wakeMs, heldBytes } = await loadExecutor(world.options);
         expect(world.executor).toMatchObject({ wakeMs, heldBytes });
       }
       await world.write();
@@ -423,7 +423,7 @@ describe("the index", () => {
         super.loadNamed(name, value);
       }
     }
-    await loadedQuickly({ ...(await saved()).options, service: (state, level) => new Counting(state, level) });
+    await loadWithSavedIndex({ ...(await saved()).options, service: (state, level) => new Counting(state, level) });
     expect(changes).toBe(6);
   });
 
@@ -443,12 +443,12 @@ describe("the index", () => {
         super.listen(own);
       }
     }
-    await loadedQuickly({ ...options, service: listening(own) });
+    await loadWithSavedIndex({ ...options, service: listening(own) });
     expect(heard.splice(0)).toHaveLength(6);
     const listener = new Trees(nodeCrypto, ["k"]);
-    await loadedQuickly({ ...options, listener, service: (state, level) => new Listening(state, level) });
+    await loadWithSavedIndex({ ...options, listener, service: (state, level) => new Listening(state, level) });
     expect(heard.splice(0)).toHaveLength(6);
-    await loadedQuickly({ ...options, service: listening({ ...own, missed: () => heard.push("missed") }) });
+    await loadWithSavedIndex({ ...options, service: listening({ ...own, missed: () => heard.push("missed") }) });
     expect(heard).toEqual(["missed"]);
   });
 });

@@ -67,7 +67,7 @@ describe("BUSY allowance (section 8)", () => {
     const allowance = new BusyAllowance();
     const told = (client: string, nowUs: number): number => {
       let count = 0;
-      while (allowance.takes(client as Digest, nowUs)) count++;
+      while (allowance.tryTake(client as Digest, nowUs)) count++;
       return count;
     };
     expect(told("a", 5)).toBe(BUSY_PER_CLIENT_MAX);

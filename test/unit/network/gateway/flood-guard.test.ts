@@ -51,7 +51,7 @@ describe("the flood guard", () => {
     for (const endMs = nowMs + forMs; nowMs < endMs; nowMs += STEP_MS) {
       for (const { name, frames, bytes, room } of senders) {
         for (let at = 0; at < frames && !guard.barred(name, nowMs); at++) {
-          guard.came(name, bytes, nowMs);
+          guard.recordRequest(name, bytes, nowMs);
           if (at >= room) guard.turnedAway(name, bytes);
         }
       }

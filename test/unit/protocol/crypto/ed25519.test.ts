@@ -7,7 +7,7 @@ import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { portableCrypto } from "../../../../protocol/crypto/portable.ts";
 import { changedView } from "../../../../protocol/membership/next-view.ts";
 import { type Change, readyStatement } from "../../../../protocol/membership/reconfiguration.ts";
-import { encodeLink, followed, ViewChain } from "../../../../protocol/membership/view-chain.ts";
+import { encodeLink, followLinks, ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { certificateChecks, isVerified, type SignatureCheck } from "../../../../protocol/ordering/certificate.ts";
 import { writeStatement } from "../../../../protocol/ordering/messages.ts";
 import { serverCrypto } from "../../../../server/ports/sodium.ts";
@@ -119,7 +119,7 @@ describe("what releases before this rule have accepted stays valid", () => {
     for (const [, crypto] of IMPLEMENTATIONS) {
       // Administrators are told before they sign it; what was signed and decided all the same is executed as ever.
       expect(changedView(crypto, genesis, { change: crafted, instance: 100 })).toEqual({ refused: "READY_SIGNATURE" });
-      const chain = followed(crypto, ViewChain.of(genesis), [encodeLink(link)]);
+      const chain = followLinks(crypto, ViewChain.of(genesis), [encodeLink(link)]);
       expect(chain).toMatchObject({ newest: { digest: made.view.digest } });
     }
   });

@@ -8,15 +8,15 @@ import {
   decodeAddressList,
   encodeAddressFile,
   encodeAddressList,
+  newestValidList,
   overruled,
   reachedAt,
   reachedMembers,
   type SignedAddressList,
   signAddressList,
-  takenList,
 } from "../../../../protocol/membership/address-list.ts";
 import type { Change } from "../../../../protocol/membership/reconfiguration.ts";
-import { encodeLink, followed, ViewChain } from "../../../../protocol/membership/view-chain.ts";
+import { encodeLink, followLinks, ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { type Member, memberOf, type View } from "../../../../protocol/ordering/view.ts";
 import { addressOf, crypto, Reconfigured } from "../view-fixture.ts";
 
@@ -40,7 +40,7 @@ function chainWith(...changes: ((view: View) => Change)[]): ViewChain {
   let chain = start;
   for (const change of changes) {
     const { link } = world.step(chain.newest, change, 100 * (chain.newest.id + 1));
-    const longer = followed(crypto, chain, [encodeLink(link)]);
+    const longer = followLinks(crypto, chain, [encodeLink(link)]);
     if (isRejection(longer)) throw new Error(longer.code);
     chain = longer;
   }
@@ -48,7 +48,7 @@ function chainWith(...changes: ((view: View) => Change)[]): ViewChain {
 }
 
 const taken = (list: SignedAddressList, known: { chain?: ViewChain; list?: SignedAddressList | null } = {}) =>
-  takenList(crypto, { chain: start, list: null, ...known }, encodeAddressList(list));
+  newestValidList(crypto, { chain: start, list: null, ...known }, encodeAddressList(list));
 const ports = (members: readonly Member[]) => members.map(({ clientPort }) => clientPort);
 const setAddress = (id: number, port: number) => (): Change => ({ type: "setAddress", id, address: addressOf(port) });
 
@@ -65,7 +65,7 @@ test("too few signatures, a stranger's, another cluster's view, altered bytes: n
   expect(taken(signed({ viewDigest: crypto.sha256(new Uint8Array(1)) }))).toBe(null);
   expect(taken(signed({ view: 1 }))).toBe(null);
   expect(taken({ ...signed(), number: 6 })).toBe(null);
-  expect(takenList(crypto, { chain: start, list: null }, Buffer.from("no list"))).toBe(null);
+  expect(newestValidList(crypto, { chain: start, list: null }, Buffer.from("no list"))).toBe(null);
 });
 
 test("an older list never replaces a newer one, also when it is handed out again", () => {

@@ -12,7 +12,7 @@ import {
   readyOf,
   withReady,
 } from "../../../../protocol/membership/reconfiguration.ts";
-import { encodeLink, followed, ViewChain } from "../../../../protocol/membership/view-chain.ts";
+import { encodeLink, followLinks, ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { decodeSignedStatement, encodeSignedStatement } from "../../../../protocol/ordering/administration.ts";
 import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts";
 import { Membership } from "../../../../server/service/membership.ts";
@@ -48,7 +48,7 @@ describe("a join with an attached READY", () => {
     const link = world.link(world.genesis, batchOf(world, commandOf(world, unready(change), readyOf(change))), {
       identities,
     });
-    const chain = followed(crypto, ViewChain.of(world.genesis), [encodeLink(link)]);
+    const chain = followLinks(crypto, ViewChain.of(world.genesis), [encodeLink(link)]);
     expect(chain instanceof ViewChain && chain.newest.digest).toBe("view" in approved ? approved.view.digest : null);
   });
 

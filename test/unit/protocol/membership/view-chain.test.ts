@@ -8,7 +8,7 @@ import type { Change } from "../../../../protocol/membership/reconfiguration.ts"
 import {
   decodeLink,
   encodeLink,
-  followed,
+  followLinks,
   type Link,
   linksOfChain,
   ViewChain,
@@ -28,7 +28,7 @@ function proves(view: View, link: Link): boolean {
 }
 
 function follow(chain: ViewChain, links: readonly Link[]): ViewChain | "rejected" {
-  const reached = followed(crypto, chain, links.map(encodeLink));
+  const reached = followLinks(crypto, chain, links.map(encodeLink));
   return isRejection(reached) ? "rejected" : reached;
 }
 

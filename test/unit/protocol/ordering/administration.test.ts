@@ -7,13 +7,13 @@ import { BATCH_STATEMENTS_MAX } from "../../../../protocol/base/limits.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import {
-  administered,
   decodeSignedStatement,
   encodeSignedStatement,
   type SignedStatement,
   STATEMENT_TYPES,
   type Statement,
   signStatement,
+  statementChecks,
   statementTypeOf,
 } from "../../../../protocol/ordering/administration.ts";
 import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts";
@@ -32,7 +32,7 @@ const statement: Statement = { type: "grant", number: 7, notAfterMs: 1000, body:
 
 /** Every check that must hold does. */
 function holds(signed: SignedStatement, threshold = 1, cluster: Digest = CLUSTER): boolean {
-  const checks = administered(cluster, signed, { keys: [ANN.signKey, BEN.signKey], threshold });
+  const checks = statementChecks(cluster, signed, { keys: [ANN.signKey, BEN.signKey], threshold });
   if (isRejection(checks)) return false;
   return checks.every((check) => nodeCrypto.verify(check.publicKey, check.statement, check.signature));
 }
@@ -103,7 +103,7 @@ describe("the layout", () => {
   });
 });
 
-describe("administered", () => {
+describe("statementChecks", () => {
   test("one administrator's signature holds for exactly this statement in exactly this cluster", () => {
     const signed = signStatement(CLUSTER, statement, [ANN]);
     expect(holds(signed)).toBe(true);

@@ -104,7 +104,7 @@ describe("quorums (section 1)", () => {
     expect(() => clusterOf(nodeCrypto, malicious)).toThrow(/signedRequests: must be true/);
     expect(() => clusterOf(nodeCrypto, { ...file(4, 1), rotation: 5 })).toThrow(/rotation: leaders rotate only/);
     const crash = { ...file(3, 1, "cft"), faultModel: "malicious" as const, signedRequests: true };
-    expect(() => clusterOf(nodeCrypto, crash)).toThrow(/takes mode bft/);
+    expect(() => clusterOf(nodeCrypto, crash)).toThrow(/requires mode bft/);
     for (const rotation of [0, 1.5, ROTATION_MAX + 1]) {
       expect(clusterFileSchema.safeParse({ ...malicious, rotation }).success).toBe(false);
     }
