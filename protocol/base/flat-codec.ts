@@ -1,7 +1,6 @@
 /**
  * A faster codec for messages without strings (almost all messages): it needs no intermediate array of items. Its bytes and values equal
- * those of the general codec (codec.ts). Where a function here returns
- * undefined, the general codec takes over, and reports what is wrong.
+ * those of the general codec (codec.ts). Where a function here returns undefined, the general codec takes over, and reports what is wrong.
  */
 import { allocate, type ByteBuffer, latin1Slice, writeLatin1 } from "./bytes.ts";
 

@@ -13,8 +13,8 @@ export const SIGN_KEY_BYTES = 32;
 const SIGNATURE_BYTES = 64;
 
 /**
- * The y coordinates of the points of small order, little-endian, without the sign of x in the top bit. There are five values, and 0 and 1 have the
- * second encodings p and p + 1 (p = 2^255 - 19). `ed25519.test.ts` recomputes them.
+ * The y coordinates of the points of small order, little-endian, without the sign of x in the top bit. There are five values, and 0 and 1
+ * have the second encodings p and p + 1 (p = 2^255 - 19). `ed25519.test.ts` recomputes them.
  */
 const SMALL_ORDER = [
   `00${"00".repeat(31)}`, // 0: order 4

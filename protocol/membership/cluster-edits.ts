@@ -1,5 +1,6 @@
 /**
- * Describes the edits to a cluster file, and the command for each change. The file records the initial configuration, so it must never change.
+ * Describes the edits to a cluster file, and the command for each change. The file records the initial configuration, so it must never
+ * change.
  */
 import type { ClusterFile } from "./cluster.ts";
 

@@ -57,7 +57,8 @@ export const clusterFileSchema = z.strictObject({
   rotation: z.optional(z.int().check(z.minimum(1), z.maximum(ROTATION_MAX))),
   maxClients: z.int().check(z.minimum(1), z.maximum(CLIENTS_MAX)),
   /**
-   * Where the first entries come from: the snapshot of `kv init --from-snapshot`, or the charter of `kv party found`. It is part of the genesis digest.
+   * Where the first entries come from: the snapshot of `kv init --from-snapshot`, or the charter of `kv party found`. It is part of the
+   * genesis digest.
    */
   origin: z.optional(
     z.strictObject({

@@ -5,8 +5,8 @@ interface Route {
   /** `health` and `views` run in every stage. During a state transfer, `transfer` also gets the messages of the core. */
   readonly owner: "core" | "replies" | "transfer" | "views" | "health";
   /**
-   * The allowed senders; each set includes the previous one. `view`: members, in the receiver's view. `members`: in any view, because the message
-   * proves its content. `invited`: also future members. `peers`: also removed members.
+   * The allowed senders; each set includes the previous one. `view`: members, in the receiver's view. `members`: in any view, because the
+   * message proves its content. `invited`: also future members. `peers`: also removed members.
    */
   readonly senders: "view" | "members" | "invited" | "peers";
 }

@@ -420,7 +420,8 @@ export class Intake {
   }
 
   /**
-   * Handles a request that does not fit. An executed one gets its reply again if that is small, a queued one gets none, and any other gets BUSY.
+   * Handles a request that does not fit. An executed one gets its reply again if that is small, a queued one gets none, and any other gets
+   * BUSY.
    */
   #withoutRoom(connection: ClientConnection, request: Request): null {
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);

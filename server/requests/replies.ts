@@ -108,7 +108,8 @@ export class Replies {
   }
 
   /**
-   * Whether the leader answers for all. The flag in the envelope is only the leader's claim, so it is ignored if the client also sent the request here.
+   * Whether the leader answers for all. The flag in the envelope is only the leader's claim, so it is ignored if the client also sent the
+   * request here.
    */
   #isCollected({ status, request, result }: OrderedReply, envelope: Uint8Array | undefined): boolean {
     if (status !== "OK" || !envelope || !asksCollector(envelope) || isLostIfWithheld(result)) return false;

@@ -1,6 +1,6 @@
 /**
- * From level 6 on, a batch reports the time elapsed since the previous batch, and leases expire by the sum of these times
- * (protocol section 4, "Elapsed time"). Each replica compares the sum with its monotonic clock, so timestamps and wall clocks have no effect on it.
+ * From level 6 on, a batch reports the time elapsed since the previous batch, and leases expire by the sum of these times (protocol section
+ * 4, "Elapsed time"). Each replica compares the sum with its monotonic clock, so timestamps and wall clocks have no effect on it.
  *
  * Invariants
  *  1. Not early: in any period, a replica approves at most the length of this period plus its largest credit and spare (9 s if T is 1 s).

@@ -109,7 +109,8 @@ export function proposalFault(
 }
 
 /**
- * Whether early proposals are allowed. In cft mode a second PROPOSE could break agreement; a rotating leader does not own the next instance.
+ * Whether early proposals are allowed. In cft mode a second PROPOSE could break agreement; a rotating leader does not own the next
+ * instance.
  */
 export function allowsEarly(view: View): boolean {
   return view.mode === "bft" && view.rotation === 0;
@@ -184,7 +185,8 @@ export function examineAgain(context: CoreContext, queue: RequestQueue, proposal
 }
 
 /**
- * Where clients must sign, no correct leader proposes such a request. Must run before others vouch, because vouching does not replace a signature.
+ * Where clients must sign, no correct leader proposes such a request. Must run before others vouch, because vouching does not replace a
+ * signature.
  */
 export function lacksSignature({ candidate, envelopes, unproven }: BatchProposal): boolean {
   return candidate.batch.requests.some(

@@ -1,6 +1,6 @@
 /**
- * The steps of a voting round: WRITE, write certificate, synced journal record, ACCEPT (protocol
- * sections 4.2 and 4.3). In cft mode the record follows the proposal directly (section 4, "Crash mode").
+ * The steps of a voting round: WRITE, write certificate, synced journal record, ACCEPT (protocol sections 4.2 and 4.3). In cft mode the
+ * record follows the proposal directly (section 4, "Crash mode").
  *
  * Invariants
  * 1. At most one WRITE and one ACCEPT is sent per (view, instance, regency). A replica that abstains sends no WRITE. It

@@ -73,7 +73,8 @@ export class Admission {
   #backlog = false;
 
   /**
-   * Cost per microsecond, as a ratio of sums. On a shared processor decisions come in bursts, so a mean of the individual paces would be far too high.
+   * Cost per microsecond, as a ratio of sums. On a shared processor decisions come in bursts, so a mean of the individual paces would be
+   * far too high.
    */
   get #pace(): number {
     return this.#us === 0 ? 0 : this.#cost / this.#us;

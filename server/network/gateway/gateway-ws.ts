@@ -120,7 +120,8 @@ export async function openWsGateway(
 }
 
 /**
- * Pings a client that was silent for half of `idleMs`, and disconnects it after the full time. A part of a large frame counts as a sign of life.
+ * Pings a client that was silent for half of `idleMs`, and disconnects it after the full time. A part of a large frame counts as a sign of
+ * life.
  */
 function dropIdle(carriers: ReadonlySet<WsCarrier>): void {
   for (const carrier of carriers) {

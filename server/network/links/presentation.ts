@@ -1,6 +1,6 @@
 /**
- * *Presents* the chain of views to a replica that may not know any current member, because all were replaced while it was away
- * (protocol section 7, decision 032). Anyone may do so, because view links carry their own proof. It takes one short connection to the peer port:
+ * *Presents* the chain of views to a replica that may not know any current member, because all were replaced while it was away (protocol
+ * section 7, decision 032). Anyone may do so, because view links carry their own proof. It takes one short connection to the peer port:
  *
  *   -> PRESENT {magic, version, cluster, newest view}   <- KNOWN {newest view}   -> LINKS from there on
  */
