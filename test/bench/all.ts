@@ -16,22 +16,23 @@ import { commitOf } from "../../build/commit.ts";
 import { BUILD, versionText } from "../../files/version.ts";
 import { commandOf, startProgram } from "./benchmarks.ts";
 
-/** The most important first. Rounds are shorter and data is smaller than by default, so that all fit into 25 minutes on two cores. */
+/** The most important first. Rounds are shorter and data is smaller than by default, so that all fit into 35 minutes on two cores. */
 const PARTS = [
-  "peers --clients 1000,100 --value-bytes 100 --seconds 3 --warmup 3 --rounds 2",
+  "peers --clients 1000,100 --value-bytes 100 --seconds 3 --warmup 3 --rounds 3",
   // One client needs long to make Node.js optimize the path of a put.
   "peers --clients 1 --value-bytes 100 --operations put --seconds 4 --warmup 30 --rounds 1",
   "peers --clients 1 --value-bytes 100 --operations get --seconds 2 --warmup 3 --rounds 1",
   "peers --clients 100 --value-bytes 65536 --seconds 3 --warmup 2 --rounds 1",
-  "distance --seconds 3 --warmup 2 --rounds 1",
+  "distance --seconds 3 --warmup 4 --rounds 1",
+  "bandwidth --cases one-20,many-100,recovery-20 --seconds 15",
   "leader-move --rounds 1",
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
   "reads --seconds 3 --warmup 2 --rounds 2",
   "mirror",
   "leader-kill --rounds 1",
-  "transfer --records 30000",
+  "transfer --records 100000",
   "power-cuts --rounds 8",
-  "etcd-api --seconds 2 --warmup 2 --rounds 1",
+  "etcd-api --seconds 2 --warmup 2 --rounds 2",
   "overload --seconds 8 --rounds 1",
   "timeline --quiet-seconds 8",
   "start --keys 200000 --rounds 1",
@@ -43,12 +44,11 @@ const PARTS = [
   "collector --clients 1 --connections 1 --seconds 4 --warmup 3 --rounds 1",
   "stopped --seconds 10 --records 2000",
   "lying-donors --case 0",
-  "workers --seconds 2 --warmup 3 --rounds 1",
 ].map((part) => part.split(" ") as Part);
 
 type Part = [name: string, ...options: string[]];
 
-const NEED_ETCD = ["peers", "distance", "etcd-api"];
+const NEED_ETCD = ["peers", "distance", "bandwidth", "etcd-api"];
 const PART_MS_MAX = 300_000;
 /** Of the progress that a failed part has printed. */
 const LAST_LINES = 8;
