@@ -1,13 +1,14 @@
 /** The text of a recording: for each seed a line `seed N`, and then the lines of its batches (script.ts). */
+import { ISOLATION_LEVEL } from "../../../support/levels.ts";
 import { Run } from "./script.ts";
 
 const SEEDS = 7;
-const BATCHES = 60;
+const batchesAt = (level: number) => (level < ISOLATION_LEVEL ? 60 : 90);
 
 export function recorded(level: number): string {
   const runs = Array.from({ length: SEEDS }, (_, at) => {
     const run = new Run(level, at + 1);
-    return [`seed ${at + 1}`, ...Array.from({ length: BATCHES }, () => run.next())];
+    return [`seed ${at + 1}`, ...Array.from({ length: batchesAt(level) }, () => run.next())];
   });
   return `${runs.flat().join("\n")}\n`;
 }

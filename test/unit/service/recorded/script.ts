@@ -11,16 +11,17 @@ import { type Digest, hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { encodeBatch } from "../../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import { decodeResults } from "../../../../protocol/store/commands.ts";
-import { decodeStoreResult, type StoreResult } from "../../../../protocol/store/store-commands.ts";
+import { decodeStoreResult, encodeStoreCommand, type StoreResult } from "../../../../protocol/store/store-commands.ts";
 import type { OrderedReply } from "../../../../server/service/executor.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
-import { STORE_LEVEL } from "../../../support/levels.ts";
+import { ISOLATION_LEVEL, STORE_LEVEL } from "../../../support/levels.ts";
 import { ALICE, BOB, CAROL, get, request, resolve } from "../fixtures.ts";
 import { Commands, type Known } from "./commands.ts";
 import { crowd } from "./crowds.ts";
 import { type ChangedEntry, firstView, Machine, shortDigest, textsOf } from "./execution.ts";
 import { ADMINISTRATOR, identityOf } from "./identities.ts";
 import { beyondLimits } from "./limits.ts";
+import { FOUNDING, PARTY_ADMINISTRATORS, PARTY_CLIENTS, Parties, type Unsigned } from "./parties.ts";
 import { GRANTED, idOf, Statements } from "./statements.ts";
 
 const START_MS = 1_700_000_000_000;
@@ -56,11 +57,13 @@ export class Run implements Known {
   readonly #random: Random;
   readonly #commands: Commands;
   readonly #statements: Statements;
+  readonly #parties: Parties;
   readonly #senders: readonly Sender[];
   readonly #sent: Request[] = [];
   #nowMs = START_MS;
   #statementSequence = 0;
   #ticks = 0;
+  #partyBatches = 0;
   /** How many crowds there were. It chooses the next one. */
   #crowds: number;
   /** How many requests went beyond the limits of the store. It chooses the next one. */
@@ -82,6 +85,7 @@ export class Run implements Known {
     this.#random = seeded(seed);
     this.#commands = new Commands(this.#random, this);
     this.#statements = new Statements(this.#random, seed);
+    this.#parties = new Parties(this.#random);
     // The founding clients send most requests.
     const clients = [ALICE, ALICE, ALICE, BOB, BOB, CAROL, ...GRANTED.map(idOf)];
     const senders = new Map(
@@ -127,6 +131,7 @@ export class Run implements Known {
 
   #requests(level: number): readonly Request[] {
     const random = this.#random;
+    if (level >= ISOLATION_LEVEL && (this.#partyBatches < 2 || random.chance(0.6))) return this.#ofParties();
     if (this.#ticks > 0) {
       this.#ticks -= 1;
       if (this.#crowds % 2 === 1 && random.chance(0.5)) return this.#from(ALICE, beyondLimits(this.#beyond++, level));
@@ -147,6 +152,24 @@ export class Run implements Known {
     );
     // A batch has no two requests of the same number.
     return [...new Map(requests.map((each) => [each.key, each])).values()];
+  }
+
+  /** The first two batches create the parties. */
+  #ofParties(): readonly Request[] {
+    const [random, parties, { machine }] = [this.#random, this.#parties, this];
+    const at = { instance: machine.instance + 1, nowMs: this.#nowMs };
+    const signed = (statement: Unsigned) => this.#administer(this.#statements.valid(statement, at.nowMs));
+    const step = this.#partyBatches++;
+    if (step === 0) return [this.#administer(this.#statements.setAdministrators(machine.view, PARTY_ADMINISTRATORS, at))];
+    if (step === 1) return FOUNDING.map(signed);
+    const requests = Array.from({ length: 2 + random.below(8) }, (_, index) => {
+      if (random.chance(0.15)) return signed(parties.statement());
+      const client = random.pick(PARTY_CLIENTS);
+      const commands = Array.from({ length: 1 + random.below(3) }, () => encodeStoreCommand(parties.command(client)));
+      return request({ client, session: at.nowMs * 1_000 + at.instance, sequence: index + 1, commands });
+    });
+    const reports = step % 12 < 10 ? [] : parties.spaceReports(step % 12 === 10 ? 1 + random.below(3) : 0);
+    return [...reports, ...requests];
   }
 
   #administer(statement: Uint8Array): Request {

@@ -83,14 +83,21 @@ export class Statements {
   }
 
   upgrade(level: number, nowMs: number): Uint8Array {
+    return this.valid({ type: "upgrade", body: encodeUpgrade(level) }, nowMs);
+  }
+
+  /** With the right signer, number and expiry. */
+  valid({ type, body }: Pick<Statement, "type" | "body">, nowMs: number): Uint8Array {
     this.#number = Math.max(this.#number + 1, nowMs * 1_000);
-    const statement = {
-      type: "upgrade",
-      number: this.#number,
-      notAfterMs: nowMs + 1_000,
-      body: encodeUpgrade(level),
-    } as const;
-    return signedBy(ADMINISTRATOR, statement);
+    return signedBy(ADMINISTRATOR, { type, number: this.#number, notAfterMs: nowMs + 1_000, body });
+  }
+
+  setAdministrators(view: View, keys: Uint8Array[], at: { instance: number; nowMs: number }): Uint8Array {
+    const change = { type: "administrators", keys, threshold: 1 } as const;
+    const made = changedView(nodeCrypto, view, { change, instance: at.instance });
+    const resulting = "view" in made ? made.view.digest : GENESIS;
+    const body = encodeReconfiguration({ expected: view.digest, resulting, change });
+    return this.valid({ type: "reconfigure", body }, at.nowMs);
   }
 
   /** A RECONFIGURE. Its change may be impossible. */

@@ -1,0 +1,109 @@
+/** Random requests for what level 7 adds: rules, quotas, added clients and space reports. The rule of commands.ts applies, too. */
+import { bytesOf, type Digest, EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
+import { publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
+import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
+import { consentBytes } from "../../../../protocol/governance/added-clients.ts";
+import { encodeJointWrite } from "../../../../protocol/governance/joint-write.ts";
+import { encodeNaming } from "../../../../protocol/governance/names.ts";
+import { encodeNamedGrant, encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
+import type { StatementType } from "../../../../protocol/ordering/administration.ts";
+import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
+import { decodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
+import { encodeSpaceReport } from "../../../../protocol/ordering/space-report.ts";
+import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
+import type { Random } from "../../../simulation/random.ts";
+import { ALICE, BOB, CAROL, CLUSTER } from "../fixtures.ts";
+import { ADMINISTRATOR, identityOf } from "./identities.ts";
+import { idOf } from "./statements.ts";
+
+export interface Unsigned {
+  readonly type: StatementType;
+  readonly body: Uint8Array;
+}
+
+const BOBS_ADMINISTRATOR = identityOf("administrator of bob");
+const APPS = [0, 1, 2, 3].map((at) => identityOf(`application ${at}`));
+const KEYS = ["a/1", "a/2", "b/1", "b/2", "c/1", "n/1"];
+const PARTIES = ["alice", "bob"];
+
+export const PARTY_ADMINISTRATORS = [ADMINISTRATOR.signKey, BOBS_ADMINISTRATOR.signKey].sort(Buffer.compare);
+/** CAROL has all rights, and no party. */
+export const PARTY_CLIENTS: readonly Digest[] = [ALICE, ALICE, ALICE, BOB, BOB, BOB, CAROL, ...APPS.slice(0, 2).map(idOf)];
+
+const naming = (key: Uint8Array, name: string): Unsigned => ({ type: "name", body: encodeNaming({ key, name }) });
+
+function jointWrite(writes: Record<string, string | null>): Unsigned {
+  const operations = Object.entries(writes).map(([key, value]) =>
+    value === null
+      ? ({ type: "delete", key: utf8(key) } as const)
+      : ({ type: "put", key: utf8(key), value: utf8(value) } as const),
+  );
+  return { type: "apply", body: encodeJointWrite({ type: "txn", conditions: [], operations }) };
+}
+
+export const FOUNDING: readonly Unsigned[] = [
+  naming(ADMINISTRATOR.signKey, "alice"),
+  naming(bytesOf(ALICE), "alice"),
+  naming(BOBS_ADMINISTRATOR.signKey, "bob"),
+  naming(bytesOf(BOB), "bob"),
+  jointWrite({ ".quorate/rule/a/": "owned shared", ".quorate/rule/b/": "append", ".quorate/rule/c/": "joint" }),
+];
+
+export class Parties {
+  readonly #random: Random;
+  #reports = 0;
+
+  constructor(random: Random) {
+    this.#random = random;
+  }
+
+  statement(): Unsigned {
+    const random = this.#random;
+    if (random.chance(0.04)) return { type: "revoke", body: encodePartyRevocation({ party: "bob", except: null }) };
+    if (random.chance(0.1)) return { type: "grant", body: encodeNamedGrant(this.#grant(APPS[3]), "bob/app") };
+    if (random.chance(0.1)) return { type: "apply", body: encodeJointWrite({ type: "compact", revision: 1 }) };
+    const rule = random.pick(["owned", "append shared", "joint", "no rule", null]);
+    const quota = random.pick(["0", "7000", "100000000", "no quota", null]);
+    return jointWrite(
+      random.pick<Record<string, string | null>>([
+        { [`.quorate/rule/${random.pick(["n/", "n/", "a/1"])}`]: rule },
+        { [`.quorate/quota/${random.pick([...PARTIES, "*"])}`]: quota },
+        { [random.pick(KEYS)]: random.pick(["joint", null]) },
+      ]),
+    );
+  }
+
+  command(client: Digest): StoreCommand {
+    const random = this.#random;
+    const [key, app] = [random.pick(KEYS), random.pick(APPS)];
+    const put = (name: string, value: string) =>
+      ({ type: "set", key: utf8(name), value: utf8(value), lease: EMPTY, ifRevision: null }) as const;
+    const consent = nodeCrypto.signer(app.signSeed)(consentBytes({ cluster: CLUSTER, parent: client }));
+    const name = `${client === BOB ? "bob" : "alice"}/app`;
+    if (random.chance(0.45)) return put(key, "v".repeat(random.pick([1, 1, 1, 2_000])));
+    return random.pick<StoreCommand>([
+      { type: "delete", key: utf8(key), ifRevision: null },
+      { type: "deleteRange", from: utf8("a"), to: utf8("b") },
+      put(`.quorate/offer/${key}`, random.pick(PARTIES)),
+      { type: "grantLease", id: null, seconds: 5 },
+      { type: "whoami" },
+      { type: "rules" },
+      { type: "addClient", grant: this.#grant(app), name, consent },
+      random.chance(0.3) ? { type: "revokeClient", client: bytesOf(idOf(app)) } : { type: "whoami" },
+    ]);
+  }
+
+  /** Two of four members are enough for a refusal. */
+  spaceReports(shortage: number): Request[] {
+    const sequence = ++this.#reports;
+    return [1, 2].map((id) => {
+      const client = idOf(identityOf(`member ${id}`));
+      return decodeRequest(nodeCrypto, encodeSpaceReport({ cluster: CLUSTER, client, sequence, shortage }));
+    });
+  }
+
+  #grant(app = APPS[0] as (typeof APPS)[number]): Uint8Array {
+    const write = this.#random.pick([[""], ["a/"], ["b/", "n/"]]);
+    return encodeGrant({ keys: publicKeysBytes(app), expiresMs: 0, read: [""], write });
+  }
+}
