@@ -28,7 +28,7 @@ const statusSchema = z.object({
   view: count,
   regency: count,
   leader: count,
-  /** Members that recently failed as leaders; only where leaders take turns. */
+  /** Members that recently failed as leaders; only with rotating leaders. */
   onProbation: z.array(count).max(REPLICAS_MAX).optional(),
   decided: count,
   executed: count,

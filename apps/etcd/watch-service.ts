@@ -135,8 +135,8 @@ class Watches {
     const start = numberOf(request.start_revision);
     if (start < 0) throw compacted();
     // A watch waits through an outage. Clients that do not want this send `hasleader`.
-    const patient = { signal: this.#call.signal, timeoutMs: Number.POSITIVE_INFINITY };
-    const newest = await this.#store.newestRevision(bounds, patient);
+    const noTimeout = { signal: this.#call.signal, timeoutMs: Number.POSITIVE_INFINITY };
+    const newest = await this.#store.newestRevision(bounds, noTimeout);
     return { bounds, after: start > 0 ? start - 1 : newest, place: await this.#store.watches.take() };
   }
 

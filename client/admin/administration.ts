@@ -205,7 +205,7 @@ export class Administration implements AsyncDisposable {
   /**
    * Makes this replica the leader, and resolves once it leads. No request of any client is lost. It leads until it fails
    * or stops, or the members change.
-   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`; REFUSED if it is not a member, or leaders take turns; TIMEOUT
+   * @throws QuorateError LEVEL_TOO_LOW, and the errors of `grant`; REFUSED if it is not a member, or leaders rotate; TIMEOUT
    * if it does not take over, for example because it is down or far behind
    * @example
    * ```ts

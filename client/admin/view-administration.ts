@@ -153,8 +153,8 @@ export class ViewAdministration {
     if (result.type !== "executed") throw unexpected("a list of clients");
   }
 
-  /** Whether the chain of views reaches `next`. Only a `patient` caller retries until the timeout. */
-  async #reached(next: View, patient: boolean): Promise<boolean> {
+  /** Whether the chain of views reaches `next`. With `retry`, it polls until the timeout. */
+  async #reached(next: View, retry: boolean): Promise<boolean> {
     const { clock, timeoutMs } = this.#options;
     const end = clock.monotonicMs() + timeoutMs;
     for (;;) {
@@ -162,7 +162,7 @@ export class ViewAdministration {
       if (left > 0) await this.follow(left);
       const { chain } = this.#session;
       if (chain.newest.id >= next.id) return chain.of(next.id)?.digest === next.digest;
-      if (!patient || left <= 0) return false;
+      if (!retry || left <= 0) return false;
       await new Promise<void>((resolve) => void clock.after(FOLLOW_PAUSE_MS, resolve));
     }
   }

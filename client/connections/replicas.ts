@@ -205,7 +205,7 @@ export class Replicas {
   }
 
   /**
-   * What to add to the client's clock to get the cluster's time, or 0 if the two are close (protocol section 3, "Clocks of clients"). The
+   * What to add to the client's clock to get the cluster's time, or 0 if the two are close (protocol section 3, "Client clocks"). The
    * median of at least 2f+1 replicas' times is between those of correct replicas, so f faulty ones cannot skew it.
    */
   get clockCorrectionMs(): number {

@@ -1,5 +1,5 @@
 /**
- * Estimates response latency (protocol section 3, "Sending again"). Resends, the choice of routes and the congestion window read this estimate.
+ * Estimates response latency (protocol section 3, "Retries"). Resends, the choice of routes and the congestion window read this estimate.
  *
  * Invariant: only a *sample* raises `usualMs`. That is a request that was sent to all replicas from the start. So a replica that is asked
  * alone cannot make the client wait longer for it.

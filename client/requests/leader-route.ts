@@ -1,6 +1,5 @@
 /**
- * The shortcut for ordered requests: only the leader gets them, and it returns the collected replies of a quorum (protocol section 3, "One
- * answer for all"; decision 065 says why the credit of read-route.ts is not enough here).
+ * The shortcut for ordered requests: only the leader gets them, and it returns the collected replies of a quorum (protocol section 3, "Collected replies"; decision 065 says why the credit of read-route.ts is not enough here).
  *
  * Guarantees:
  * 1. A member is asked alone only if it says that it leads, and W members name its regency or a later one. So a correct member knows that

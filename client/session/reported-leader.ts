@@ -1,4 +1,4 @@
-/** Determines the leader from the gateways' hints (protocol section 3, "One answer for all"). */
+/** Determines the leader from the gateways' hints (protocol section 3, "Collected replies"). */
 import { leaderOf, type ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import { credibleMaximum } from "../requests/quorum.ts";

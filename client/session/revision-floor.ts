@@ -1,6 +1,6 @@
 /**
  * Detects a store that is behind a revision that this session has seen, as after all disks were restored from backups
- * (protocol section 3, "Going back"). Invariants:
+ * (protocol section 3, "Rollback detection"). Invariants:
  * 1. The floor comes only from results and changes that a quorum has confirmed.
  * 2. A result is compared only with the floor from before its call began, so a correct cluster never fails the comparison.
  * 3. After one failed comparison, every call of the session fails: higher revisions would belong to another history.

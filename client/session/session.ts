@@ -158,7 +158,7 @@ export class Session {
     return this.#replicas.states;
   }
 
-  /** The leader that the replicas report. Unverified, and meaningless where leaders take turns. */
+  /** The leader that the replicas report. Unverified, and meaningless with rotating leaders. */
   get leader(): ReplicaId | null {
     return reportedLeader(this.#replicas);
   }

@@ -15,7 +15,7 @@ export const FETCH_LINKS = 19;
 const SIGNALS = {
   /** Answered with ADDRESSES. */
   ASK_ADDRESSES: 0xffff_ffff,
-  /** Answered with LEADER, now and whenever the hint changes (section 3, "One answer for all"). */
+  /** Answered with LEADER, now and whenever the hint changes (section 3, "Collected replies"). */
   ASK_LEADER: 0xffff_fffe,
   /** The client can decode watch answers with more than `WATCH_CHANGES_MAX` changes. */
   CAN_LARGE_ANSWERS: 0xffff_fffc,

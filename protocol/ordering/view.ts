@@ -12,12 +12,12 @@ const KEY_BYTES = 32;
 export type ReplicaId = number;
 export type Mode = "bft" | "cft";
 /**
- * With `malicious`, leaders take turns, each must be as fast as the others, and clients sign their requests (protocol
+ * With `malicious`, leaders rotate, each must be as fast as the others, and clients sign their requests (protocol
  * section 5).
  */
 export type FaultModel = "plain" | "malicious";
 
-/** The instances that each leader orders in a row when leaders take turns (decision 027). */
+/** The instances that each leader orders in a row when leaders rotate (decision 027). */
 export const ROTATION_DEFAULT = 1_000;
 export const ROTATION_MAX = 1_000_000;
 
@@ -87,7 +87,7 @@ export interface View {
   readonly rootWitnesses: number;
   /** n-f: this many replicas always answer. The synchronizer waits for this many STOPDATA messages. */
   readonly reachable: number;
-  /** How many consecutive instances each leader orders when leaders take turns. 0 if they do not take turns. */
+  /** How many consecutive instances each leader orders when leaders rotate. 0 if they do not take turns. */
   readonly rotation: number;
   /** "plain" or "malicious". */
   readonly faultModel: FaultModel;
@@ -233,7 +233,7 @@ export function positionOf(view: View, id: ReplicaId): number {
 }
 
 /**
- * When leaders take turns, each orders `rotation` instances in a row. Each regency shifts all turns to the next member.
+ * When leaders rotate, each orders `rotation` instances in a row. Each regency shifts all turns to the next member.
  */
 export function leaderOf(view: View, regency: number, instance: number): ReplicaId {
   const shift = view.rotation > 0 ? Math.floor(instance / view.rotation) : 0;

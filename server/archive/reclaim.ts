@@ -123,9 +123,9 @@ export class Reclaim {
   #mustWait(storedBytes: number, low: boolean): boolean {
     const { checkpoints, clock } = this.#parts;
     this.#waitsSinceUs ??= clock.nowUs();
-    const isPatient =
+    const mayWait =
       !low && clock.nowUs() < this.#waitsSinceUs + fetchUsMax(storedBytes, this.#parts.bandwidthMbitMin);
-    return checkpoints.status.computing || (isPatient && checkpoints.images.inUse);
+    return checkpoints.status.computing || (mayWait && checkpoints.images.inUse);
   }
 
   async #pass({ storedBytes, logBytes, low }: { storedBytes: number; logBytes: number; low: boolean }): Promise<void> {

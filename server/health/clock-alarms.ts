@@ -12,12 +12,12 @@ type Times = Pick<AgreedTime, "aheadMs" | "clockCorrectionMs">;
 /** Smaller differences between clocks are normal. */
 const AHEAD_MS_MIN = 5_000;
 /** Consecutive checks before CLOCK_WRONG: after overload or a partition, the other clocks seem behind for a few seconds. */
-const PATIENCE_LOOKS = 10;
+const ALARM_AFTER_CHECKS = 10;
 
 export class ClockAlarms {
   readonly #alarms = new Map<string, Alarm>();
   readonly #logger: DriverLogger;
-  #wrongLooks = 0;
+  #wrongChecks = 0;
 
   constructor(logger: DriverLogger) {
     this.#logger = logger;
@@ -31,8 +31,8 @@ export class ClockAlarms {
   look(time: Times | null, wallMs: number): void {
     const { aheadMs, clockCorrectionMs } = time ?? { aheadMs: 0, clockCorrectionMs: 0 };
     this.#set("TIME_AHEAD", wallMs, aheadMs >= AHEAD_MS_MIN ? aheadText(aheadMs) : null);
-    this.#wrongLooks = clockCorrectionMs === 0 ? 0 : this.#wrongLooks + 1;
-    const wrong = this.#wrongLooks >= PATIENCE_LOOKS;
+    this.#wrongChecks = clockCorrectionMs === 0 ? 0 : this.#wrongLooks + 1;
+    const wrong = this.#wrongChecks >= ALARM_AFTER_CHECKS;
     this.#set("CLOCK_WRONG", wallMs, wrong ? wrongText(clockCorrectionMs) : null);
   }
 

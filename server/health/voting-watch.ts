@@ -6,7 +6,7 @@ import type { Alarm } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
 /** The longest that recovery normally takes. */
-const PATIENCE_MS = 120_000;
+const ALARM_AFTER_MS = 120_000;
 /** No alarm in these states: the replica votes, its vote is not expected, or another alarm gives the reason. */
 const EXCUSED: ReadonlySet<string> = new Set([
   "voting",
@@ -44,7 +44,7 @@ export class VotingWatch {
       return;
     }
     this.#silence ??= { fromMs: nowMs, sinceMs: wallMs };
-    if (nowMs - this.#silence.fromMs < PATIENCE_MS) return;
+    if (nowMs - this.#silence.fromMs < ALARM_AFTER_MS) return;
     const detail = `this replica is not voting (its state is "${state}"), so the cluster tolerates one fewer fault`;
     if (!this.#alarm) this.#logger.warn({ state }, detail);
     this.#alarm = { code: "NOT_VOTING", detail, sinceMs: this.#silence.sinceMs };

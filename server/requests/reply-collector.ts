@@ -1,5 +1,5 @@
 /**
- * Lets the leader answer for all replicas (protocol section 3, "One answer for all"). The others send it the MACs of
+ * Lets the leader answer for all replicas (protocol section 3, "Collected replies"). The others send it the MACs of
  * their replies, one message per batch, and each client gets one frame with the result and the MACs of a quorum.
  *
  * - A reply is sent only after the leader has executed the request and has a quorum of MACs, including its own.

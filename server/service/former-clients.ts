@@ -1,5 +1,5 @@
 /**
- * *Former clients*, which were evicted from the client table, from level 1 on (protocol section 3, "Eviction of clients"). A long-standing
+ * *Former clients*, which were evicted from the client table, from level 1 on (protocol section 3, "Client eviction"). A long-standing
  * client can become *regular*: regular clients have their own list, so short-lived clients cannot push them out.
  *
  * Invariants:

@@ -1,6 +1,6 @@
 /**
  * An administrator who raises the level of a simulated world, and then sets a limit below the number of clients
- * (protocol section 3, "Eviction of clients"). Clients are then evicted again and again, and still nothing may be
+ * (protocol section 3, "Client eviction"). Clients are then evicted again and again, and still nothing may be
  * executed twice.
  */
 import type { Administration } from "../../client/admin/administration.ts";

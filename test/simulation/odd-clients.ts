@@ -1,5 +1,5 @@
 /**
- * Honest clients beside odd ones, which prove their requests to some replicas only (protocol section 4, "Who vouches"): real cores
+ * Honest clients beside odd ones, which prove their requests to some replicas only (protocol section 4, "Vouching"): real cores
  * in virtual time, where each message, write and check takes 2 ms. Tells how long honest requests wait, and what it costs in leaders.
  */
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";

@@ -1,5 +1,5 @@
 /**
- * Clients that prove their requests to one replica only (protocol section 4, "Who vouches"), beside an honest one, with real
+ * Clients that prove their requests to one replica only (protocol section 4, "Vouching"), beside an honest one, with real
  * processes: the honest writes go on, after one change of leader at most for each replica that has such a request waiting.
  */
 

@@ -176,7 +176,7 @@ export class EntryView {
     return this.#reading;
   }
 
-  async #readPatiently(): Promise<void> {
+  async #readWithRetries(): Promise<void> {
     while (!this.#stop.signal.aborted && !(await this.#read())) {
       await new Promise((resolve) => setTimeout(resolve, READ_AGAIN_MS));
     }
@@ -267,7 +267,7 @@ export class EntryView {
   /** Reads the key, and again after each change. */
   async #follow(key: Uint8Array): Promise<void> {
     while (!this.#stop.signal.aborted) {
-      await this.#readPatiently();
+      await this.#readWithRetries();
       try {
         await this.#watch(key);
       } catch (error) {
@@ -290,7 +290,7 @@ export class EntryView {
       // The key may have changed between the first read and the beginning of the watch.
       const changed = change.type === "progress" ? !begun : change.revision > this.#base.revision;
       begun = true;
-      if (changed) await this.#readPatiently();
+      if (changed) await this.#readWithRetries();
     }
   }
 

@@ -1,5 +1,5 @@
 /**
- * Handles requests that not every replica can verify (protocol section 4, "Who vouches"). A replica that holds a proposal
+ * Handles requests that not every replica can verify (protocol section 4, "Vouching"). A replica that holds a proposal
  * because of one asks the members which requests they would vote for (ASK), and they answer with HAVE.
  *
  * Invariants

@@ -1,6 +1,6 @@
 /**
  * Requests a leader change when the acting leader fails, or when this replica is the acting leader and is shutting down (protocol section
- * 5, "Timer" and "Leaders in turn"). It collects the observations, and suspicion.ts evaluates them.
+ * 5, "Timer" and "Rotating leaders"). It collects the observations, and suspicion.ts evaluates them.
  */
 
 import type { Batch } from "../../../protocol/ordering/batch.ts";

@@ -176,7 +176,7 @@ export class Synchronization implements Listener {
       if (news) this.#checkCause();
       return;
     }
-    // A leader's own STOP is followed at once. Where leaders take turns, its first STOP may have come before its turn,
+    // A leader's own STOP is followed at once. With rotating leaders, its first STOP may have come before its turn,
     // so a repeated one counts too, unless a proposal is in progress.
     const idle = this.#ordering.proposedSinceUs === null;
     if ((news || idle) && this.#ordering.acts(from)) this.leaveRegency();

@@ -57,7 +57,7 @@ export class Batching {
   readonly #waitInstancesMax: number;
   readonly #urgentWaitUs: number;
   readonly #returning: Returning;
-  /** Null where leaders take turns. */
+  /** Null with rotating leaders. */
   readonly #closedLoop: ClosedLoop | null;
   /** Time from the last decision until all clients but one had returned; null until then. */
   #othersBackUs: number | null = null;
@@ -71,7 +71,7 @@ export class Batching {
   #emptyWanted = false;
   #lastBulkWasSlow = false;
 
-  /** `rotation` is 0 unless leaders take turns. */
+  /** `rotation` is 0 unless leaders rotate. */
   constructor(
     queue: RequestQueue,
     options: ConsensusOptions,

@@ -1,6 +1,6 @@
 /**
  * Orders an empty batch when the service needs one at an agreed time (`Service.wakeMs`), e.g. to expire a lease, and detects a leader that
- * is late with it (protocol section 4, "Batches that the service wants").
+ * is late with it (protocol section 4, "Batches requested by the service").
  *
  * Invariants
  * 1. If the service names no time, there is no message, tick or suspicion.

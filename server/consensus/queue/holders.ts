@@ -1,5 +1,5 @@
 /**
- * Tracks which members claim to have a request that this replica lacks (protocol section 4, "Who vouches"). Once the
+ * Tracks which members claim to have a request that this replica lacks (protocol section 4, "Vouching"). Once the
  * request arrives, its entry in the queue takes over. The memory per member is bounded.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";

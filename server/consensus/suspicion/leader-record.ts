@@ -1,6 +1,5 @@
 /**
- * How fast and reliable each member has been as a leader, where leaders take turns (protocol section 5, "Leaders in
- * turn"). These local observations only decide when a STOP is sent, so they cannot break agreement.
+ * How fast and reliable each member has been as a leader, with rotating leaders (protocol section 5, "Rotating leaders"). These local observations only decide when a STOP is sent, so they cannot break agreement.
  *
  * Invariants
  * 1. A leader is compared with the *other* leaders, so neither it nor f faulty members can stretch the allowed times.

@@ -1,5 +1,5 @@
 /**
- * Decides when to stop waiting for a leader (protocol section 5, "Timer" and "Leaders in turn"). Only the time since it
+ * Decides when to stop waiting for a leader (protocol section 5, "Timer" and "Rotating leaders"). Only the time since it
  * began to lead counts, so no leader is blamed for an earlier one.
  */
 
@@ -14,7 +14,7 @@ const UNPROVEN_SHARE = 1 / 4;
 /** A client counts as neglected after this many instances for other clients, and this fraction of T. */
 const SERVED_OTHERS = 8;
 const NEGLECTED_SHARE = 1 / 2;
-/** Where leaders take turns, requests are forwarded sooner, so that they have witnesses before `NEGLECTED_SHARE`. */
+/** With rotating leaders, requests are forwarded sooner, so that they have witnesses before `NEGLECTED_SHARE`. */
 const FORWARD_SHARE = 1 / 4;
 /** The fraction of T that a member on probation gets for a SYNC, which takes longer than a proposal. */
 const PROBATION_SYNC_SHARE = 1 / 4;
@@ -26,7 +26,7 @@ export interface Waiting {
   readonly acting: ReplicaId;
   readonly leading: boolean;
   readonly oldestDueUs: number | null;
-  /** Set only if leaders take turns. */
+  /** Set only if leaders rotate. */
   readonly neglectedSinceUs: number | null;
   /** While catching up, waiting requests say nothing about the leader. */
   readonly behind: boolean;

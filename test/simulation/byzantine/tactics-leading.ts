@@ -1,5 +1,5 @@
 /**
- * Leaders whose batches are valid but whose service is poor (protocol section 5, "Leaders in turn"): just too little
+ * Leaders whose batches are valid but whose service is poor (protocol section 5, "Rotating leaders"): just too little
  * late to be noticed at once, or censoring one client.
  */
 

@@ -1,6 +1,6 @@
 /**
  * Leaders that make the worst of their turn in the malicious fault model, each replaced within a bound that is checked in virtual
- * time (protocol section 5, "Leaders in turn"), counted from the first proposal of that turn, or from when there should have been one. T is
+ * time (protocol section 5, "Rotating leaders"), counted from the first proposal of that turn, or from when there should have been one. T is
  * the request timeout.
  */
 import { describe, expect, it } from "vitest";

@@ -1,5 +1,5 @@
 /**
- * The malicious fault model with real processes (protocol section 5, "Leaders in turn"): leaders change without a change of
+ * The malicious fault model with real processes (protocol section 5, "Rotating leaders"): leaders change without a change of
  * regency, a member that is killed costs little once it is known, and nothing acknowledged is lost.
  */
 import { expect, test } from "vitest";

@@ -1,4 +1,4 @@
-/** More clients than a cluster remembers, on real processes (protocol section 3, "Eviction of clients"). */
+/** More clients than a cluster remembers, on real processes (protocol section 3, "Client eviction"). */
 
 import { expect, test } from "vitest";
 import { newIdentity } from "../../../client/index.ts";

@@ -1,5 +1,5 @@
 /**
- * Which replies a replica sends itself, and for which the leader gets its MAC (protocol section 3, "One answer for all"). The replies
+ * Which replies a replica sends itself, and for which the leader gets its MAC (protocol section 3, "Collected replies"). The replies
  * of four replicas meet at one client.
  */
 import { beforeEach, describe, expect, test } from "vitest";

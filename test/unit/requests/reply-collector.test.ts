@@ -1,4 +1,4 @@
-/** The leader's part in answering clients for a quorum (protocol section 3, "One answer for all"). */
+/** The leader's part in answering clients for a quorum (protocol section 3, "Collected replies"). */
 import { beforeEach, describe, expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";

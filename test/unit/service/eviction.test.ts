@@ -1,4 +1,4 @@
-/** The eviction of clients from level 1 on (protocol section 3, "Eviction of clients"). */
+/** The eviction of clients from level 1 on (protocol section 3, "Client eviction"). */
 import { describe, expect, test } from "vitest";
 import { type Digest, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";

@@ -1,4 +1,4 @@
-/** Clients whose clock is wrong (protocol section 3, "Clocks of clients"), against fake replicas in fake time. */
+/** Clients whose clock is wrong (protocol section 3, "Client clocks"), against fake replicas in fake time. */
 import { describe, expect, test } from "vitest";
 import type { UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import type { Call } from "../../../../client/requests/call.ts";

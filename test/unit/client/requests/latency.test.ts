@@ -1,4 +1,4 @@
-/** The estimate of the latency (protocol section 3, "Sending again"). */
+/** The estimate of the latency (protocol section 3, "Retries"). */
 import { expect, test } from "vitest";
 import { Latency } from "../../../../client/requests/latency.ts";
 

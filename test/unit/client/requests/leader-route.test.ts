@@ -1,5 +1,5 @@
 /**
- * Requests that go to the leader alone, which answers for a quorum (protocol section 3, "One answer for all"), against fake replicas
+ * Requests that go to the leader alone, which answers for a quorum (protocol section 3, "Collected replies"), against fake replicas
  * in fake time. Whatever the leader does, the answer is right, and comes soon.
  */
 import fc from "fast-check";

@@ -1,4 +1,4 @@
-/** A client never accepts a state older than one that it has seen (protocol section 3, "Going back"). */
+/** A client never accepts a state older than one that it has seen (protocol section 3, "Rollback detection"). */
 import { describe, expect, test, vi } from "vitest";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { ModelStore } from "../../service/store/model-store.ts";

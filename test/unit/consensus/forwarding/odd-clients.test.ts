@@ -1,5 +1,5 @@
 /**
- * No client stops others, whatever it proves to whom (protocol section 4, "Who vouches" and "Cautious mode"). T is 1 s, and a
+ * No client stops others, whatever it proves to whom (protocol section 4, "Vouching" and "Cautious mode"). T is 1 s, and a
  * message, a write and a check take 2 ms each.
  */
 import { describe, expect, it } from "vitest";

@@ -1,4 +1,4 @@
-/** Batches that a service wants (protocol section 4, "Batches that the service wants"). */
+/** Batches that a service wants (protocol section 4, "Batches requested by the service"). */
 import { describe, expect, it } from "vitest";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { leaderOf } from "../../../../protocol/ordering/view.ts";
