@@ -31,7 +31,7 @@ export class ClockAlarms {
   look(time: Times | null, wallMs: number): void {
     const { aheadMs, clockCorrectionMs } = time ?? { aheadMs: 0, clockCorrectionMs: 0 };
     this.#set("TIME_AHEAD", wallMs, aheadMs >= AHEAD_MS_MIN ? aheadText(aheadMs) : null);
-    this.#wrongChecks = clockCorrectionMs === 0 ? 0 : this.#wrongLooks + 1;
+    this.#wrongChecks = clockCorrectionMs === 0 ? 0 : this.#wrongChecks + 1;
     const wrong = this.#wrongChecks >= ALARM_AFTER_CHECKS;
     this.#set("CLOCK_WRONG", wallMs, wrong ? wrongText(clockCorrectionMs) : null);
   }
