@@ -79,7 +79,7 @@ const statusSchema = z.object({
         prefix: z.string().max(KEY_BYTES_MAX),
         keys: count,
         bytes: count,
-        /** 0 or 1 while the tree keeps up with the writes. */
+        /** The tree's update backlog; 0 or 1 while it keeps up with writes. */
         waitingCuts: count,
         headTimeMs: timeMs.nullable(),
       }),
@@ -182,7 +182,6 @@ export interface Alarm {
   readonly sinceMs: number;
 }
 
-/** Heap usage, as shown in `/status`. */
 export interface HeapUse {
   readonly heapBytes: number;
   readonly heapBytesMax: number;
@@ -288,7 +287,7 @@ export interface ReplicaStatus {
   readonly alarms: readonly Alarm[];
 }
 
-/** The fields that the public `ReplicaStatus` leaves out come from the schema, unless no client reads them. */
+/** The full `/status` document: `ReplicaStatus`, the schema's other fields, and fields that no client reads. */
 export interface StatusDocument extends ReplicaStatus, Omit<ReportedStatus, keyof ReplicaStatus> {
   readonly pid: number;
   readonly faultModel: string;

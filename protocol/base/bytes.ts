@@ -136,7 +136,6 @@ export function concat(parts: readonly Uint8Array[]): Uint8Array {
   return joined;
 }
 
-/** In Node, native code compares longer byte strings. */
 const LOOPED_BYTES_MAX = 256;
 
 /** Not constant-time, so use it only for public data. MACs need `equalMacs`. */

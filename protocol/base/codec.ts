@@ -41,7 +41,7 @@ export interface Schema<T> {
   /** @throws Malformed */
   parse(value: unknown): T;
   wire(value: T): Wire;
-  /** A faster codec for the same bytes. Schemas that contain a string or a union have none. */
+  /** A faster codec for the same format. Undefined if the schema contains a string or a union. */
   readonly flat?: FlatField<T> | undefined;
   /** The faster codec for the variants of a union. */
   readonly flatVariants?: FlatUnion;

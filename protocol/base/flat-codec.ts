@@ -18,7 +18,7 @@ const LIST = 0x80;
 const FALSE = 0xf4;
 const TRUE = 0xf5;
 const NULL = 0xf6;
-/** The first byte of an item holds a number or length up to this value. A larger one follows it. */
+/** The largest number or length that fits in an item's first byte. */
 const SHORT_MAX = 23;
 /** Messages with more list elements go to the general codec, which limits the number of items. */
 const ELEMENTS_MAX = 8_192;
@@ -34,12 +34,10 @@ class FlatInput {
     this.at = at;
   }
 
-  /** True if all bytes were read and all items were valid. */
   get isComplete(): boolean {
     return !this.ended && this.at === this.bytes.length;
   }
 
-  /** Reads the head of a list, and returns its length. */
   elements(max: number): number {
     const count = this.head(LIST);
     this.#elements += count;

@@ -20,7 +20,7 @@ export class Writer {
     this.#keptBytesMax = keptBytesMax;
   }
 
-  /** `bytes`, if known, is how much will be written, so that the buffer need not grow. */
+  /** `bytes` is the expected size, if known. Passing it avoids growing the buffer. */
   reset(bytes = 0): this {
     if (bytes > this.#bytes.length) this.#replace(allocate(bytes));
     else if (this.#bytes.length > this.#keptBytesMax && bytes <= this.#keptBytesMax) this.#replace(allocate(256));
@@ -66,7 +66,7 @@ export class Writer {
     return this.u32(Math.floor(value / 0x1_0000_0000)).u32(value >>> 0);
   }
 
-  /** Writes no length prefix, like `rawLatin1`. */
+  /** Writes no length prefix. */
   raw(bytes: Uint8Array): this {
     const at = this.#room(bytes.length);
     this.#bytes.set(bytes, at);
@@ -137,7 +137,7 @@ export class Reader {
 
   u53(): number {
     const high = this.u32();
-    // With the formula below, V8 would box small numbers as floats, which take 16 bytes more.
+    // Fast path: V8 would box the result of the formula below as a float, which takes 16 more bytes.
     if (high === 0) return this.u32();
     if (high > 0x1f_ffff) throw new Malformed("NUMBER_RANGE");
     return high * 0x1_0000_0000 + this.u32();

@@ -14,10 +14,7 @@ export const KEY_BYTES_MAX = 4 * KIB;
 export const VALUE_BYTES_MAX = 1536 * KIB;
 export const REQUEST_BYTES_MAX = 2 * MIB;
 export const REQUEST_COMMANDS_MAX = 10_000;
-/**
- * An envelope has the view, keys, the replica that sends the full result, and either 16 bytes for each member or one
- * signature.
- */
+/** An envelope holds the view, public keys, the id of the replica that sends the full result, and a MAC per member or one signature. */
 export const ENVELOPE_BYTES_MAX = 2 * KIB;
 export const BATCH_BYTES_MAX = 4 * MIB;
 export const BATCH_REQUESTS_MAX = 4_000;
@@ -46,61 +43,57 @@ export const FRAME_BYTES_MAX = 8 * MIB;
 /** Maximum size of a WebSocket message from a client. */
 export const CLIENT_FRAME_BYTES_MAX = REQUEST_BYTES_MAX + ENVELOPE_BYTES_MAX + 64;
 
-/** A request this far above the lowest unacknowledged sequence of its session gets WINDOW_FULL (section 3). */
+/** A request this far above its session's lowest unacknowledged sequence number gets WINDOW_FULL (section 3). */
 export const SESSION_WINDOW = 1_024;
 /** The default and the maximum of the setting `maxClients`. */
 export const CLIENTS_DEFAULT = 10_000;
 export const CLIENTS_MAX = 1_000_000;
-/** Sessions of one client; the oldest is evicted (section 3). */
+/** Maximum sessions per client; the oldest is evicted (section 3). */
 export const SESSIONS_MAX = 1_024;
 /** A session number is a timestamp. It may be this far ahead of the batch that contains the session's first request. */
 export const SESSION_AHEAD_MS_MAX = 60 * 60 * 1000;
 /**
- * Replaces `SESSION_AHEAD_MS_MAX` while there are `maxClients` clients, from level 1 on. A client cannot be forgotten
- * before agreed time reaches its newest session, so lower is better. But the SDK's next session may be 67 s above one
- * that has expired.
+ * Replaces `SESSION_AHEAD_MS_MAX` while the client table is full, from level 1 on. Lower is better, because a client cannot be evicted
+ * until agreed time reaches its newest session. But the SDK may number a new session 67 s above an expired one.
  */
 export const SESSION_AHEAD_FULL_MS_MAX = 70 * 1000;
-/** A client that is silent for this long is forgotten, with its sessions. */
+/** Clients idle for this long are evicted, with their sessions. */
 export const CLIENT_IDLE_MS_MAX = 30 * 24 * 60 * 60 * 1000;
 /** From level 1 on: how many evicted clients are remembered, in addition to the regular ones. */
 export const FORMER_CLIENTS_MAX = 100_000;
-/** From level 1 on: *regular* clients are remembered however many others come after them. */
+/** From level 1 on: the maximum number of *regular* clients, which new clients cannot displace. */
 export const REGULAR_CLIENTS_MAX = 50_000;
 /** A client becomes regular when its first and its latest request are this far apart. */
 export const REGULAR_AFTER_MS = 60 * 60 * 1000;
-/** A regular client that is silent for this long can lose that status to another one. */
+/** A regular client idle for this long can lose that status to another client. */
 export const REGULAR_IDLE_MS_MAX = 24 * 60 * 60 * 1000;
 /** For a larger result, the reply cache keeps only the status and the digest. */
 export const CACHED_REPLY_BYTES_MAX = 64 * KIB;
-/** All cached replies of one client, at level 0. */
+/** Reply cache size per client, at level 0. */
 export const CACHED_REPLIES_BYTES_MAX = 64 * MIB;
-/** Records of one client, from level 1 on. A *record* is a session or an executed sequence. */
+/** Maximum records per client, from level 1 on. A *record* is a session or an executed request. */
 export const CLIENT_RECORDS_MAX = 16 * 1024;
-/** All cached replies of one client, from level 1 on. */
+/** Reply cache size per client, from level 1 on. */
 export const CLIENT_REPLIES_BYTES_MAX = 8 * MIB;
-/** Records of all clients: this number, plus `LIGHT_RECORDS_MAX` for each of `maxClients`. */
+/** The total record limit is this number plus `LIGHT_RECORDS_MAX` * `maxClients`. */
 export const RECORDS_MAX = 200_000;
-/** Cached replies of all clients: this number, plus `LIGHT_REPLIES_BYTES_MAX` for each of `maxClients`. */
+/** The total reply cache size is this number plus `LIGHT_REPLIES_BYTES_MAX` * `maxClients`. */
 export const REPLIES_BYTES_MAX = 64 * MIB;
-/**
- * A client within these two limits is *light*: it is never evicted because all clients together have too many records
- * or bytes.
- */
+/** A client within these two limits is *light*: it is never evicted to meet the total limits. */
 export const LIGHT_RECORDS_MAX = 4;
 export const LIGHT_REPLIES_BYTES_MAX = 256;
-/** Only the replica that the client names sends a larger result. The others send its digest. */
+/** Above this size, one replica chosen by the client sends the result, and the others send its digest. */
 export const LARGE_RESULT_BYTES = 1 * KIB;
 
 export const RANGE_BYTES_MAX = 256 * KIB;
 export const RANGE_ENTRIES_MAX = 10_000;
 
-/** Comparisons and operations of one transaction, including nested ones, and the depth of nesting. */
+/** Maximum comparisons and operations per transaction, including nested ones, and maximum nesting depth. */
 export const TXN_PARTS_MAX = 10_000;
 export const TXN_DEPTH_MAX = 16;
-/** Each of the three lists of a transaction. */
+/** Maximum length of each of a transaction's three lists. */
 export const TXN_LIST_MAX = 1_024;
-/** Keys in the ranges of all comparisons of one transaction, and the size of its results. */
+/** Per-transaction limits on the keys compared and on the result size. */
 export const TXN_COMPARED_KEYS_MAX = 10_000;
 export const TXN_RESULTS_BYTES_MAX = 7680 * KIB;
 
@@ -130,28 +123,23 @@ export function storeLimitsAt(level: number): StoreLimits {
 
 /** Releases below level 6, replicas and clients alike, cannot decode a command or result with a longer value. */
 export const EARLIER_DECODED_BYTES_MAX: number = EARLIER_LIMITS.valueBytes + 64 * KIB;
-/** The limit for `raiseRevision`. It leaves room for as many revisions again within 53 bits. */
+/** The limit for `raiseRevision`. It leaves half of the 53-bit range free. */
 export const RAISED_REVISION_MAX: number = 2 ** 52;
 /** Bytes of old values that one transaction may rewrite, e.g. with a `set` that only changes a lease. Request limits do not cover them. */
 export const TXN_KEPT_BYTES_MAX = 2 * MIB;
 /** Per-batch limits on the values read by transactions and historical reads, and on the old values that are rewritten. */
 export const BATCH_READ_BYTES_MAX = 64 * MIB;
 export const BATCH_KEPT_BYTES_MAX = BATCH_BYTES_MAX;
-/**
- * Keys that one command deletes, and their total length: for ranges at levels 2 and 3, and for a revoked lease at every
- * level.
- */
+/** Maximum count and total length of the keys deleted by a lease revocation, or by a range deletion at levels 2 and 3. */
 export const DELETED_KEYS_MAX = 10_000;
 export const DELETED_KEY_BYTES_MAX = 1 * MIB;
-/**
- * The limits for range deletions from level 4 on. Such a deletion takes about as long as one client's other commands may take in a batch.
- */
+/** The limits for range deletions from level 4 on. The largest deletion takes about one client's share of a batch's time. */
 export const RANGE_DELETED_KEYS_MAX = 32_768;
 export const RANGE_DELETED_BYTES_MAX = 2 * MIB;
-/** Keys that are examined for one page, and for one `count`. */
+/** Maximum keys examined per page and per `count`. */
 export const PAGE_KEYS_MAX = 10_000;
 export const COUNTED_KEYS_MAX = 100_000;
-/** Keys that all commands of one batch may examine. */
+/** Maximum keys examined per batch. */
 export const BATCH_KEYS_MAX = 1_000_000;
 /** The default retention of old changes: by age, number and size. Administrators can change it. */
 export const HISTORY_SECONDS = 60 * 60;
@@ -160,8 +148,8 @@ export const HISTORY_BYTES = 1024 * MIB;
 /** Each retained change takes 27 bytes of memory. */
 export const HISTORY_CHANGES_MAX = 100_000_000;
 /**
- * The retention that administrators may set. With less, changes could be deleted before watches have sent them. From
- * level 4 on replicas enforce it, so changing a `min` needs a new level.
+ * Bounds for the retention setting. Below `min`, changes could be deleted before watches have sent them. Replicas enforce the bounds from
+ * level 4 on, so changing a `min` needs a new level.
  */
 export const HISTORY_LIMITS = {
   seconds: { min: 60, max: Number.MAX_SAFE_INTEGER },
@@ -177,14 +165,11 @@ export const LEASE_SECONDS_MAX = 9_000_000_000;
 /** Maximum number of watched ranges per connection and per replica. */
 export const WATCH_RANGES_MAX = 1_024;
 export const WATCH_RANGES_TOTAL_MAX = 100_000;
-/** Changes in one answer to a watch. A single revision may have more, if the client has sent CAN_LARGE_ANSWERS. */
+/** Maximum changes per watch answer. A single revision may exceed it if the client has sent CAN_LARGE_ANSWERS. */
 export const WATCH_CHANGES_MAX = 16_384;
 export const REVISION_CHANGES_MAX: number = RANGE_DELETED_KEYS_MAX + EARLIER_LIMITS.txnParts;
 
-/**
- * Pending requests of one client in all its sessions; further ones get BUSY. Forwarded requests have the same limits,
- * separately.
- */
+/** Limits on pending requests per client; further ones get BUSY. Forwarded requests are counted separately. */
 export const PENDING_PER_CLIENT_MAX = 4_096;
 export const PENDING_BYTES_PER_CLIENT_MAX = 64 * MIB;
 /** Pending requests of all clients; further ones get BUSY. */
@@ -201,17 +186,15 @@ export const INTAKE_BYTES_MAX = 64 * MIB;
 export const INTAKE_BYTES_PER_CLIENT_MAX = 16 * MIB;
 /**
  * A request costs `REQUEST_COST`, `COMMAND_COST` for each command or part of a transaction, and 1 for every
- * `BYTES_PER_COST` bytes. Time is shared by cost, so neither many small requests nor a few large ones get a client
- * more.
+ * `BYTES_PER_COST` bytes. Clients share time by cost, so request size gives no advantage.
  */
 export const REQUEST_COST = 1_024;
 export const COMMAND_COST = 256;
 export const BYTES_PER_COST = 4;
-/** The quantum of the round robin: about this cost is served for each client in a round. */
+/** The round-robin quantum: the approximate cost served per client and round. */
 export const ROUND_COST = 2 * REQUEST_COST;
 /**
- * Each client may always put this cost into a batch, and more if at least half of the clients have more
- * (batch-filling.ts).
+ * The cost that each client may always add to a batch. The allowance rises if at least half of the clients need more (batch-filling.ts).
  */
 export const BATCH_COST_EACH_MIN = 8 * REQUEST_COST;
 /** Costs that are known only at execution: per key examined, per entry read, per entry changed, and for bytes read. */
@@ -219,11 +202,11 @@ export const KEY_COST = 8;
 export const ENTRY_COST = 64;
 export const CHANGE_COST = 224;
 export const READ_BYTES_PER_COST = 16;
-/** For bytes that the replicated state returns, which usually come from disk. */
+/** Applies to bytes loaded from the replicated state, usually from disk. */
 export const LOADED_BYTES_PER_COST = 8;
 /** The assumed cost of one millisecond of work. For results, that is 40 MB/s. */
 export const RESULTS_PACE = 10_000;
-/** While other clients are active, a client in debt waits at least this multiple of the time its work took at `RESULTS_PACE`. */
+/** While other clients are active, a client over its work budget (*in debt*) waits at least this multiple of its work time. */
 export const DEBT_TIMES_MIN = 4;
 /** The longest wait for a client in debt. */
 export const DEBT_MS_MAX = 2_000;
@@ -232,7 +215,7 @@ export const RESULTS_FREE_COST = (64 * KIB) / BYTES_PER_COST;
 /** The sliding window in which active clients are counted, in batches and in time. */
 export const LATE_BATCHES = 32;
 export const LATE_MS = 1_000;
-/** A client with requests in this share of the window counts as one active client, and a rarer one as a fraction. */
+/** A client with requests in this share of the window counts as fully active; a less frequent one counts as a fraction. */
 export const PRESENT_SHARE = 1 / 4;
 
 /**
@@ -241,12 +224,9 @@ export const PRESENT_SHARE = 1 / 4;
  */
 export const QUEUE_US_MIN = 75_000;
 export const QUEUE_US_MAX = 1_000_000;
-/** This cost may always be pending, however long it takes. */
+/** Requests up to this total cost are always admitted, however slow they are. */
 export const QUEUE_COST_MIN = 512 * KIB;
-/**
- * This many average-cost requests may always be pending, if they take at most `QUEUE_US_MAX`. Eight requests of 1 MiB fill two
- * batches.
- */
+/** This many average-cost requests may always be pending, if they take at most `QUEUE_US_MAX`. Eight 1 MiB requests fill two batches. */
 export const QUEUE_REQUESTS_MIN = 8;
 /**
  * This many requests may be pending if no client has more than an equal share and they take at most `QUEUE_US_MAX`. Otherwise a program
@@ -258,8 +238,8 @@ export const QUEUE_COST_START = 16 * MIB;
 /** A full queue still accepts a request from a client that has none pending, up to this multiple of its limit. */
 export const QUEUE_CROWDED_MAX = 4;
 /**
- * The multiple for a session's only unfinished request, so that a thousand programs can share one identity. A client
- * can claim this for any request, so it stays below `QUEUE_CROWDED_MAX`.
+ * The overflow multiple for a session's only unfinished request, so that a thousand programs can share one identity. It is below
+ * `QUEUE_CROWDED_MAX` because replicas cannot verify that claim.
  */
 export const QUEUE_CROWDED_BY_SESSIONS_MAX = 3;
 
@@ -294,19 +274,16 @@ export const DISK_RESERVE_BYTES_MIN = 32 * MIB;
 /** Buffered messages for later instances or regencies. */
 export const FUTURE_MESSAGES_PER_SENDER_MAX = 512;
 export const FUTURE_BYTES_PER_SENDER_MAX = 32 * MIB;
-/**
- * The send queue of a link. Beyond it the link is closed, and after reconnecting each end sends what the other still
- * needs.
- */
+/** Send queue limit per link. Beyond it the link is closed; after reconnecting, each end resends what the other needs. */
 export const LINK_QUEUE_BYTES_MAX = 64 * MIB;
-/** The send queue of a client's connection. Beyond it the connection is closed. */
+/** Send queue limit per client connection. Beyond it the connection is closed. */
 export const CONNECTION_QUEUE_BYTES_MAX = 16 * MIB;
-/** The send queues of all clients. Beyond it the slowest readers are cut off. */
+/** Total limit for client send queues. Beyond it the slowest readers are disconnected. */
 export const CONNECTIONS_QUEUE_BYTES_MAX = 256 * MIB;
 export const CONNECTIONS_MAX = 10_000;
 /** Allows one connection per session. */
 export const CONNECTIONS_PER_CLIENT_MAX = SESSIONS_MAX;
-/** Client connections that are not authenticated yet. */
+/** Maximum unauthenticated client connections. */
 export const STRANGERS_MAX = 512;
 export const HANDSHAKE_MS_MAX = 5_000;
 /** Maximum body size of a sealed request on the client port. Large enough for a ballot. */
@@ -321,7 +298,7 @@ export const SEALED_PER_CONNECTION_MAX = 2;
 export const CLIENT_LOOK_MS = 1_000;
 /** A client abandons a silent connection after this time, even if no new one can be opened. */
 export const CLIENT_SILENCE_MS_MAX = 15_000;
-/** A gateway closes a connection from which nothing arrives for this long, not even the answer to its ping. */
+/** A gateway closes a connection that sends nothing, not even a pong, for this long. */
 export const IDLE_CONNECTION_MS_MAX = 30_000;
 
 /** A STOP lists up to this many clients whose requests its sender could not authenticate. */
@@ -331,7 +308,7 @@ export const MUST_SIGN_MAX = 4_096;
 
 /** Maximum request digests in one HAVE, and per member at the receiver. */
 export const HAVE_DIGESTS_MAX = 4_096;
-/** Pending requests that are *unseen*: too few other members have them (cautious mode). */
+/** Limits on *unseen* pending requests, which too few other members have (cautious mode). */
 export const UNSEEN_MAX = 4_096;
 export const UNSEEN_BYTES_MAX = 32 * MIB;
 
@@ -340,8 +317,8 @@ export const HISTORY_BYTES_MAX = 4 * MIB;
 export const HISTORY_BATCHES_MAX = 1_024;
 
 /**
- * Content-defined chunking (image.ts): from this size on a chunk ends after a key whose hash has a certain form, and
- * from `CHUNK_BYTES_TARGET` on after any key. So a changed entry moves the ends of only a few chunks.
+ * Content-defined chunking (image.ts), so that a changed entry moves few chunk boundaries. Above this size, a chunk ends at a key whose
+ * hash matches a pattern; above `CHUNK_BYTES_TARGET`, at any key.
  */
 export const CHUNK_BYTES_MIN = 256 * KIB;
 export const CHUNK_BYTES_TARGET = 1 * MIB;
@@ -351,17 +328,14 @@ export const CHUNK_BYTES_MAX = 3 * MIB;
 export const CHUNK_ENTRIES_MAX = 16_384;
 export const CHUNKS_MAX = 100_000;
 export const MANIFEST_BYTES_MAX = 36 * CHUNKS_MAX;
-/** Checkpoints and roots in one OFFER. */
+/** Maximum checkpoints and roots per OFFER. */
 export const OFFERED_CHECKPOINTS_MAX = 4;
 export const OFFERED_ROOTS_MAX = 32;
 /** Number of roots that a replica remembers for itself and for each other member. */
 export const ROOTS_KEPT = 16;
 /** The default of P, the number of instances between two checkpoints of one replica. */
 export const CHECKPOINT_PERIOD = 120_000;
-/**
- * Checkpoints are staggered. But once in this many periods all replicas compute a root at the same instance, to compare
- * them.
- */
+/** Checkpoints are staggered, but once in this many periods all replicas hash their state at the same instance and compare. */
 export const COMMON_ROOT_PERIODS = 16;
 /** A larger log triggers a checkpoint before the period ends. */
 export const LOG_BYTES_MAX = 1024 * MIB;
@@ -370,7 +344,7 @@ export const REPLICA_ID_MAX = 65_535;
 export const HOST_BYTES_MAX = 255;
 /** Maximum age of the state that a READY refers to, when it is ordered. Equal to the default checkpoint period. */
 export const READY_AGE_INSTANCES_MAX = 120_000;
-/** A larger batch with a RECONFIGURE does not change the view, so that every view link stays small. */
+/** A RECONFIGURE in a larger batch is refused, so that view links stay small. */
 export const LINK_BATCH_BYTES_MAX = 8 * KIB;
 export const LINK_BYTES_MAX = 16 * KIB;
 /** The receiver requests any remaining view links separately. */

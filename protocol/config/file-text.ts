@@ -1,7 +1,4 @@
-/**
- * Reads every file that a person may have written, however the editor saved it: with or without a byte-order mark, in
- * UTF-8 or UTF-16, and with any line ends.
- */
+/** Decodes hand-edited files: UTF-8 or UTF-16, with or without a byte-order mark, and with any line endings. */
 import { concat, EMPTY, textOf, utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
 import { JSON_FILE_BYTES_MAX, JSON_VALUES_MAX, jsonExcess } from "../base/json-limits.ts";
@@ -105,7 +102,7 @@ export function jsonFileText(
   return text.replace(CAPITAL_KEYS, (key) => key.toLowerCase());
 }
 
-/** `clients` is the only setting that has two types. */
+/** The error text for `clients`, the only setting with a union type. */
 const CLIENTS = 'must be "open", or a list of client ids of 64 hexadecimal digits each';
 
 /** @throws QuorateError CONFIG_INVALID */

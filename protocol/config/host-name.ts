@@ -4,7 +4,6 @@ import { QuorateError } from "../base/errors.ts";
 import type { ClusterFile } from "../membership/cluster.ts";
 import type { Change } from "../membership/reconfiguration.ts";
 
-/** Puts brackets around an IPv6 address. */
 export function hostPort(host: string, port: number): string {
   return `${host.includes(":") ? `[${host}]` : host}:${port}`;
 }
@@ -48,7 +47,7 @@ export function withHosts(file: ClusterFile, name: string): ClusterFile {
 }
 
 /**
- * Call before signing a reconfiguration. Replicas accept more hosts, because released ones do (protocol section 9).
+ * Call before signing a reconfiguration. Replicas must skip this check to match released versions (protocol section 9).
  * @throws QuorateError INVALID_ARGUMENT if the change has a host to which no client could connect
  */
 export function requireValidHost(change: Change): void {

@@ -25,7 +25,7 @@ export interface JsonFaults {
 }
 
 export function jsonFaults(text: string): JsonFaults {
-  /** For each open object the names found in it, and null for each open list. */
+  /** The stack of open containers: the names seen in each object, or null for an array. */
   const open: (Set<string> | null)[] = [];
   let repeated: string | null = null;
   let expected: keyof typeof EXPECTED = "value";
@@ -74,7 +74,7 @@ function fault(text: string, at: number, expected: keyof typeof EXPECTED): strin
   return `line ${line}: ${EXPECTED[expected]}${not}`;
 }
 
-/** JSON, with escapes for characters that are invisible or look like a space. */
+/** Formats a value as JSON, escaping invisible and space-like characters. */
 export function quoted(value: unknown): string {
   return visible(JSON.stringify(value) ?? String(value));
 }

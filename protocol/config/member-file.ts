@@ -100,7 +100,7 @@ export function readyText({ view, replica, ready }: ReadyAnswer): string {
   return JSON.stringify({ view: hex(view), replica, instance, root: hex(root), signature: hex(signature) });
 }
 
-/** Null if the text has another form. The signature is not verified. */
+/** Returns null for malformed text. Does not verify the signature. */
 export function parseReady(text: string): ReadyAnswer | null {
   let json: unknown;
   try {

@@ -15,7 +15,7 @@ export function partyFrom(crypto: Crypto, bytes: Uint8Array, name: string): Part
     });
   if (bytes.length > PARTY_FILE_BYTES_MAX) throw invalid(`has more than ${PARTY_FILE_BYTES_MAX} bytes`);
   const text = jsonFileText(bytes, invalid);
-  // A person would read the first value, and this program the second.
+  // With a duplicate name, a human reviewer would see the first value while the parser uses the second.
   const { repeated } = jsonFaults(text);
   if (repeated !== null) throw invalid(`has ${quoted(repeated)} twice`);
   if (hasSecretKey(text)) throw invalid("is a secret key file: if it was sent, its party needs new keys");

@@ -6,18 +6,18 @@ import type { z } from "zod";
 import { quoted } from "./json-text.ts";
 
 const PREFIX = "QUORATE_";
-/** Variables of kv-server that are no settings of node.yaml. */
+/** kv-server variables that are not node.yaml settings. */
 const OTHER_VARIABLES = ["CONFIG", "HEAP_MIB", "MEMORY_MIB", "REPLICAS_HERE", "STOP_ON_STDIN_END"].map(
   (name) => `${PREFIX}${name}`,
 );
-/** The tests set these, and the replicas that they start inherit them. */
+/** Test variables, which replicas started by tests inherit. */
 const OF_THE_TESTS = /^QUORATE_(?:LONG|DIST|RECORD|RECORDING|TEST_\w+)$/;
 /** Kubernetes sets these in every pod, for each Service whose name begins with "quorate". */
 const OF_A_SERVICE =
   /_SERVICE_(?:HOST|PORT(?:_\w+)?)=|_PORT=(?:tcp|udp|sctp):\/\/|_PORT_\d+_(?:TCP|UDP|SCTP)(?:_[A-Z]+)?=/;
 const TYPING_ERRORS_MAX = 2;
 const REQUIRED = ["replica", "cluster", "keyFile", "dataDir"];
-/** These say which replica is meant, so no two replicas can share them. */
+/** These variables identify a replica, so replicas cannot share them. */
 export const OWN_VARIABLES: readonly string[] = [...REQUIRED, "join"].map(variableOf);
 
 export type Environment = Readonly<Record<string, string | undefined>>;
@@ -26,7 +26,7 @@ export interface Setting {
   /** For example "listen.adminHost". */
   readonly name: string;
   readonly variable: string;
-  /** Without its default. */
+  /** The schema without its default value. */
   readonly schema: z.core.$ZodType;
 }
 
@@ -49,7 +49,7 @@ export function describesReplica(env: Environment): boolean {
   return env.QUORATE_CONFIG !== undefined || REQUIRED.every((setting) => env[variableOf(setting)] !== undefined);
 }
 
-/** What a variable's text means for its setting. The schema has yet to check it. */
+/** Converts a variable's text to the setting's type, without validating it. */
 export function valueFrom(text: string, setting: Setting): unknown {
   const { def } = (setting.schema as z.core.$ZodTypes)._zod;
   if (def.type === "array") return listFrom(text);
@@ -57,7 +57,7 @@ export function valueFrom(text: string, setting: Setting): unknown {
   return isNumber && /^-?\d+(?:\.\d+)?$/.test(text) ? Number(text) : text;
 }
 
-/** A JSON array, or texts with commas between them. Other text that begins with "[" stays, for the schema to refuse. */
+/** Parses a JSON array or a comma-separated list. Invalid JSON is returned as is, so that validation fails. */
 function listFrom(text: string): unknown {
   if (!text.trimStart().startsWith("[")) return text.split(",").flatMap((item) => item.trim() || []);
   try {
@@ -67,7 +67,7 @@ function listFrom(text: string): unknown {
   }
 }
 
-/** A copy of `fields` with this value. A group of settings that is no object stays, for the schema to refuse. */
+/** Returns a copy of `fields` with the value set. A group that is not an object is kept, so that validation fails. */
 export function withSetting(fields: unknown, name: string, value: unknown): unknown {
   const group = fields ?? {};
   if (typeof group !== "object" || Array.isArray(group)) return group;
@@ -76,7 +76,7 @@ export function withSetting(fields: unknown, name: string, value: unknown): unkn
   return { ...group, [field]: rest.length === 0 ? value : withSetting(former, rest.join("."), value) };
 }
 
-/** One line for each variable that looks like a setting and is none. */
+/** Returns a warning for each variable that resembles a setting but is unknown. */
 export function unknownVariables(env: Environment, settings: readonly Setting[]): string[] {
   const known = [...settings.map(({ variable }) => variable), ...OTHER_VARIABLES];
   return Object.keys(env)

@@ -55,7 +55,7 @@ export interface Crypto {
   agree(secretKey: Uint8Array, publicKey: Uint8Array): Uint8Array;
   /** The X25519 public key. */
   boxKeyOf(secretKey: Uint8Array): Uint8Array;
-  /** AES-256-CTR with a 32-byte key. It begins at block 0, so a key serves one stream only. */
+  /** AES-256-CTR with a 32-byte key. The counter starts at 0, so never use a key for two streams. */
   keyStream(key: Uint8Array): KeyStream;
   /** AES-256-GCM. The result is 16 bytes longer than `data`. */
   seal(used: SealedWith, data: Uint8Array): Uint8Array;

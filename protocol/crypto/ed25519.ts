@@ -26,7 +26,7 @@ const SMALL_ORDER = [
   `ee${"ff".repeat(30)}7f`, // p + 1, which is 1
 ].map((hex) => Uint8Array.from(hex.match(/../g) ?? [], (byte) => Number.parseInt(byte, 16)));
 
-/** The first bytes all differ, so one comparison settles almost every point. */
+/** The first bytes are all distinct, so one lookup rules out almost every point. */
 const BY_FIRST_BYTE = new Map(SMALL_ORDER.map((point) => [point[0], point]));
 
 /** Examines only the first 32 bytes. */

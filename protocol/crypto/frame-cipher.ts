@@ -3,8 +3,7 @@
  * `MAC 16 | counter 8 | payload`, and each direction counts from 1. The payload is encrypted in one of two ways:
  * - with AES-CTR, and the MAC (HMAC-SHA-256, truncated) covers the counter and the encrypted payload;
  * - with AES-GCM, whose nonce is the counter with `GCM_MARK` and whose tag takes the place of the MAC.
- * Noise would use AES-GCM for all frames. But node:crypto needs a new cipher object for each, which costs more than all other work on a
- * short frame (decision 068).
+ * Standard Noise uses only AES-GCM, but node:crypto needs a new cipher object per frame, which is too slow for short frames (decision 068).
  *
  * Guarantees: a frame opens only if it is the next one and is unmodified. `open` never throws.
  */
@@ -18,14 +17,13 @@ const KEY_BYTES = 32;
 const MAC_BYTES = 16;
 const COUNTER_BYTES = 8;
 const U32_RANGE = 0x1_0000_0000;
-/** The bytes before the payload. */
 export const SEAL_BYTES = MAC_BYTES + COUNTER_BYTES;
 /** From this size on, AES-GCM is faster than AES-CTR with a MAC. Only senders use this number; receivers look at `GCM_MARK`. */
 export const GCM_BYTES_MIN = 1_024;
-/** The first byte of the counter of a frame with AES-GCM. No counter grows into this byte. */
+/** Marks an AES-GCM frame in the counter's top byte, which real counters never reach. */
 export const GCM_MARK = 0x80;
 
-/** Whether the other end opens frames with AES-GCM. "unknown" lasts until `acceptGcm`, or until it sends such a frame. */
+/** Whether the peer supports AES-GCM. "unknown" lasts until `acceptGcm` or the peer's first AES-GCM frame. */
 export type GcmSupport = "yes" | "no" | "unknown";
 /** Why a frame does not open: it was replayed, lost or out of order, or it was changed. */
 export type FrameFault = "COUNTER" | "MAC";
@@ -91,8 +89,8 @@ export class FrameCipher {
   }
 
   /**
-   * Seals the payload that consists of `start` and `rest`. `sealed` gets the frame up to the end of `start`, which may already be in place.
-   * The result is the remainder of the frame, in parts, so that a long `rest` is not copied.
+   * Seals the payload `start` + `rest`. Writes the header and `start` into `sealed`, possibly in place. Returns the remainder of the frame
+   * in parts, to avoid copying a long `rest`.
    */
   sealInto(sealed: Uint8Array, start: Uint8Array, rest: Uint8Array | null): readonly Uint8Array[] {
     const { mac: key, stream, gcm } = this.#send;
@@ -149,7 +147,6 @@ export class FrameCipher {
   }
 }
 
-/** The payload from `open`, or null, for callers that do not need the reason for a failure. */
 export function payloadOf(opened: Uint8Array | FrameFault): Uint8Array | null {
   return typeof opened === "string" ? null : opened;
 }

@@ -42,10 +42,7 @@ export function identityFrom(signSeed: Uint8Array, boxSecret: Uint8Array): Ident
   };
 }
 
-/**
- * `signKey`, then `boxKey`. AUTH has these bytes, and so do envelopes until a quorum has executed a request of the
- * client.
- */
+/** Concatenates `signKey` and `boxKey`. Sent in AUTH, and in envelopes until a quorum has executed one of the client's requests. */
 export function publicKeysBytes(keys: PublicKeys): Uint8Array {
   return concat([keys.signKey, keys.boxKey]);
 }

@@ -26,7 +26,6 @@ import { PIECE_BYTES, piecesOf } from "./pieces.ts";
 
 const BLOCK_BYTES = 64;
 const HASH_BYTES = 32;
-/** The pads of HMAC. */
 const OUTER = 0x5c;
 const INNER = 0x36;
 const SHORT_BYTES = 16 * 1024;

@@ -183,7 +183,6 @@ export class NoiseHandshake {
   }
 }
 
-/** The nonce of the n-th message with one key. */
 export function noiseNonce(n: number): Uint8Array {
   return new Writer(12).u32(0).u53(n).finish();
 }

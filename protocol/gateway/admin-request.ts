@@ -18,8 +18,7 @@ export interface AdminRequest {
   readonly replica: number;
   readonly timestampMs: number;
   /**
-   * "SEALED" is an encrypted request. This is signed, or an attacker could wrap a plain request in their own encryption and
-   * read the answer.
+   * "SEALED" marks an encrypted request. The method is signed so that an attacker cannot re-encrypt a plain request and read the answer.
    */
   readonly method: "GET" | "SEALED";
   /** Includes the query string. */
@@ -53,7 +52,6 @@ const FORM = new RegExp(
   `^Quorate ([0-9a-f]{${2 * PUBLIC_KEYS_BYTES}}):(\\d{1,15}):([0-9a-f]{${2 * SIGNATURE_BYTES}})$`,
 );
 
-/** Null if the header has another form. */
 export function parseAuthorization(text: string): Authorization | null {
   const [, keys, timestampMs, signature] = FORM.exec(text) ?? [];
   if (keys === undefined || timestampMs === undefined || signature === undefined) return null;
@@ -66,7 +64,6 @@ export interface SignedGet {
   readonly query: string;
   /** The Authorization header, or empty. */
   readonly authorization: string;
-  /** True if the request arrived encrypted. */
   readonly sealed: boolean;
   /** Only sealed requests have a body. */
   readonly body?: Uint8Array;

@@ -23,7 +23,7 @@ const SIGNALS = {
   CAN_GCM: 0xffff_fffb,
   /** Answered with PONG. Browsers cannot send WebSocket pings. */
   PING: 0xffff_fffa,
-  /** The ping of a client that sees a frame only when all of it has arrived. The gateway then announces large frames with NOTICE. */
+  /** Like PING, for a client that cannot see partial frames. The gateway then announces large frames with NOTICE. */
   BLIND_PING: 0xffff_fff9,
   /** The client can decode the values that level 6 allows. */
   CAN_LARGE_VALUES: 0xffff_fff0,
@@ -61,9 +61,9 @@ export interface CollectorHint {
   readonly regency: number;
   /** The sender is the leader and is currently collecting replies. */
   readonly collects: boolean;
-  /** The sender collects, but advises against it for small requests: the members are far apart, and have CPU time to spare. */
+  /** The sender collects replies but recommends direct ones for small requests, because latency is high and CPU is idle. */
   readonly direct: boolean;
-  /** The sender refuses commands that add keys. Clients send these to all replicas then, because only a quorum's refusal ends a request. */
+  /** The sender refuses commands that add keys. Clients then send those to all replicas, because a refusal needs a quorum. */
   readonly full: boolean;
 }
 

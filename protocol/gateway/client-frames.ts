@@ -64,12 +64,12 @@ export const CLOSE_CODES = {
   GOING_AWAY: 1001,
 } as const;
 
-/** The reason of NOT_A_CLIENT when a revocation ends an open connection. */
+/** The close reason sent with NOT_A_CLIENT when a connected client is revoked. */
 export const REVOKED_REASON = "REVOKED";
 
 /**
- * The encoding is the position in this list, so add only at the end. From `BUSY` on, a status is one replica's
- * *advice*, which ends no ordered request, except REFUSED with the same reason from a quorum.
+ * Encoded by index, so only append. Statuses from `BUSY` on are one replica's *advice*: they do not end an ordered request, unless a quorum
+ * sends REFUSED with the same reason.
  */
 export const REPLY_STATUSES = [
   "OK",
@@ -166,7 +166,7 @@ export interface SealedFrame {
   readonly message: Uint8Array;
 }
 
-/** The encoding is the position in this list. "unreadable": the request was not encrypted for this replica. */
+/** Encoded by index. "unreadable": the request was not encrypted for this replica. */
 const SEALED_OUTCOMES = ["answered", "busy", "unreadable"] as const;
 
 export interface SealedAnswerFrame {
@@ -191,7 +191,6 @@ export type ClientFrame = Auth | RequestFrame | FetchLinks | Signal | SealedFram
 
 const FRAME_TYPES = { [HELLO]: "HELLO", [WELCOME]: "WELCOME", [LINKS]: "LINKS", [AUTH]: "AUTH" } as const;
 
-/** The frame type, from the first byte. Null for all other types. */
 export function frameTypeOf(frame: Uint8Array): "HELLO" | "WELCOME" | "LINKS" | "AUTH" | null {
   const number = frame[0] as keyof typeof FRAME_TYPES;
   return FRAME_TYPES[number] ?? null;
@@ -214,8 +213,8 @@ export function encodeAuth(auth: Omit<Auth, "type">): Uint8Array {
 }
 
 /**
- * What the MAC of an AUTH covers. The nonce prevents replays. An encrypted handshake has its own tag, so that an
- * attacker cannot put the AUTH of a client without encryption into a handshake of their own.
+ * The bytes that an AUTH's MAC covers. The nonce prevents replays. Encrypted handshakes use a separate tag, so that an attacker cannot
+ * reuse a plaintext AUTH in one.
  */
 export function authStatement(fields: {
   cluster: Digest;
@@ -326,11 +325,10 @@ const NO_REQUEST = "\0".repeat(32) as Digest;
 type ExpiryReport = Pick<ReplyFields, "requestDigest" | "status" | "position">;
 
 /**
- * The report that a replica sends before each SESSION_EXPIRED (section 3, "Expired sessions"): since this connection was opened, it has
- * executed no request of the session with a sequence above `executedUpTo`, which is 0 if it has executed none.
- *
- * A report is a reply that belongs to no request, so released clients drop it. The SDK of level 5 treats silence as proof that nothing was
- * executed, unless it received a status other than SESSION_EXPIRED. So a report of an execution has the status ACKED.
+ * A replica sends this report before each SESSION_EXPIRED (section 3, "Expired sessions"). `executedUpTo` is the session's highest sequence
+ * number executed since the connection opened, or 0.
+ * The report matches no request, so released clients drop it. If anything was executed, its status is ACKED, because the level 5 SDK
+ * assumes that nothing was executed unless it sees a status other than SESSION_EXPIRED.
  */
 export function expiryReport(executedUpTo: number): ExpiryReport {
   return { requestDigest: NO_REQUEST, status: executedUpTo > 0 ? "ACKED" : "SESSION_EXPIRED", position: executedUpTo };

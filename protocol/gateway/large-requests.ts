@@ -37,7 +37,7 @@ export interface Repeat {
 }
 
 /**
- * The encoding is the position in this list.
+ * Encoded by index.
  * - "unwanted": the replica has the request, has answered it, or would drop it now.
  * - "expected": it is missing, but large proposals are arriving.
  */
@@ -100,7 +100,7 @@ export function readRequestState(reader: Reader): RequestState {
   return { type: "REQUEST_STATE", sequence, body };
 }
 
-/** Reassembles the frames of one connection. It holds at most as much as a WebSocket server does for an unfinished message. */
+/** Reassembles one connection's frames, buffering at most the maximum WebSocket message size. */
 export class PartJoiner {
   readonly #parts: Uint8Array[] = [];
 

@@ -1,7 +1,7 @@
 /**
  * An encrypted request to one replica and its answer: the two messages of a new handshake (protocol section 2, "Sealed
- * requests"). Only the replica can read the request, and only its sender the answer. A replica's key that is stolen
- * later opens recorded requests, but not the answers.
+ * requests"). Only the replica can read the request, and only its sender the answer. A stolen replica key decrypts recorded requests, but
+ * not their answers.
  */
 import { type Digest, EMPTY, textOf, utf8 } from "../base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../base/errors.ts";
@@ -26,7 +26,7 @@ export interface SealedRequest {
   readonly path: string;
   /** See `authorizationText` in admin-request.ts. */
   readonly authorization: string;
-  /** A request with a body is a POST. Releases whose gateway does not accept sealed requests cannot read one. */
+  /** A request with a body is a POST. Releases that predate SEALED frames cannot read a body. */
   readonly body?: Uint8Array;
 }
 

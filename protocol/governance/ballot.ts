@@ -36,7 +36,7 @@ export interface BallotHead {
   /** The proposal's id. */
   readonly id: Digest;
   readonly notAfterMs: number;
-  /** When the ballot was cast, by the administrator's clock. Only decides which of their ballots exceed the quota. */
+  /** When the ballot was cast, by the administrator's clock. Used only to choose ballots to evict. */
   readonly castMs: number;
   /** Size of the whole ballot, including the head. */
   readonly sizeBytes: number;
@@ -127,7 +127,6 @@ export function readBallot(crypto: Hashing, reader: Reader): Ballot {
   return { content, ...head };
 }
 
-/** Like `readBallot`, for exactly one ballot. */
 export function decodeBallot(crypto: Hashing, bytes: Uint8Array): Ballot | Rejection {
   return decoded(() => {
     const reader = new Reader(bytes);
@@ -167,7 +166,7 @@ export function signsEveryStep(
   );
 }
 
-/** A replica keeps one ballot for each administrator and proposal. */
+/** The ballot's storage key: a replica keeps one ballot per administrator and proposal. */
 export function slotOf({ administrator, id }: Pick<BallotHead, "administrator" | "id">): string {
   return latin1(administrator) + id;
 }

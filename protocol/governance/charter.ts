@@ -53,13 +53,13 @@ const charterSchema = z.strictObject({
     rotation,
     signedRequests,
     maxClients,
-    /** What each party's client may write; it reads everything. With "none" it has no rights, with "open" everybody has all. */
+    /** Where each party's client may write; it may read all keys. "none" grants no rights, and "open" gives everyone all rights. */
     clients: z.enum(["own", "all", "none", "open"]),
     quotaBytes: z.optional(count),
   }),
   /** Sorted by name. A party's position is the id of its replica. */
   parties: longList(partyFileSchema),
-  /** The file whose keys and values the cluster begins with, and what the parties accepted about it. */
+  /** The snapshot with the initial data, and the caveats that the parties accepted. */
   snapshot: z.optional(
     z.strictObject({
       sha256: keySchema,
@@ -70,7 +70,7 @@ const charterSchema = z.strictObject({
       formerView: z.boolean(),
     }),
   ),
-  /** The names of all clients of the snapshot. They give no rights, but keep the owners of keys. */
+  /** The names of the snapshot's clients. They grant no rights, but preserve key ownership. */
   formerNames: z.optional(names),
   /** What is carried over from the snapshot's cluster. Bytes are hexadecimal, and lists are sorted by client id. */
   kept: z.optional(
@@ -139,7 +139,7 @@ export function charterText(charter: Charter): string {
   return `${JSON.stringify(charterSchema.parse(charter), null, 2)}\n`;
 }
 
-/** Null if the text is not a charter. Only its cluster file shows whether the charter is the right one. */
+/** Returns null if the text is not a charter. The caller must check it against the cluster file. */
 export function charterIn(text: string): Charter | null {
   if (jsonExcess(text, JSON_VALUES_MAX + text.length / KEPT_VALUE_LENGTH_MIN) !== null) return null;
   try {

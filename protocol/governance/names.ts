@@ -33,7 +33,6 @@ export function isPartyName(text: string): boolean {
   return isName(text) && !text.includes("/");
 }
 
-/** The part before the slash. */
 export function partyOf(name: string): string {
   return name.split("/")[0] as string;
 }

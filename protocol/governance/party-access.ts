@@ -35,7 +35,7 @@ export function encodeNamedGrant(grant: Uint8Array, name: string): Uint8Array {
   return new Writer(256).raw(grant).raw(bytesOf(name)).finish();
 }
 
-/** `grant` is for `decodeGrant`. It is the whole body unless a valid name follows the rights. */
+/** Splits a GRANT body into the input for `decodeGrant` and the optional client name that follows it. */
 export function splitGrant(body: Uint8Array): { readonly grant: Uint8Array; readonly name: string | null } {
   const reader = new Reader(body);
   const name = isRejection(decoded(() => readGrant(reader))) ? "" : latin1(reader.raw(reader.left));

@@ -57,7 +57,7 @@ export interface Party {
 
 export type NewParty = Pick<PartyFile, "name" | "level" | "address" | "join">;
 
-/** The name and the file are arguments of commands, so they must not look like options. */
+/** Party names appear in command arguments, so they must not start with "-". */
 export function isPartyName(text: string): boolean {
   return isName(text) && partyOf(text) === text && !text.startsWith("-");
 }
@@ -136,7 +136,7 @@ export function joiningMember(party: Party, view: View): Member {
   return partyMember(party, join.replica);
 }
 
-/** By default a party's client reads everything, as its replica can, and writes under `NAME/`. */
+/** By default, a party's client may read all keys (its replica sees them anyway) and write under `NAME/`. */
 export function partyGrant({ name, client }: Party, writes: "own" | "all" = "own"): Grant {
   const write = writes === "all" ? ALL_RIGHTS.write : [`${name}/`];
   return { keys: publicKeysBytes(client), read: ALL_RIGHTS.read, write, expiresMs: 0 };

@@ -42,7 +42,7 @@ function read<Q, P>(name: string, question: Schema<Q>, page: Schema<P>): Read<Q,
 const key = bytes({ min: NAMED_KEY_BYTES, max: NAMED_KEY_BYTES });
 const naming = record({ key, name: text({ max: NAME_LENGTH_MAX }) });
 
-/** The names of the keys above `after`, by key. */
+/** Reads the names of keys after `after`, in key order. */
 export const NAMES_READ = read(
   "names",
   record({ after: nullable(key) }),
@@ -52,10 +52,10 @@ export const NAMES_READ = read(
 /** The names of the view's members, then of its administrators. */
 export const VIEW_NAMES_READ = read("view-names", record({}), list(naming, { max: REPLICAS_MAX + ADMINISTRATORS_MAX }));
 
-/** The page is that of a LIST, with 0 for the number and the time. */
+/** Returns the same page as a LIST statement, with the number and the time set to 0. */
 export const CLIENTS_READ = read("clients", record({ after: nullable(key) }), bytes({ max: ANSWER_BYTES_MAX }));
 
-/** Up to `count` entries that are below both the instance and the position. */
+/** Reads up to `count` record entries before both `instance` and `position`. */
 export const RECORD_READ = read(
   "record",
   record({ instance: u53, position: u53, count: u32 }),
@@ -118,7 +118,7 @@ const presentPage = record({
 export type PresentQuestion = Infer<typeof presentQuestion>;
 export type PresentPage = Infer<typeof presentPage>;
 
-/** What a proposal would replace, for its review. Unlike the other answers, this one changes when clients write these keys. */
+/** Reads the data that a proposal would replace, for review. Unlike the other answers, this one changes with client writes. */
 export const PRESENT_READ = read("present", presentQuestion, presentPage);
 
 /** Encodes into new memory: unlike the result of `encode`, these bytes may be retained. */

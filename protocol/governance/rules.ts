@@ -50,7 +50,6 @@ export function quotaIn(party: string, value: string): number | string {
   return /^(?:0|[1-9]\d{0,14})$/.test(value) ? Number(value) : "a quota is a number of bytes with at most 15 digits";
 }
 
-/** Whether the key holds a rule or a quota. */
 export function isPolicyKey(key: string): boolean {
   return key.startsWith(RULE_PREFIX) || key.startsWith(QUOTA_PREFIX);
 }
@@ -81,7 +80,7 @@ export interface Holdings {
   readonly leases: number;
 }
 
-/** Keys and leases are in the heap. With this factor, a quota bounds a party's heap to an eighth of the quota. */
+/** Keys and leases use heap memory. This weight limits a party's heap use to an eighth of its quota. */
 export const HEAP_FACTOR = 8;
 const HEAP_BYTES_EACH = 256;
 

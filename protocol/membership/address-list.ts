@@ -113,8 +113,8 @@ export function replaces(list: AddressList, known: AddressList | null): boolean 
 }
 
 /**
- * The list that a replica sent if it is valid and newer, and otherwise the known one. Only administrators of the newest
- * view count, so that the stolen key of a former one cannot change an address.
+ * Returns the received list if it is valid and newer, or else the known list. Only the newest view's administrators count, so a former
+ * administrator's stolen key cannot change an address.
  */
 export function newestValidList(
   crypto: Crypto,
@@ -139,7 +139,7 @@ export function reachedAt({ chain, list }: KnownAddresses, view: View, member: M
   return { ...member, host, clientPort, peerPort, adminPort };
 }
 
-/** The members whose address in the list a later view has overruled. */
+/** The members whose listed address was superseded by a later view. */
 export function overruled(known: KnownAddresses, view: View): readonly ReplicaId[] {
   const listed = known.list?.addresses ?? [];
   return listed.flatMap((address) => {

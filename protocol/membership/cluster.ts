@@ -159,8 +159,8 @@ export function clusterOf(crypto: Crypto, file: ClusterFile): Cluster {
 }
 
 /**
- * `origin.instance` of a cluster with a charter. The digest of the clients is the same for "open" and for an empty
- * list, so without this number one could be changed into the other under the same fingerprint.
+ * The `origin.instance` of a chartered cluster. It distinguishes "open" from an empty client list, which have the same digest and would
+ * otherwise give the same fingerprint.
  */
 export function opennessOf(clients: ClusterFile["clients"]): number {
   return clients === "open" ? 1 : 0;
@@ -193,7 +193,6 @@ export function clusterFileText(file: ClusterFile): string {
   return `${JSON.stringify(file, null, 2)}\n`;
 }
 
-/** The first eight hex digits, for messages. */
 export function shortId(digest: Digest): string {
   return hex(digest).slice(0, 8);
 }

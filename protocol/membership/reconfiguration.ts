@@ -41,7 +41,7 @@ export type Change =
   | { readonly type: "administrators"; readonly keys: readonly Uint8Array[]; readonly threshold: number };
 export type ChangeType = Change["type"];
 
-/** The encoding is the position in this list, so add only at the end. */
+/** Encoded by index, so only append. */
 const CHANGE_TYPES: readonly ChangeType[] = [
   "add",
   "remove",
@@ -55,7 +55,7 @@ const CHANGE_TYPES: readonly ChangeType[] = [
 /** Added to the type of a change whose READY is attached. */
 const AWAITS_READY = 0x80;
 
-/** Null if the change needs no READY, or awaits it. */
+/** Null if the change needs no READY or has none yet. */
 export function readyOf(change: Change): Ready | null {
   return "ready" in change ? change.ready : null;
 }
@@ -222,7 +222,7 @@ export function readyStatement(
   return writeMember(writer, claim.member).u53(claim.instance).rawLatin1(claim.root).finish();
 }
 
-/** Lets the members talk to a future member, and send it the state. */
+/** Authorizes a future member to connect and fetch the state. */
 export interface Invitation {
   readonly member: Member;
   /** The digest of the only view in which the invitation is valid, or null. Releases below level 6 refuse an invitation that has one. */

@@ -22,13 +22,12 @@ export interface LinkVote {
   readonly signature: Uint8Array;
 }
 
-/** A view link never expires. */
 export interface Link {
   readonly instance: number;
   readonly regency: number;
   /** The preceding history digest, h(instance - 1). */
   readonly previous: Digest;
-  /** The batch, which contains only the RECONFIGURE. */
+  /** A batch with only the RECONFIGURE. */
   readonly batch: Uint8Array;
   /** Signatures over `acceptStatement`, in ascending order of member id. */
   readonly votes: readonly LinkVote[];
@@ -157,7 +156,6 @@ export class ViewChain {
     return this.#links.slice(viewId);
   }
 
-  /** The chain truncated after this view. */
   upTo(viewId: number): ViewChain {
     return new ViewChain(this.#views.slice(0, viewId + 1), this.#links.slice(0, viewId));
   }
@@ -202,7 +200,7 @@ export function linksOfChain(bytes: Uint8Array): Uint8Array[] | Rejection {
     const reader = new Reader(bytes);
     if (reader.u32() !== CHAIN_MAGIC) throw new Malformed("CHAIN_MAGIC");
     const count = reader.u32();
-    // Each link has a signature. A list of empty ones would need many times its size in memory.
+    // Every link has a signature, which bounds the count. A huge list of empty links could exhaust memory.
     if (count * SIGNATURE_BYTES > bytes.length) throw new Malformed("CHAIN_COUNT");
     const encoded: Uint8Array[] = [];
     for (let index = 0; index < count; index++) encoded.push(reader.bytes(LINK_BYTES_MAX));
@@ -211,7 +209,7 @@ export function linksOfChain(bytes: Uint8Array): Uint8Array[] | Rejection {
   });
 }
 
-/** Verifies all view links. */
+/** Also verifies all view links. */
 export function decodeChain(crypto: Crypto, genesis: View, bytes: Uint8Array): ViewChain | Rejection {
   const links = linksOfChain(bytes);
   return isRejection(links) ? links : followLinks(crypto, ViewChain.of(genesis), links);

@@ -21,7 +21,7 @@ const KEY_BYTES = 32;
 /** An encoded READY: instance, root and signature. */
 const ATTACHED_BYTES = 8 + 32 + SIGNATURE_BYTES;
 
-/** The first byte of a statement is 1 + the position in this list, so add only at the end. */
+/** A statement's first byte is 1 + the index in this list, so only append. */
 export const STATEMENT_TYPES = [
   "reconfigure",
   "grant",
@@ -42,7 +42,7 @@ export interface Statement {
   readonly type: StatementType;
   /** Usually the time of the signature, in microseconds. It is ignored for a `list`, which changes nothing. */
   readonly number: number;
-  /** The latest time of a batch that may execute the statement, in milliseconds since 1970. */
+  /** The expiry, in milliseconds since 1970. A later batch does not execute the statement. */
   readonly notAfterMs: number;
   readonly body: Uint8Array;
 }
@@ -100,7 +100,6 @@ export function signStatement(
   return { ...statement, signatures: signaturesOn(statementBytes(cluster, statement), administrators) };
 }
 
-/** The administrators' signatures over `signed`, sorted by key. */
 export function signaturesOn(
   signed: Uint8Array,
   administrators: readonly SigningAdministrator[],
@@ -219,7 +218,7 @@ export function upgradeIn(
   return isRejection(upgrade) ? null : upgrade;
 }
 
-/** Whether the request must be the only one in its batch. */
+/** Whether the request must be alone in its batch. */
 export function standsAlone(request: Pick<Request, "kind" | "commands">): boolean {
   return reconfigures(request) || upgradeIn(request) !== null;
 }
@@ -236,7 +235,6 @@ export function statementChecks(
   return checksOf(statementBytes(cluster, signed), signed.signatures, administrators);
 }
 
-/** Like `statementChecks`, for any bytes. */
 export function checksOf(
   statement: Uint8Array,
   signatures: readonly StatementSignature[],

@@ -19,10 +19,7 @@ import { decodeRequest, type Request } from "./request.ts";
 import { writeTag } from "./view.ts";
 
 const MAGIC = 0x5142_5431; // "QBT1"
-/**
- * "QBT2": a batch with an UPGRADE. No level may change its format, so that an older release can name the level that it
- * does not know.
- */
+/** "QBT2": a batch with an UPGRADE. The format is frozen, so that an older release can report which level it lacks. */
 const UPGRADE_MAGIC = 0x5142_5432;
 /** "QBT3", from level 5 on: the digest is that of the outline (`batchDigestOf`). */
 const OUTLINED_MAGIC = 0x5142_5433;
@@ -35,9 +32,9 @@ const TIMED_MAGIC = 0x5142_5434;
 const ATTACHED_MAGIC = 0x5142_5435;
 /** "QBT!": the prefix with which malformed "QBT3" and "QBT4" bytes are hashed. No batch may begin with it. */
 const BROKEN_MAGIC = 0x5142_5421;
-/** The outline has the digest of each request of at least this size. Hashing a shorter one again costs little. */
+/** Requests of at least this size are replaced by their digest in the outline. Smaller ones are cheap to rehash. */
 const OUTLINED_BYTES_MIN = 512;
-/** The most elapsed time that a batch counts for if it does not state a value. */
+/** The cap on the elapsed time assumed for a batch that does not state one. */
 export const UNSTATED_MS_MAX = 1_000;
 /** Size of a batch without requests or an elapsed time. */
 export const BATCH_HEADER_BYTES = 24;
@@ -57,7 +54,7 @@ export interface Batch {
   readonly upgrade?: number | undefined;
   /** The batch begins with "QBT3" or "QBT4". */
   readonly outlined?: boolean | undefined;
-  /** The time for which the cluster has run since the previous batch. Only "QBT4" states it. */
+  /** The cluster's running time since the previous batch. Only in "QBT4". */
   readonly elapsedMs?: number | undefined;
   /** The batch begins with "QBT5". */
   readonly attaches?: boolean | undefined;
@@ -95,7 +92,7 @@ export function encodeBatch(batch: {
   return writer.finish();
 }
 
-/** Checks only the magic number. Releases without levels cannot read such a batch. */
+/** Checks only the magic number. */
 export function holdsUpgrade(bytes: Uint8Array): boolean {
   return magicOf(bytes) === UPGRADE_MAGIC;
 }
@@ -169,9 +166,8 @@ export function decodeBatch(
 const outline = new Writer(64 * 1024);
 
 /**
- * The SHA-256 of any bytes, or for "QBT3" and "QBT4" that of their *outline*: the same bytes, with each large request
- * replaced by its digest. The lengths stay, and show which were replaced. `digestOf` supplies digests that the caller
- * has.
+ * The SHA-256 of the bytes, or for "QBT3" and "QBT4" of their *outline*: the same bytes with each large request replaced by its digest
+ * (length prefixes are kept). `digestOf` supplies precomputed digests.
  */
 export function batchDigestOf(
   crypto: Crypto,
@@ -180,7 +176,7 @@ export function batchDigestOf(
 ): Digest {
   if (!isOutlined(bytes)) return crypto.sha256(bytes);
   const large = decoded(() => largeRequests(bytes));
-  // These bytes may be the outline of a real batch, so their plain SHA-256 could be its digest.
+  // Hash with a separate prefix: these bytes could be a real batch's outline, and must not get its digest.
   if (isRejection(large))
     return crypto.sha256(outline.reset().u32(BROKEN_MAGIC).rawLatin1(crypto.sha256(bytes)).view());
   if (large.length === 0) return crypto.sha256(bytes);

@@ -6,7 +6,6 @@ import type { Crypto } from "../crypto/contract.ts";
 import { type Certificate, writeStatement } from "./messages.ts";
 import { memberOf, type View } from "./view.ts";
 
-/** An Ed25519 signature that must be valid. */
 export interface SignatureCheck {
   readonly publicKey: Uint8Array;
   readonly statement: Uint8Array;
@@ -21,7 +20,7 @@ export function isVerified(crypto: Crypto, { publicKey, statement, signature, re
     : crypto.verify(publicKey, statement, signature);
 }
 
-/** The view of an instance, or the newest known one if that is not known yet. */
+/** Returns an instance's view, or the newest known view if the instance is beyond it. */
 export type ViewAt = (instance: number) => View;
 
 /**

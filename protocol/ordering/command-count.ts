@@ -10,7 +10,6 @@ const { txn: TXN } = storeCommandSchema.tags;
 /** A CBOR array of four items. */
 const TXN_HEAD = 0x84;
 
-/** Cached, because the cost of a request is needed several times. */
 const counts = new WeakMap<Uint8Array, number>();
 
 /**

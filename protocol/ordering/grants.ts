@@ -97,14 +97,14 @@ const listedSchema = union({
 export type ListedClient = Infer<typeof listedSchema>;
 
 const listingSchema = record({
-  /** Every client may do everything, and the other fields have no meaning. */
+  /** True if all clients have all rights. The other fields are then meaningless. */
   open: bool,
   /** The highest statement number used so far. Any statement with a higher one is new. */
   number: u53,
-  /** The time of the batch with the LIST. Grants that expire at or before it have expired. */
+  /** The timestamp of the LIST's batch, for checking whether grants have expired. */
   nowMs: u53,
   clients: list(listedSchema, { max: GRANTS_PAGE_MAX }),
-  /** Unless this is null, there are more clients with ids above it. */
+  /** The cursor for the next page, or null on the last page. */
   next: nullable(digestBytes),
 });
 export type Listing = Infer<typeof listingSchema>;

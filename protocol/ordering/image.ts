@@ -29,7 +29,7 @@ export interface ChunkSummary {
 }
 
 const ENTRY_HEADER_BYTES = 8;
-/** A chunk that is long enough ends after a key whose hash has zeros in these bits: one key in 512. */
+/** Once large enough, a chunk ends at a key whose hash has zeros in these bits (1 in 512). */
 const CUT_MASK = 511;
 
 /** FNV-1a. */

@@ -2,7 +2,7 @@
 import type { Message, MessageOf, MessageType } from "./messages.ts";
 
 interface Route {
-  /** `health` and `views` run in every stage. During a state transfer, `transfer` also gets the messages of the core. */
+  /** The handler. `health` and `views` are always active. During a state transfer, `transfer` also receives `core` messages. */
   readonly owner: "core" | "replies" | "transfer" | "views" | "health";
   /**
    * The allowed senders; each set includes the previous one. `view`: members, in the receiver's view. `members`: in any view, because the

@@ -133,9 +133,7 @@ const message = union({
       proof: nullable(historyProof),
     },
   ],
-  /**
-   * Asks for `regency`. `named` are the clients whose requests the sender could not check, and so could not vote for.
-   */
+  /** Requests `regency`. `named` lists the clients whose requests the sender could not authenticate. */
   STOP: [10, { ...place, named: list(digest, { max: STOP_CLIENTS_MAX }) }],
   STOPDATA: [11, { ...place, ...stopData }],
   /**
@@ -194,21 +192,21 @@ const message = union({
   /** The requests that the sender would vote for: it has authenticated them, or W members vouch for them. */
   HAVE: [24, { ...place, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
   /**
-   * Sent to the leader, which answers clients for a quorum: the MACs of the sender's replies in `instance`, 16 bytes for
-   * each request. They are zeros if the client did not ask the leader alone, or the sender has no reply.
+   * Sent to the leader, which replies for the quorum: the sender's 16-byte reply MAC for each request in `instance`. A MAC is zero if the
+   * client did not ask for collected replies, or the sender has no reply.
    */
   REPLY_MACS: [25, { ...place, instance: u53, macs: bytes({ max: BATCH_REQUESTS_MAX * AUTHENTICATOR_BYTES }) }],
   /** The sender's clock, in milliseconds since 1970. */
   CLOCK: [26, { ...place, wallMs: u53 }],
   // 27 was PASSIVE. Level 5 releases still send it to peers that advertise this number, so it must not be reused.
-  /** Whether the sender takes part in ordering, and a prefix of its h(0). Only for health checks. */
+  /** For health checks: whether the sender votes, and a prefix of its genesis digest. */
   HEALTH: [28, { ...place, votes: bool, genesis: u32 }],
   // 29 was an earlier form of TIMING, and must not be reused.
-  /** Measures the round trip, only for reports. The receiver returns the nonce at once, as an `echo`. */
+  /** Measures the round-trip time for monitoring. The receiver echoes the nonce. */
   TIMING: [30, { ...place, nonce: u53, echo: bool }],
   /**
-   * Equivalent to FORWARDs of these requests. `decided` is the sender's last decided instance. An `echo` answers for
-   * requests that are decided or settled at the sender, and cannot be fetched.
+   * Equivalent to FORWARDs of these requests. `decided` is the sender's last decided instance. With `echo`, the requests are already
+   * decided or settled at the sender, and cannot be fetched.
    */
   ANNOUNCE: [31, { ...place, decided: u53, echo: bool, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
   /** Asks for the FORWARDs of announced requests. */
@@ -255,7 +253,6 @@ export interface Equivocation extends Omit<WriteStatement, "digest"> {
   readonly writes: readonly [SignedWrite, SignedWrite];
 }
 
-/** What a SIGNED_ACCEPT signs. */
 export function acceptStatement(cluster: Digest, statement: WriteStatement): Uint8Array {
   const writer = writeTag(new Writer(128), "quorate/accept/1", cluster).u32(statement.view).u32(statement.regency);
   return writer.u53(statement.instance).rawLatin1(statement.digest).finish();

@@ -5,7 +5,7 @@ export type BulkType = "PROPOSE" | "SYNC" | "BATCH" | "FORWARD" | "HISTORY" | "M
 
 /** `bytes` more of an unfinished message have arrived. Its content may still turn out to be invalid. */
 export interface Progress {
-  /** Null for a peer on an earlier release: the bytes are those of an unfinished frame, and not authenticated. */
+  /** Null for a peer on an earlier release, whose partial frames are not authenticated. */
   readonly type: BulkType | null;
   readonly bytes: number;
 }
@@ -13,7 +13,6 @@ export interface Progress {
 /** A smaller PROPOSE, SYNC or BATCH is sent at once, and may overtake larger ones. */
 export const PACED_BATCH_BYTES_MIN = 8 * 1024;
 
-/** The default of the setting `bandwidthMbitMin`. */
 export const BANDWIDTH_MBIT_MIN = 4;
 
 /** The lowest link rate that timeouts allow for. A site's links share its bandwidth. */

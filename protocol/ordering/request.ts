@@ -32,12 +32,11 @@ export interface RequestFields {
   readonly session: number;
   readonly sequence: number;
   /**
-   * The client has finished all lower sequences, so their replies may be dropped. At most `sequence`; in an unordered
-   * request 0 or `LOCAL_READ`.
+   * The client has finished all lower sequence numbers, so their replies may be dropped. At most `sequence`; 0 or `LOCAL_READ` in an unordered request.
    */
   readonly ackedBelow: number;
   readonly kind: RequestKind;
-  /** The latest time of a batch that may execute the request, in milliseconds since 1970, or 0 for none. */
+  /** The deadline in agreed time, in milliseconds since 1970, or 0 for none. */
   readonly deadlineMs: number;
   /** Opaque to all but the service. A `resolve` has exactly one (`encodeResolve`), as does an `administer` (a signed statement). */
   readonly commands: readonly Uint8Array[];
@@ -96,7 +95,7 @@ const NAME_AT = CLIENT_AT + 32;
 const NAME_BYTES = 2 * 8;
 const KIND_AT = NAME_AT + 3 * 8;
 
-/** `Request.key` without decoding. The bytes must have at least `HEADER_BYTES`. */
+/** Reads `Request.key` without decoding. Needs at least `HEADER_BYTES` bytes. */
 export function requestKey(bytes: Uint8Array): string {
   return latin1Slice(bufferOver(bytes), CLIENT_AT, NAME_AT + NAME_BYTES);
 }
@@ -128,7 +127,7 @@ export function encodeResolve(target: ResolveTarget): Uint8Array {
   return new Writer(16).u53(target.session).u53(target.sequence).finish();
 }
 
-/** A RESOLVE of this sequence in its own session ends the session. Below level 6 it is refused, and changes nothing. */
+/** A RESOLVE for this sequence number ends the sender's session. It is refused below level 6. */
 export const SESSION_END = 0;
 
 /** @throws Malformed */
@@ -162,12 +161,10 @@ export interface Envelope {
   readonly authenticator: Authenticator;
 }
 
-/** As `Envelope.replier`: every replica sends the full result. */
+/** Special `Envelope.replier`: every replica sends the full result. */
 export const EVERYBODY = 0xffff_ffff;
 
-/**
- * As `Envelope.replier`: only the leader got the request, and it collects the replies of a quorum (reply-collector.ts).
- */
+/** Special `Envelope.replier`: only the leader received the request, and collects a quorum's replies (reply-collector.ts). */
 export const COLLECTOR = 0xffff_fffe;
 
 const FLAG_KEYS = 1;
@@ -221,7 +218,7 @@ function readVector(reader: Reader): Authenticator {
   return { type: "vector", macs: reader.rawLatin1(count * AUTHENTICATOR_BYTES) };
 }
 
-/** The MAC at this position. The result is too short if `macs` has none there. */
+/** The MAC at this position; truncated if the position is out of range. */
 export function macAt(macs: string, position: number): string {
   return macs.slice(position * AUTHENTICATOR_BYTES, (position + 1) * AUTHENTICATOR_BYTES);
 }

@@ -12,7 +12,7 @@ export const LOW_MEMORY = 2;
 
 /** The first byte of the command. No statement begins with it. */
 const TAG = 0x80;
-/** Fixed, so that queues hold only one report of a member per sequence. */
+/** A fixed session number, so that queues deduplicate a member's reports by sequence number. */
 const SESSION = 1;
 
 export function encodeSpaceReport(report: {

@@ -17,7 +17,7 @@ export type Mode = "bft" | "cft";
  */
 export type FaultModel = "plain" | "malicious";
 
-/** The instances that each leader orders in a row when leaders rotate (decision 027). */
+/** The default number of consecutive instances per rotating leader (decision 027). */
 export const ROTATION_DEFAULT = 1_000;
 export const ROTATION_MAX = 1_000_000;
 
@@ -68,20 +68,16 @@ export interface View {
   /** n-Q+1: without this many replicas, no quorum can form. At least one of them is correct. */
   readonly blocking: number;
   /**
-   * How many replicas must report something, such as an overdue request, before a replica acts: 2f+1 in bft, and 1 in
-   * cft. W of them are correct and also notify the leader, which is enough for a correct leader.
+   * How many replicas must report a problem, such as an overdue request, before a replica acts: 2f+1 in bft, and 1 in cft. At least W of
+   * them are correct and also notify the leader, so a correct leader will act too.
    */
   readonly witnesses: number;
   /**
-   * The answers that a replica needs for vote recovery after it lost its journal: n-Q+f in bft. It counts as one of the
-   * f itself, so these include a correct member of every quorum that it was in. In cft, and if f is 0, n-Q+1 are
-   * enough: no replica lies, and a replica that also lost its journal does not answer.
+   * The answers needed for vote recovery after a journal loss. In bft this is n-Q+f: the recovering replica is one of the f faults, so the
+   * answers include a correct member of each of its quorums. In cft, or if f is 0, it is n-Q+1, because no replica lies.
    */
   readonly rememberers: number;
-  /**
-   * The answers that a replica needs before it votes after a start with its journal: n-Q+f in bft, and in cft n-f-1,
-   * the others that always answer.
-   */
+  /** The answers that a replica needs before voting after a restart with an intact journal: n-Q+f in bft, and n-f-1 in cft. */
   readonly consulted: number;
   /** How many members besides the donor must confirm the root of a fetched state, to make W: f in bft, and 0 in cft. */
   readonly rootWitnesses: number;

@@ -70,7 +70,7 @@ export function culprits(trust: Trust, a: LinkedNote, b: LinkedNote): Contradict
 }
 
 function blamed(crypto: Crypto, a: CheckedNote, b: CheckedNote): Contradiction | null {
-  // Anybody can write a note that no member has signed.
+  // An unsigned note proves nothing.
   const why = a.signers.length > 0 && b.signers.length > 0 ? contradiction(a.note, b.note) : null;
   if (why === null) return null;
   const both = a.signers.filter((member) => isAmong(b.signers, member));
@@ -84,7 +84,7 @@ export interface Finding extends Contradiction {
   readonly between: readonly [number, number];
 }
 
-/** The first contradiction among the notes, and each further one that adds a culprit or a dissenter. */
+/** Returns the first contradiction, and each later one that implicates another member. */
 export function findingsAmong(crypto: Crypto, notes: readonly CheckedNote[]): Finding[] {
   const findings: Finding[] = [];
   const adds = (found: Contradiction, kind: "culprits" | "dissenters"): boolean =>

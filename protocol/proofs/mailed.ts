@@ -11,17 +11,17 @@ import { isRefusal, type RefusalReason, refusal } from "./refusal.ts";
 
 /** Enough for the largest receipt in UTF-16. */
 export const SAVED_BYTES_MAX = 20 * 1024 * 1024;
-/** Each of these characters costs a replacement or a line. */
+/** Characters that are expensive to repair; their count is limited. */
 const COSTLY = /[\r\n=\u00a0\u201c-\u201e]/g;
-/** Enough for the largest receipt in quoted-printable, which has three of them in each line. */
+/** Enough for the largest receipt in quoted-printable (three such characters per line). */
 const COSTLY_MAX = 400_000;
 
 const FIRST_LINE = /^([> \t]{0,40})quorate\/[a-z-]{1,32}\/\d{1,4}$/;
-/** The dash may have been dropped, or replaced by anything but a word. */
+/** Matches a member's signature line, even if its leading dash was dropped or garbled. */
 const MEMBER_SIGNS = /^((?![a-z]{3})\S{1,12} )?quorate\/[0-9a-f]{16}\/\d{1,5}(?: |$)/;
 /** A name and a signature without a dash. Unlike a number or a digest, the signature is not hexadecimal. */
 const NAME_AND_SIGNATURE = /^(?!(?:link|value|proof|signature) )\S+ (?![0-9a-f]*$)[\w+/=]{40}\S*$/;
-/** What follows a wrap is a key, a number, a digest, base64 or "end". */
+/** Matches the start of a real line. Continuation lines start with a key, a number, a digest, base64 or "end". */
 const BEGINS_LINE = new RegExp(`^(?:(?!end$)[a-z][a-z-]{2,15}(?: |$)|${NOTE_FIRST_LINE}$|${SIGNATURE_MARK} )`);
 const ENDS_IN_BASE64 = new RegExp(`^(?:link|value|proof|signature|${SIGNATURE_MARK} \\S+) \\S`);
 /** Each signature ends in "=", which quoted-printable writes as "=3D". No undamaged line ends that way. */
@@ -30,8 +30,7 @@ const QUOTED_PRINTABLE = /=3D(?:=20|=0D){0,4}$/m;
 const AS_ATTACHMENT = "ask for the file as an attachment";
 
 /**
- * Calls `check` with the repaired text of a file. If that is refused after a repair that may have failed, the message
- * names the damage.
+ * Calls `check` with the repaired text of a file. If the check fails, the error also describes any damage found.
  * @throws QuorateError RECEIPT_INVALID
  */
 export function withRepaired<T>(saved: string | Uint8Array, check: (text: string) => T): T {
@@ -80,7 +79,7 @@ function decodedPrintable(text: string): string {
     .replace(/(?:=[0-9A-F]{2}){1,1024}/g, (codes) => decoder.decode(fromHex(codes.replaceAll("=", "").toLowerCase())));
 }
 
-/** A member's signature is recognized by its name. A cosigner's may have any name, but its dash has the same damage. */
+/** Restores signature dashes. Members' lines are recognized by name, and cosigners' lines by the same garbled dash. */
 function withDashes(lines: readonly string[]): string[] {
   const members = lines.map((line) => MEMBER_SIGNS.exec(line));
   const first = members.find((member) => member !== null);

@@ -55,7 +55,7 @@ export function parseEvidence(text: string): EvidenceParts {
 
 export interface CheckedEvidence {
   readonly notes: readonly CheckedNote[];
-  /** Not empty. */
+  /** Never empty. */
   readonly findings: readonly Finding[];
 }
 

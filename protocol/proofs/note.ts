@@ -4,7 +4,7 @@
  * Invariants:
  * 1. A note has one canonical form: `parseNote` accepts only what `noteText` writes.
  * 2. The text is printable ASCII in lines, and no key can end its quotes, its field or its line.
- * 3. The text begins with "q". All other signed bytes begin with the length of a tag, which is smaller.
+ * 3. The text begins with "q", so it cannot be confused with other signed data, whose first byte (a tag length) is smaller.
  */
 import { type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
 import { KEY_BYTES_MAX } from "../base/limits.ts";
@@ -18,11 +18,10 @@ export const NOTE_RANGES_MAX = 16;
 
 interface Change {
   readonly key: string;
-  /** The revision of the change. */
   readonly modRevision: number;
   /** 0 if the change has no stamp. */
   readonly timeMs: number;
-  /** Null if the change has no stamp, or the store made it. An id of zeros is written like null. */
+  /** The client id. Null if the change has no stamp or came from the store itself. An all-zero id is encoded as null. */
   readonly writer: Digest | null;
 }
 

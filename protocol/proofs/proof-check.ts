@@ -36,7 +36,7 @@ export interface ProvenPage {
 
 /** Consecutive leaves of the tree. */
 export interface ShownLeaves {
-  /** A neighbour has no value. */
+  /** `value` is null for a leaf that only marks the range boundary. */
   readonly leaves: readonly (LeafRecord & { readonly key: string; readonly value: Uint8Array | null })[];
   /** Whether the tree has more keys before the first leaf, and after the last one. */
   readonly hidesBefore: boolean;
@@ -48,8 +48,7 @@ function check(condition: unknown, cause: string): asserts condition {
 }
 
 /**
- * Returns the leaves that the proof shows, if it leads to the root. Only `checkProof` says whether they are all keys of
- * a range.
+ * Returns the leaves that the proof shows, if it leads to the root. Use `checkProof` to verify that a range is complete.
  *
  * @throws Malformed with a readable cause
  */

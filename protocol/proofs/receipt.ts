@@ -14,7 +14,6 @@ export const RECEIPT_BYTES_MAX = 8 * 1024 * 1024;
 export const RECEIPT_LINKS_MAX = 1_000;
 /** Enough for every member, plus cosigners. */
 export const SIGNATURES_MAX = 100;
-/** An em dash. */
 export const SIGNATURE_MARK = "\u2014";
 
 const KEY_ID_BYTES = 4;
@@ -35,7 +34,6 @@ export interface SignedNote {
 }
 
 export interface ReceiptParts extends SignedNote {
-  /** Encoded view links, from view 0 on. */
   readonly links: readonly Uint8Array[];
   /** Values of the note's entries, each once. Any of them may be left out. */
   readonly values: readonly Uint8Array[];
@@ -79,12 +77,12 @@ export function signedNoteText({ text, signatures }: SignedNote): string {
   return `${text}\n${lines.join("")}`;
 }
 
-/** Without bytes the line is just the word, because mail programs remove trailing spaces. */
+/** For empty bytes, omits the space, because mail programs strip trailing spaces. */
 export function bytesLine(word: string, bytes: Uint8Array): string {
   return bytes.length === 0 ? word : `${word} ${base64(bytes)}`;
 }
 
-/** The bytes of a line that `bytesLine` wrote with this word, or null. */
+/** The inverse of `bytesLine`; null if the line does not match. */
 export function bytesIn(word: string, line: string): Uint8Array | null {
   if (line === word) return new Uint8Array(0);
   return line.startsWith(`${word} `) ? fromBase64(line.slice(word.length + 1)) : null;

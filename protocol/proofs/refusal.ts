@@ -17,7 +17,7 @@ export type RefusalReason =
   | "NOT_CURRENT"
   | "NO_CONTRADICTION";
 
-/** `message` must not quote the file, unless a pattern has checked the quoted part. */
+/** `message` may quote only validated parts of the file. */
 export function refusal(reason: RefusalReason, message: string): QuorateError {
   return new QuorateError("RECEIPT_INVALID", message, { reason });
 }

@@ -13,9 +13,9 @@ import { NOTE_BYTES_MAX, NOTE_ENTRIES_MAX, NOTE_RANGES_MAX, rangesFault } from "
 /** For one note, a replica hashes at most this many bytes of values, and examines at most this many keys or changes. */
 export const NOTE_VALUE_BYTES_MAX = 4 * 1024 * 1024;
 export const NOTE_LOOKS_MAX = 100_000;
-/** Up to this size every replica sends the values with its note. Above it, only the replier of the envelope does. */
+/** Up to this size, every replica sends the values with its note. Above it, only `Envelope.replier` does. */
 export const SMALL_VALUES_BYTES = 16 * 1024;
-/** A replica does not sign a time further than this ahead of its clock, because the note would look fresh later. */
+/** Replicas refuse to sign a time further ahead than this, because such a note would still look fresh when it is stale. */
 export const NOTE_AHEAD_MS_MAX = 10_000;
 
 /** What a client wants signed. The ranges are non-empty, ascending and disjoint. A null `timeMs` means the revision's time. */
@@ -25,10 +25,10 @@ export type Question = { readonly ranges: readonly KeyRange[] } & (
   | { readonly kind: "tree"; readonly timeMs: number }
 );
 
-/** The encoding is the position in this list. */
+/** Encoded by index. */
 const KINDS = ["keys", "changes", "tree"] as const;
 
-/** A range ends at most at the longest key followed by a zero byte. */
+/** The longest range bound is the longest key plus a zero byte. */
 const bound = bytes({ max: KEY_BYTES_MAX + 1 });
 
 const SIGN_TAG = 64;
@@ -75,11 +75,11 @@ export function decodeSign(command: Uint8Array): Question {
   throw new Malformed("SIGN_KIND");
 }
 
-/** Why a replica does not sign. The encoding is the position in this list, so add only at the end. */
+/** Why a replica refuses to sign. Encoded by index, so only append. */
 export const DECLINES = [
   "NOT_PERMITTED",
   "COMPACTED",
-  /** A change from below level 6 followed the revision, so it is unknown when it was superseded. */
+  /** The next change predates level 6 and has no timestamp, so it is unknown how long the revision was current. */
   "BEFORE_STAMPS",
   "NOTE_TOO_LARGE",
   /** The revision was not the newest one at this time. */

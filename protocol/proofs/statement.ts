@@ -1,4 +1,4 @@
-/** What a receipt states once its note is accepted: the entries of the note, or those that a proof shows under a head. */
+/** The facts that a verified receipt proves: the note's entries, or those in a Merkle proof against a signed root. */
 import type { Digest } from "../base/bytes.ts";
 import { Malformed } from "../base/errors.ts";
 import type { Crypto } from "../crypto/contract.ts";
@@ -39,7 +39,7 @@ function valuesOf(crypto: Crypto, note: Note, values: readonly Uint8Array[]): Ma
   return byHash;
 }
 
-/** A saved answer does not say what was asked, so its range is all that the proof covers: from its first leaf to its last. */
+/** A saved answer lacks the original query, so the range is taken from the proof's first and last leaves. */
 function shown(crypto: Crypto, head: TreeNote, proof: Uint8Array): Statement {
   const { leaves, hidesBefore, hidesAfter } = leavesOf(crypto, head, proof);
   const whole = head.ranges[0] as KeyRange;

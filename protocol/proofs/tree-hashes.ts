@@ -76,7 +76,7 @@ export function readRecord(bytes: Uint8Array): LeafRecord | null {
 }
 
 const scratch = new Uint8Array(4 + KEY_BYTES_MAX + RECORD_BYTES);
-/** Cached prefixes of `scratch` by length, because a new view costs a tenth of a hash. */
+/** Cached subarrays of `scratch` by length, because creating one costs a tenth of a hash. */
 const beginnings = new Map<number, Uint8Array>();
 
 function hashScratch(hasher: Hasher, length: number): Digest {

@@ -16,7 +16,7 @@ export type Part =
 
 /** A *link* above 0 is the number of a node. A link below 0 is the leaf with the number `~link`. */
 const NO_LINK = 0;
-/** A node has three words: its left link, its right link, and twice its bit plus its mark. */
+/** A node has three words: left link, right link, and 2 * branch bit + dirty mark. */
 const NODE_WORDS = 3;
 const BIT_AND_MARK = 2;
 const HASH_WORDS = HASH_BYTES / 4;
@@ -26,7 +26,7 @@ const PAGE_HASHES = 1 << PAGE_BITS;
 /** Memory per key in `#keys`, including the spare capacity of a growing array. */
 const POINTER_BYTES = 12;
 
-/** Bit 16 * n says whether the key has a byte n. The next eight are that byte. */
+/** Bit 16 * n is set if the key has a byte n. The next eight bits are that byte. */
 function bitOf(key: string, bit: number): number {
   const at = bit >> 4;
   return at < key.length ? ((256 | key.charCodeAt(at)) >> (8 - (bit & 15))) & 1 : 0;
@@ -48,16 +48,15 @@ function placeInPage(link: number): number {
   return placeOf(link) & (PAGE_HASHES - 1);
 }
 
-/** Frees a long-lived buffer at the next minor garbage collection, instead of a full one. It is empty afterwards. */
+/** Detaches a long-lived buffer, so that a minor garbage collection can free it. */
 export function release(buffer: ArrayBuffer): void {
   structuredClone(buffer, { transfer: [buffer] });
 }
 
-/** Views of the same memory. */
 interface HashPage {
   readonly words: Int32Array;
   readonly bytes: Uint8Array;
-  /** A Buffer makes strings natively, which a proof needs for each of its hashes. */
+  /** For fast native conversion of hashes to strings. */
   readonly buffer: ByteBuffer;
 }
 
@@ -66,7 +65,7 @@ export class Tree {
   readonly #nodeHasher: NodeHasher;
   /** Arrays never shrink; the slots of deleted keys are reused. */
   #nodes = new Int32Array(0);
-  /** The hash of node n, then that of leaf n. */
+  /** Node and leaf hashes, interleaved. */
   readonly #pages: HashPage[] = [];
   readonly #keys: string[] = [];
   readonly #freeLeaves: number[] = [];
@@ -88,7 +87,7 @@ export class Tree {
     return this.#keys.length - this.#freeLeaves.length;
   }
 
-  /** Excludes the keys themselves. Only `heap` is in the JavaScript heap. */
+  /** Memory use, excluding the key strings. `arrays` is outside the JavaScript heap. */
   get memoryBytes(): { readonly heap: number; readonly arrays: number } {
     const pointers = this.#keys.length + this.#freeLeaves.length + this.#freeNodes.length;
     return {

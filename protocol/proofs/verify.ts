@@ -15,7 +15,6 @@ import { type Note, parseNote } from "./note.ts";
 import { noteKey, type ReceiptParts, type SignedNote } from "./receipt.ts";
 import { refusal } from "./refusal.ts";
 
-/** What a verifier knows of a cluster. */
 export interface Trust {
   readonly crypto: Crypto;
   readonly genesis: Digest;
@@ -32,9 +31,9 @@ export interface CheckedNote {
   readonly chain: ViewChain;
 }
 
-/** A note that a quorum has signed. */
+/** A note signed by a quorum. */
 export interface OpenedNote extends CheckedNote {
-  /** W of the signers are members of the newest view of `chain`, with the keys that signed. */
+  /** True if at least W signers still have their signing keys in the newest view. */
   readonly current: boolean;
 }
 
@@ -97,7 +96,7 @@ export function refuseCrashMode({ mode }: View): void {
   throw refusal("CRASH_MODE", `a cluster in crash mode (cft) has no receipts: ${why}`);
 }
 
-/** `links` begin at view 0. Those of known views must be for the known changes. @throws QuorateError RECEIPT_INVALID */
+/** Extends the chain by `links`, which start at view 0 and must match the known ones. @throws QuorateError RECEIPT_INVALID */
 export function chainWith({ crypto, chain }: Pick<Trust, "crypto" | "chain">, links: readonly Uint8Array[]): ViewChain {
   const { cluster, id: newest } = chain.newest;
   for (const [from, bytes] of links.slice(0, newest).entries()) {

@@ -34,7 +34,7 @@ export interface Equivocator {
   readonly instance: number;
   /** The member still has this key in the newest view. Otherwise anyone who obtained the old key could have forged the file. */
   readonly current: boolean;
-  /** The verifier knew this key as the member's. Otherwise only the view links in the file say so. */
+  /** True if the verifier already knew this key, rather than learning it from the file's view links. */
   readonly known: boolean;
 }
 
@@ -72,7 +72,7 @@ export function checkVoteEvidence(trust: Trust, text: string): Equivocator {
     );
   }
   const chain = chainWith(trust, links);
-  // The file has a link for each view before its own.
+  // The view exists, because the file has a link for each earlier view.
   const view = chain.of(evidence.view) as View;
   const member = memberOf(view, replica);
   if (!member) throw refusal("SIGNATURE", `replica ${replica} is not a member of view ${view.id}`);

@@ -1,7 +1,6 @@
 /**
  * The commands and results of the key-value service at levels 0 and 1; store-commands.ts has the later ones. Revisions
- * count from 1. A key's `createRevision` created it, `modRevision` is that of its last write, and `version` counts its
- * writes. In a condition, revision 0 means that the key must not exist.
+ * count from 1. `createRevision`, `modRevision` and `version` are as in etcd. In a condition, revision 0 means that the key must not exist.
  */
 import {
   bool,

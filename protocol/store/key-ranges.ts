@@ -10,7 +10,7 @@ export interface KeyRange {
   readonly to: string | null;
 }
 
-/** The range that holds all keys. */
+/** The range of all keys. */
 export const EVERY_KEY: KeyRange = { from: "", to: null };
 
 /** Returns the range with only this key. It ends at the key followed by a zero byte, which is the next possible key. */

@@ -4,7 +4,7 @@
  */
 import { EARLIER_DECODED_BYTES_MAX } from "../base/limits.ts";
 
-/** This code does not mean that the request failed, because a transaction with such a result was executed. */
+/** Not a request failure: a transaction with this result was still executed. */
 export const UNREADABLE_VALUE = {
   type: "refused",
   code: "DECODE_FAILED",

@@ -1,6 +1,6 @@
 /**
- * The ids of leases (docs/internals/store.md, "Ids of leases"). From level 6 on, the 2^44 ids that begin with the same 20 bits are *reserved*: only
- * replicas may choose them. Below level 6, replicas *count* their ids from 1. All ids are latin1 strings of eight characters.
+ * Lease ids (docs/internals/store.md, "Ids of leases"), as 8-character latin1 strings. From level 6 on, the 2^44 ids with a fixed 20-bit
+ * prefix are *reserved* for replicas to assign. Below level 6, replicas assign sequential ids from 1.
  */
 import { bytesOf, type Digest, fromHex, hex, latin1 } from "../base/bytes.ts";
 

@@ -14,7 +14,7 @@ const clientId = bytes({ min: 32, max: 32 });
 const name = text({ max: 128 });
 
 export const PARTY_COMMANDS = {
-  /** It must be ordered, because a query has no sender. */
+  /** `whoami` must be ordered, because unordered queries do not carry the sender's identity. */
   whoami: [29, {}],
   rules: [30, {}],
   /** `grant` is the body of a GRANT, and `consent` the new key's signature on `consentBytes`. */
@@ -39,7 +39,7 @@ const usage = record({
 });
 
 export const PARTY_RESULTS = {
-  /** `rules` has those that overlap the client's rights. Only a main client gets `clients`. */
+  /** `rules` lists the rules that overlap the client's rights. `clients` is filled only for a party's main client. */
   whoami: [
     30,
     {

@@ -9,7 +9,7 @@ import { isOneKey, type KeyRange } from "./key-ranges.ts";
 const SHOWN_LENGTH_MAX = 100;
 const ESCAPED_IN_TEXT = /[^ -~\u00a1-\u1fff\u2070-\uffff]|["\\]/g;
 const ESCAPED_IN_BYTES = /[^ -~]|["\\]/g;
-/** Matches up to an escape or surrogate pair that was cut in half. */
+/** Matches the longest prefix that does not split an escape or surrogate pair. */
 const WHOLE_CHARACTERS = /^(?:[^\\\ud800-\udbff]|[\ud800-\udbff].|\\(?:["\\]|x..|u....))*/;
 
 /** Quotes a key on one line, truncating a long one. Any client can cause many refusals, so this must be fast. */

@@ -12,7 +12,7 @@ export interface Stamp {
   readonly writer: Digest | null;
 }
 
-/** The two fields that `stamped` adds to an entry. Without a stamp they are 0 and empty; the store's own id is zero. */
+/** The fields that `stamped` adds to an entry: 0 and empty without a stamp. An all-zero `writer` means the store itself. */
 export interface WireStamp {
   readonly timeMs: number;
   readonly writer: Uint8Array;

@@ -36,7 +36,7 @@ import { PARTY_COMMANDS, PARTY_RESULTS } from "./party-commands.ts";
 
 /** A lease id is never all zeros. A client may choose it. */
 const leaseId = bytes({ min: 8, max: 8 });
-/** Empty for an entry without a lease. */
+/** A lease id, or empty for none. */
 const leaseOf = bytes({ max: 8 });
 const range = record({ from: key, to: nullable(key) });
 
@@ -99,11 +99,11 @@ export const storeCommandSchema = union({
   /** With `keys`, also the keys of the lease that sort after `after`. */
   lease: [20, { id: leaseId, keys: bool, after: nullable(key) }],
   leases: [21, { after: nullable(leaseId) }],
-  /** `sequence` is that of the request with the `watch`. */
+  /** `sequence` identifies the `watch` request. */
   unwatch: [23, { sequence: u53 }],
   /** Like `revokeLease`, but only if the lease belongs to `owner`. From level 6 on. */
   revokeLeaseOf: [24, { id: leaseId, owner: bytes({ min: 32, max: 32 }) }],
-  /** Raises the revision of the store to at least this one, which becomes the oldest that can be read. From level 6 on. */
+  /** Raises the store's revision to at least this value, and makes older revisions unreadable. From level 6 on. */
   raiseRevision: [25, { revision: u53 }],
   /** The store's revision and the agreed time. It must be ordered. From level 6 on. */
   now: [26, {}],
@@ -178,7 +178,7 @@ export const storeResultSchema = union({
   stampedEntryAt: [25, { revision: u53, entry: nullable(stampedEntry) }],
   stampedPageAt: [26, { revision: u53, next: nullable(key), entries: list(stampedEntry, { max: RANGE_ENTRIES_MAX }) }],
   stampedVersions: [27, { revision: u53, more: bool, versions: list(stampedChange, { max: RANGE_ENTRIES_MAX }) }],
-  /** The changes of a revision have equal stamps, and only the first carries it: so the largest revision fits a frame. */
+  /** Only a revision's first change carries the shared stamp, so that the largest revision fits a frame. */
   stampedChanges: [28, { after: u53, upTo: u53, changes: list(stampedChange, { max: REVISION_CHANGES_MAX }) }],
   /** The name is empty if the client has none. */
   name: [29, { name: text({ max: 128 }) }],

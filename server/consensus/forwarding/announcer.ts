@@ -17,7 +17,7 @@ import type { PendingRequest, RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
 
-/** A smaller request is sent whole: it fits in the packet that its digest would need. */
+/** Smaller requests are sent whole, because announcing them would save no packets. */
 const ANNOUNCED_BYTES_MIN = 512;
 
 export function isAnnounced({ bytes }: Request): boolean {

@@ -42,7 +42,7 @@ export class Caution implements Listener {
     return this.#queue.cautious;
   }
 
-  /** True if cautious mode began in this step. The replaced leader could not have known, so it is not blamed. */
+  /** True if cautious mode began in this step. The replaced leader is then not blamed, because it had no warning. */
   get begins(): boolean {
     return this.#sinceUs === this.#context.nowUs;
   }

@@ -35,7 +35,7 @@ const DIGESTS_KEPT_MAX = 4_096;
 /** Signature checks in flight for one member. Further FORWARDs are dropped. */
 const VERIFYING_MAX = 256;
 const PER_TICK_MAX = 256;
-/** An unseen request is forwarded once, after this fraction of T. */
+/** A request that too few members have is forwarded once, after this fraction of T. */
 const UNSEEN_SHARE = 1 / 8;
 /** How many times a member is notified that a request it forwards has already been executed. */
 const ANSWERS_MAX = 3;
@@ -43,7 +43,7 @@ const ANSWERS_MAX = 3;
 const HOPELESS_TIMEOUTS = 8;
 const SETTLED_CHECKS_MAX = 256;
 
-/** Whether the request may still be unsettled after it was ordered, because it uses no sequence or may be refused one. */
+/** Whether the request could be ordered again, because executing it may not consume a sequence number. */
 function mayRepeat(request: Request, nowMs: number): boolean {
   const { kind, session, sequence, ackedBelow } = request;
   if (kind !== "ordered") return spaceReportIn(request) === null;
@@ -146,7 +146,7 @@ export class Forwarding implements Listener {
     const lacking: Digest[] = [];
     for (const digest of digests) {
       const pending = this.#queue.authentic(digest);
-      // The announced copy of a barred request may be signed.
+      // The local copy may be barred for lacking a signature. Fetch the announced copy, which may have one.
       if (pending && pending.state !== "barred") this.#heldBy(from, pending, digest);
       else if (this.#decided.instanceOf(digest) > decided) known.push(digest);
       else lacking.push(digest);
@@ -186,17 +186,16 @@ export class Forwarding implements Listener {
       return null;
     }
     if (this.#isSettled(request)) {
-      // A replica that has executed the request counts as a holder, so it echoes the FORWARD. Otherwise members that
-      // missed the decision could never blame a leader. The echoes are limited, or two replicas would answer each other
-      // forever.
+      // Echo an already executed request, so that members that missed the decision can still gather enough holders to blame the leader.
+      // Echoes are limited to prevent an endless exchange.
       for (const other of this.missing.forget(digest)) if (other !== from) this.announcer.echo(other, [digest]);
       if (this.announcer.takesDigest(from, request)) this.announcer.echo(from, [digest]);
       else if (member.mayAnswer(digest)) this.#context.send(from, { ...message, regency: this.#regency.number });
       return null;
     }
     this.#holders.add({ replica: from, kind: "forwarded" }, digest);
-    // Some requests, such as a RESOLVE, leave no trace in the state. Two followers that are closer to the leader than to each other would
-    // pass one back and forth forever. The leader accepts it, because the client may have resent it.
+    // Some requests, such as RESOLVE, leave no trace in the state, so two followers could forward one to each other forever. Only the
+    // leader accepts such a repeat, because the client may have resent it.
     if (this.#queue.hasExecutedForward(digest) && this.#ordering.chain.leader !== this.#context.self) return null;
     const confirmed = this.#holders.count(digest) >= view.weakQuorum;
     if (!confirmed && mayRepeat(request, this.#context.wallMs)) return null;
@@ -216,8 +215,8 @@ export class Forwarding implements Listener {
   }
 
   /**
-   * A client may equivocate, sending each replica a different request with the same sequence. A version that W members have replaces a
-   * local copy that cannot be proposed, or the leader would order neither. Any other local copy becomes urgent instead.
+   * A client may send each replica a different request with the same sequence number. A version that W members have replaces an
+   * unproposable local copy, or neither would be ordered. A proposable copy becomes urgent instead.
    */
   #isReplaced(pending: PendingRequest, digest: Digest, from: ReplicaId, envelope: Uint8Array): boolean {
     const { state, request } = pending;

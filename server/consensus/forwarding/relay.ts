@@ -19,7 +19,7 @@ const MISSED_SHARE = 1 / 20;
 const MISSED_INSTANCES = 2;
 const RELAYED_US = 2_000_000;
 const SESSIONS_MAX = 256;
-/** Per tick, one request each from at most this many clients is broadcast. The last request may exceed the byte limit. */
+/** Limits per tick on broadcast requests (one per client). The last request may exceed the byte limit. */
 const TICK_CLIENTS_MAX = 16;
 const TICK_BYTES_MAX = 256 * 1024;
 
@@ -82,7 +82,7 @@ export class Relay implements Listener {
     }
   }
 
-  /** Returns false if nothing was sent. While this replica refuses requests, the leader has probably refused those that it does not propose. */
+  /** Returns false if nothing was sent. Skips relaying under overload, because the leader probably refused the request. */
   #toLeader(entry: PendingRequest): boolean {
     if (entry.relayedUs !== null || this.#queue.crowded) return false;
     entry.relayedUs = this.#context.nowUs;

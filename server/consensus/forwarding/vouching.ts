@@ -26,7 +26,7 @@ const ASK_LASTS_US = 1_000_000;
 const ANSWER_LASTS_US = 1_000_000;
 /** Minimum interval between answers about one proposal, because an ASK is short and its answer is long. */
 const ANSWERS_APART_US = 25_000;
-/** Number of vouched-for requests that are remembered (invariant 2); the oldest is evicted. */
+/** Maximum vouched-for requests to remember (invariant 2); the oldest is evicted. */
 const SAID_MAX = 4 * HAVE_DIGESTS_MAX;
 
 interface Asker {
@@ -70,7 +70,7 @@ export class Vouching implements Listener {
     this.#context.broadcast({ type: "ASK", view: view.id, regency: this.#regency.number });
   }
 
-  /** Even an empty answer is sent, to show that this replica responds. The first answer also lists all pending requests. */
+  /** Always answers, even with an empty list, to show liveness. The first answer also lists all pending requests. */
   onAsk(from: ReplicaId): void {
     const { nowUs } = this.#context;
     const about = this.#ordering.proposal?.candidate.digest ?? null;
@@ -147,7 +147,7 @@ export class Vouching implements Listener {
     return this.#said.has(digest) || this.#holders.count(digest) >= this.#context.view.weakQuorum;
   }
 
-  /** The requests of a selected batch were not examined, so only those that are pending here count. */
+  /** A batch selected by a SYNC was not authenticated here, so only its locally pending requests count. */
   #provenInProposal(): Digest[] {
     const proposal = this.#ordering.proposal;
     if (!proposal) return [];

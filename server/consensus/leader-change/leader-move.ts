@@ -55,7 +55,7 @@ export class LeaderMove implements Listener {
     if (observes || instance <= this.#staleUpTo || leader === chain.leader) return;
     const hindrance = leader === self ? null : this.#hindrance(leader, instance);
     this.#context.emit({ type: "move", leader, hindrance });
-    // The leader waits for the others' STOPs. If it sent one first, they would follow it into the very next regency.
+    // The leader waits for the others' STOPs. Its own STOP would move them to the next regency, not the chosen one.
     if (hindrance !== null || chain.leader === self) return;
     const next = view.members.map((_, ahead) => regency.number + ahead);
     const chosen = next.find((number) => leaderOf(view, number, instance) === leader);

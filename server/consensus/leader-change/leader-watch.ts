@@ -64,7 +64,7 @@ export class LeaderWatch implements Listener {
     if (this.#leaving) return;
     const unproven = ordering.unprovenClients.length > 0;
     const doubtUs = this.#context.options.requestTimeoutMs * 1_000;
-    // For a leader on probation, do not wait for witnesses: that would cost the time that probation is meant to save.
+    // A leader on probation is suspected without waiting for witnesses, so that it is replaced quickly.
     const witnesses = this.#suspicion.isOnProbation(acting) ? 1 : view.witnesses;
     const oldestDueUs = queue.lateness.oldestDueUs(witnesses, doubtUs);
     const fetchedUs =
@@ -90,7 +90,7 @@ export class LeaderWatch implements Listener {
     if (reason) this.onLeaderFailed(reason);
   }
 
-  /** A SYNC carries one of the last two batches. The synchronizer may first have to fetch it, which other replicas cannot observe. */
+  /** The time allowed for transferring a batch. After a leader change, this includes the synchronizer's fetch of the SYNC's batch. */
   get #transfer(): Period | null {
     const { ordering, regency } = this.#parts;
     const { running, previous } = ordering.chain;
@@ -133,7 +133,7 @@ export class LeaderWatch implements Listener {
     this.#suspicion.decided(this.#context.nowUs, this.#parts.catchUp.behind ? null : led);
   }
 
-  /** The urgent fraction of the batch, by cost. A request forwarded from here may become urgent at the leader before it does here. */
+  /** The fraction of the batch, by cost, that was urgent by `us`. Forwarded requests count, because they may be urgent at the leader. */
   #shareUrgentBy(us: number, { requests }: Batch): number {
     const { queue, missing } = this.#parts;
     let all = 0;

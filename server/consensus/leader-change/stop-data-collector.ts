@@ -23,7 +23,7 @@ import { checkable, keepersOf, selected, synchronizerOf } from "../state/selecti
 /** Minimum interval between SYNCs sent to one member, and between SYNCs for higher regencies accepted from one member. */
 export const SYNC_INTERVAL_US = 200_000;
 
-/** `selection` is null if the STOPDATAs have no accept record. */
+/** `selection` is null if no STOPDATA has an accept record. */
 export interface VerifiedSync {
   readonly regency: number;
   readonly selection: Certificate | null;
@@ -31,7 +31,6 @@ export interface VerifiedSync {
   readonly envelopes: readonly Uint8Array[];
 }
 
-/** Implemented by recovery/catch-up.ts. */
 export interface HistorySource {
   /** Reports that a verified certificate proves the history up to this instance. */
   anchor(anchor: { readonly instance: number; readonly digest: Digest; readonly batchDigest: Digest }): void;
@@ -52,7 +51,7 @@ export function ownStopData(context: CoreContext, regency: Regency, ordering: Or
   const { view, self, cluster, signer } = context;
   if (!ordering.permission.mayTestify) return null;
   const record = ordering.chain.newestAccepted;
-  // A record of this regency shows that its SYNC was sent long ago.
+  // An accept record of this regency means that the leader change is already complete.
   if (record && record.regency >= regency.number) return null;
   const statement = stopDataStatement(cluster, { view: view.id, regency: regency.number, replica: self }, record);
   return { replica: self, record, signature: signer(statement) };

@@ -83,7 +83,7 @@ export class Synchronization implements Listener {
     return Math.max(this.#wanted, this.#regency.number);
   }
 
-  /** The highest regency ever asked for. Others may have installed it. */
+  /** The highest regency ever requested. Others may have installed it. */
   get askedFor(): number {
     return Math.max(this.#askedFor, this.wanted);
   }
@@ -150,7 +150,7 @@ export class Synchronization implements Listener {
     else {
       this.#context.journal([{ type: "wanted", view: view.id, regency }], () => {
         this.#askedFor = Math.max(this.#askedFor, regency);
-        // Also if the regency was installed during the write: others may still need this STOP.
+        // Send the STOP even if the regency was installed meanwhile, because others may still need it.
         if (this.#wanted === regency && regency >= this.#regency.number) this.#sendStop();
       });
     }
@@ -176,8 +176,7 @@ export class Synchronization implements Listener {
       if (news) this.#checkCause();
       return;
     }
-    // A leader's own STOP is followed at once. With rotating leaders, its first STOP may have come before its turn,
-    // so a repeated one counts too, unless a proposal is in progress.
+    // Follow a leader's own STOP at once. A rotating leader may have sent it before its turn, so a repeat also counts if no proposal is in progress.
     const idle = this.#ordering.proposedSinceUs === null;
     if ((news || idle) && this.#ordering.acts(from)) this.leaveRegency();
     // The sender may still need a STOP that this replica sent before a restart.
@@ -237,7 +236,7 @@ export class Synchronization implements Listener {
     this.#context.send(this.#synchronizer, { type: "STOPDATA", view: view.id, regency, record, signature });
   }
 
-  /** Installs a regency that W signed STATUS report, because a correct replica has installed it. */
+  /** Installs a regency reported in W signed STATUS messages, because at least one sender is correct. */
   onStatuses(statuses: ReadonlyMap<ReplicaId, MessageOf<"STATUS">>): void {
     const { view, cluster } = this.#context;
     if (this.#checkingStatuses) return;
@@ -391,7 +390,7 @@ export class Synchronization implements Listener {
     } else if (nowUs - this.#stopDataSentUs >= timeoutUs && !this.#hasSync) this.#sendStopData();
   }
 
-  /** The synchronizer answers each STOPDATA with its SYNC. */
+  /** True if the SYNC has arrived. Resending the STOPDATA would then only trigger a duplicate. */
   get #hasSync(): boolean {
     return this.delivered || this.#verifying.has(this.#synchronizer);
   }
@@ -429,7 +428,7 @@ export class Stops {
     return this.#newest.get(sender)?.named ?? [];
   }
 
-  /** The highest regency that `count` members want, or 0. */
+  /** The highest regency requested by at least `count` members, or 0. */
   reached(count: number): number {
     const wanted = [...this.#newest.values()].map((stop) => stop.regency).sort((a, b) => b - a);
     return wanted[count - 1] ?? 0;

@@ -14,7 +14,7 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
 
 const AHEAD_SPEED = 1 / 2;
-/** Above `AHEAD_SPEED`, as `LEAST_SPEED` is below it, because batches arrive at uneven intervals. */
+/** The fastest and slowest allowed speeds. They leave a margin around `AHEAD_SPEED`, because batches arrive unevenly. */
 const ALLOWED_SPEED = 3 / 4;
 const LEAST_SPEED = 1 / 4;
 const STEP_MS_MAX = 1_000;
@@ -24,7 +24,7 @@ type Times = Pick<CoreContext, "nowUs" | "wallMs" | "clockCorrectionMs" | "optio
 export class AgreedTime {
   readonly #context: Times;
   #lastMs: number;
-  /** What agreed time would be if it had advanced at `AHEAD_SPEED` since the last batch. Not rounded. */
+  /** Agreed time extrapolated from the last batch at `AHEAD_SPEED`. Not rounded. */
   #movedMs: number;
   /** The latest timestamp that this replica votes for. */
   #limitMs: number;
@@ -60,7 +60,7 @@ export class AgreedTime {
     return Math.max(this.#context.wallMs, Math.floor(this.#movedMs));
   }
 
-  /** The time until `wantedMs` can be proposed, or until the next step if agreed time is ahead and `wantedMs` is over a step away. */
+  /** The time until `wantedMs` can be proposed. While agreed time is ahead of the clock, at most the time until its next step. */
   msUntil(wantedMs: number): number {
     this.#moveOn();
     const leftMs = wantedMs - this.#context.wallMs;
@@ -76,8 +76,8 @@ export class AgreedTime {
   }
 
   /**
-   * A timestamp that is too far ahead may be allowed later. The lower bound is measured from the start of the instance, because a paused
-   * leader's batch arrives late, or from now if the clock has since been set back.
+   * Whether to vote for this timestamp now; one that is too far ahead may be allowed later. The lower bound uses the instance's start time,
+   * because a paused leader's batch arrives late.
    */
   allows(timestampMs: number, at: { readonly sinceWallMs: number; readonly leader: ReplicaId }): boolean {
     this.#moveOn();
@@ -90,7 +90,7 @@ export class AgreedTime {
     return leader === this.#leader && this.#owedMs > 0;
   }
 
-  /** `leader` is null if it runs the first release, which does not advance agreed time while it is ahead of the clock. */
+  /** `leader` is null for a leader on the first release, which freezes agreed time until its clock catches up. */
   decided(timestampMs: number, leader: ReplicaId | null): void {
     this.#moveOn();
     this.#account(timestampMs - this.#lastMs, leader);

@@ -45,7 +45,7 @@ export class AwaitedBatch {
     return !round.proposal && (this.#last.get(leader) ?? 0) < instance && this.waits(leader, type);
   }
 
-  /** Called instead of a fetch. True if the replica should wait, which is charged to the member. */
+  /** True if the replica should wait for the batch instead of fetching it. The wait counts against the member's budget. */
   waits(member: ReplicaId, type: "PROPOSE" | "SYNC" | "BATCH"): boolean {
     const { nowUs, arrivals } = this.#context;
     const wait = this.#waits.get(member) ?? { sinceUs: nowUs, untilUs: nowUs, proposedBytes: 0 };

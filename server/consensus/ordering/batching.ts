@@ -1,8 +1,7 @@
 /**
  * Decides when the leader proposes, and what (protocol section 4.1). An idle leader proposes immediately. Under load it waits for most
- * sessions and clients of the last two batches, because clients that were answered together return together. It waits at most two instance
- * durations, or four if that fills the batches and leaders do not take turns (where it would be blamed: leader-record.ts). Over distance it
- * waits only for a closed loop (closed-loop.ts).
+ * clients of the last two batches to send again: up to two instance durations, or four if that fills batches and leaders do not rotate
+ * (leader-record.ts). On high-latency links it waits only for a closed loop (closed-loop.ts).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, SINCE } from "../../../protocol/base/levels.ts";
@@ -19,7 +18,7 @@ import { type Capacity, UNLIMITED } from "./capacity.ts";
 import { ClosedLoop } from "./closed-loop.ts";
 import { Distance } from "./distance.ts";
 
-/** The longest wait, in durations of the last instance. It grows by a step with a full batch, and shrinks otherwise. */
+/** Bounds on the wait, in instance durations. The wait grows by a step after a full batch, and shrinks otherwise. */
 const WAIT_INSTANCES_MIN = 2;
 const WAIT_INSTANCES_MAX = 4;
 const WAIT_STEP = 0.25;
@@ -28,17 +27,17 @@ const LATE_SHARE = 1 / 4;
 const RETURNS_KEPT = 7;
 /** The longest wait for a closed loop, as a fraction of T. A longer wait could make the leader seem slow. */
 const LOOP_WAIT_SHARE = 1 / 4;
-/** How long an urgent request stays within its client's share, as a fraction of T: half the time until the leader is blamed. */
+/** How long the per-client share still applies to an urgent request, as a fraction of T: half the leader timeout. */
 const URGENT_SHARE = 1 / 2;
 const URGENT_SHARE_IN_TURNS = 1 / 4;
 /** Maximum batch size in send windows, so that the links are idle only briefly during voting. */
 const BATCH_WINDOWS = 3;
-/** Over distant or slow links, the clients may together fill this many windows, even if some of them send little. */
+/** On distant or slow links, a batch may fill this many send windows regardless of per-client shares. */
 const SHARED_WINDOWS = 2;
-/** With slower syncs, a client that just misses a batch waits twice as long. So the leader waits for this fraction of a sync. */
+/** Above this disk sync time, missing a batch is costly, so the leader waits `SYNC_WAIT_SHARE` of a sync for more requests. */
 const SLOW_SYNC_US = 500_000;
 const SYNC_WAIT_SHARE = 1 / 10;
-/** The links are the bottleneck if a batch of this size took this many times as long as executing it. */
+/** The links count as the bottleneck if ordering a batch this large takes `LINK_BOUND_TIMES` its execution time. */
 const BULK_BYTES_MIN = 64 * 1024;
 const LINK_BOUND_TIMES = 4;
 /** If links are the bottleneck, waiting leaves them idle. This wait is enough for a nearby client. */
@@ -59,7 +58,7 @@ export class Batching {
   readonly #returning: Returning;
   /** Null with rotating leaders. */
   readonly #closedLoop: ClosedLoop | null;
-  /** Time from the last decision until all clients but one had returned; null until then. */
+  /** Time from the last decision until all clients but one had sent again; null until then. */
   #othersBackUs: number | null = null;
   #backUs: number[] = [];
   #decidedUs = 0;
@@ -109,7 +108,7 @@ export class Batching {
     this.#decidedUs = nowUs;
     this.#othersBackUs = null;
     this.#instanceUs = this.#proposedUs === 0 ? 0 : nowUs - this.#proposedUs;
-    // Another leader's batch is as good as the empty one that was wanted.
+    // Another leader's batch makes the requested empty batch unnecessary.
     if (this.#proposedUs === 0) this.#emptyWanted = false;
     else {
       this.distance.decided(requests, { tookUs: this.#instanceUs, nowUs });
@@ -130,7 +129,7 @@ export class Batching {
     return this.#lastBulkWasSlow && this.#queue.pendingBytes >= BULK_BYTES_MIN;
   }
 
-  /** Early proposals make more instances, and would split a closed loop into three groups. */
+  /** Whether to pipeline proposals. Not for a closed loop of clients, which pipelining would split into three groups. */
   get wantsEarly(): boolean {
     const helps = this.distance.far && this.#closedLoop?.suspected === false;
     return helps && !this.#capacity.congested() && this.#capacity.syncUs() < SLOW_SYNC_US;
@@ -154,8 +153,8 @@ export class Batching {
   }
 
   /**
-   * Over distance, a batch for a debtor alone would delay other clients by a whole instance, so the debtor waits for their next request.
-   * Followers on older releases would count that wait against the leader.
+   * On high-latency links, a client over its work budget waits for other clients' requests, because a batch of its own would delay them.
+   * Below level 7, followers would count that wait against the leader.
    */
   #debtorWaitUs(level: number): number {
     if (!this.distance.far || level < SINCE.metering) return 0;
@@ -177,7 +176,7 @@ export class Batching {
     return Math.min(this.#waitInstances * this.#instanceUs, this.#options.batchWaitUs);
   }
 
-  /** A single late client gets little more than the usual time. Otherwise it would set the pace for all others. */
+  /** Limits the wait for a single late client, so that it cannot slow down all others. */
   get #waitForOneUs(): number {
     if (this.#othersBackUs === null) return Number.POSITIVE_INFINITY;
     return Math.max(this.#othersBackUs, lowerMedian(this.#backUs) ?? 0) + LATE_SHARE * this.#instanceUs;
@@ -247,7 +246,7 @@ class Returning {
   #last: ReadonlyMap<Digest, ReadonlySet<number>> = new Map();
   #sessions = 0;
   #clients = 0;
-  /** The clients (at most four) that a full batch must include, each with its session count. */
+  /** The clients (at most four) that a full batch must include, with their session counts. */
   #needed: (readonly [client: Digest, sessions: number])[] = [];
 
   constructor(queue: RequestQueue) {
@@ -281,7 +280,7 @@ class Returning {
     return enough && this.#needed.every(([client]) => this.#queue.eligibleOf(client, nowUs) > 0);
   }
 
-  /** True if all expected clients but one have returned. */
+  /** True if all expected clients but one have sent again. */
   backButOne(nowUs: number): boolean {
     const { waiting, clients } = this.#queue.eligible(nowUs);
     return this.#needed.some(([client, sessions]) => {
@@ -311,7 +310,7 @@ export class Founding {
   #left: readonly Request[];
   #leadersLeft: number;
 
-  /** `upgrades` are proposed only as long as nothing else is decided. */
+  /** `upgrades` are dropped as soon as any other batch is decided. */
   constructor(upgrades: readonly Request[], leadersMax: number) {
     this.#left = upgrades;
     this.#leadersLeft = leadersMax;

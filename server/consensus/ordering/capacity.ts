@@ -1,7 +1,7 @@
 /**
  * The capacity of the leader's disk and of its links to a quorum (protocol section 4, "Limited bandwidth").
  *
- * Invariant: no f members can make batches smaller than the links to the correct members do.
+ * Invariant: f faulty members cannot reduce the batch size.
  */
 import type { CoreContext } from "../state/context.ts";
 
@@ -21,7 +21,7 @@ export const UNLIMITED: Capacity = {
 
 export function capacityOf(context: CoreContext): Capacity {
   const { view, self } = context;
-  /** The highest value that a quorum's followers all reach. A link without flow control has an infinite window. */
+  /** The highest value that Q-1 followers reach. A link without flow control has an infinite window. */
   const ofQuorum = (measure: (windowBytes: number, queuedBytes: number) => number): number => {
     const links = context.links();
     const values: number[] = [];

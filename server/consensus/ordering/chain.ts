@@ -54,7 +54,6 @@ export interface ChainPort {
   onDecided(decided: RunningInstance, candidate: Candidate, below: Digest): void;
   /** Called when an accept record is on disk and its certificate is valid. */
   onAccepted(certificate: Certificate): void;
-  /** Called when a batch arrives, or the journal or execution advances. */
   progress(): void;
 }
 
@@ -65,7 +64,7 @@ export class Chain {
   readonly #milestones: Milestones;
   readonly #viewEnd: ViewEnd;
   readonly #port: ChainPort;
-  /** Batches a little above this may have been proposed before the start, so their timestamps may be old. */
+  /** The last journaled instance at startup. The next batches may predate the restart, and so have old timestamps. */
   readonly #journaledAtStart: number;
   #running: RunningInstance;
   #previous: RunningInstance | null;
@@ -142,7 +141,7 @@ export class Chain {
     return this.#milestones.executedUpTo;
   }
 
-  /** Execution time of the last batch. The leader needs about as long, which delays its next proposal. */
+  /** Execution time of the last batch, an estimate of how long the leader is busy before its next proposal. */
   get executionUs(): number {
     return this.#executionUs;
   }
@@ -215,7 +214,7 @@ export class Chain {
       this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
       return;
     }
-    // The leader would queue its answer behind its proposals.
+    // Ask idle members first, because the leader's answer would queue behind its proposals.
     const isBusy = (id: ReplicaId): number => Number(this.#context.arrivals.delivers(id, "PROPOSE", nowUs));
     const idleFirst = sources.toSorted((a, b) => isBusy(a) - isBusy(b));
     const next = nextFetch(running.fetch, { digest, sources: idleFirst, self, nowUs }, (fetch) =>
@@ -260,7 +259,7 @@ export class Chain {
     if (this.#lastBatch.onHistory(message, this.lastDecided)) this.#context.tell((part) => part.onBatches?.());
   }
 
-  /** `certificate` is verified, and came with the batch from other replicas. */
+  /** `certificate`, if given, came from a peer with the batch and is verified. */
   decide(candidate: Candidate, certificate: Certificate | null = null): void {
     const decided = this.#running;
     const { digest, batch } = candidate;
@@ -296,8 +295,8 @@ export class Chain {
   }
 
   /**
-   * The earliest wall-clock time at which the batch after `decided` may exist. An early proposal follows Q WRITEs for `decided`, so W
-   * correct members allow its timestamp however long the decision took, and vouch for it.
+   * The earliest wall-clock time at which the next batch may have been proposed. An early proposal can date from the WRITE phase of
+   * `decided`, however long the decision took.
    */
   #proposableSinceMs({ instance, round: { proposal } }: RunningInstance, timestampMs: number): number {
     const { nowUs, wallMs, view, level } = this.#context;
@@ -307,8 +306,8 @@ export class Chain {
   }
 
   /**
-   * Whether this leader must advance agreed time while it is ahead of the clocks. The first release does not. Later releases report their
-   * clock, and above level 0 the first release cannot vote.
+   * Whether this leader must keep advancing agreed time when agreed time is ahead of the clocks. Only the first release is exempt; it sends
+   * no CLOCK messages and runs only at level 0.
    */
   #movesTime(leader: ReplicaId): boolean {
     const { self, clocks, level } = this.#context;
@@ -316,9 +315,8 @@ export class Chain {
   }
 
   /**
-   * Each batch goes to the journal before the next is examined: records must be in order, and stored messages may
-   * decide the next instance at once. `certificate` turns the record of its batch into an accept record, which replaces
-   * all those of a lost journal because it is newer.
+   * Decides and journals the batches one at a time, because buffered messages may decide the next instance at once. `certificate` makes its
+   * batch's record an accept record, which supersedes those of a lost journal.
    */
   learn(batches: readonly LearnedBatch[], certificate: Certificate | null = null): void {
     this.#learn(batches, certificate);
@@ -384,7 +382,7 @@ export class Chain {
     this.#port.progress();
   }
 
-  /** A decided batch is written again, without the invalid certificate. */
+  /** Rewrites a decided batch's journal record without the invalid certificate. */
   certificateFailed(running: RunningInstance, digest: Digest): void {
     const candidate = running.candidates.get(digest);
     if (!candidate || running.instance > this.#milestones.lastDecided.instance) return;

@@ -15,7 +15,7 @@ const REACHED_MIN = 5;
 const REACHED_SUSPECTED = 3;
 /** After this many smaller populations in a row, the missing callers are assumed to have left. */
 const MISSED_MAX = 3;
-/** Replying to a large batch takes time, so its callers return over this fraction of an instance. */
+/** The callers of a large batch are expected to send again within this fraction of an instance. */
 const SPREAD_SHARE = 1 / 2;
 /** This many instances after a decision, the leader counts as idle. */
 const IDLE_INSTANCES = 2;
@@ -32,7 +32,6 @@ export class ClosedLoop {
   readonly #queue: Pending;
   readonly #limits: Limits;
   #population = 0;
-  /** True if the population fits in one batch. */
   #fits = false;
   #reached = 0;
   #missed = 0;
@@ -72,7 +71,6 @@ export class ClosedLoop {
     this.#missed = 0;
   }
 
-  /** Ends the wait, if any. */
   proposed(): void {
     if (this.#firstUs === null) return;
     const back = this.#queue.pendingCommands - this.#left;

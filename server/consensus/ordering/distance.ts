@@ -7,7 +7,7 @@
  */
 import type { Request } from "../../../protocol/ordering/request.ts";
 
-/** The minimum duration decays over about this many instances, because the quorum may have lost its nearby members. */
+/** The minimum duration decays over about this many instances, in case the quorum loses its nearby members. */
 const QUICKEST_KEPT = 256;
 /** At this many requests per second, a follower that receives and answers each one uses about a tenth of a core. */
 const BUSY_REQUESTS = 1_000;

@@ -15,17 +15,17 @@ import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/orde
 import type { CoreContext } from "../state/context.ts";
 
 const LAG_MS_MAX = 2_000;
-/** A correct leader leaves this much credit unused, because the voters' credits differ slightly from its own. */
+/** Credit that a correct leader leaves unused, because the voters' credits differ slightly from its own. */
 const RESERVE_MS = 1_000;
-/** After a start, a replica does not know how much credit the others have. */
+/** The initial credit, because the others' credit is unknown at startup. */
 const FIRST_CREDIT_MS = 2_000;
 /**
- * A replica that is catching up spends its credit on old batches, and would then briefly hold every proposal. So it saves some of the
- * overflow from a full credit, and draws one dose per second so that old proposals cannot spend that too.
+ * A reserve of credit, released one dose per second. Without it, a replica that spent its credit on old batches while catching up would
+ * briefly withhold its votes.
  */
 const SPARE_MS_MAX = 1_000;
 const DOSE_MS = 125;
-/** Monotonic clocks run at slightly different speeds. Without this tolerance, the difference would add up to a suspicion. */
+/** Tolerance for clock drift, which would otherwise accumulate until the leader is suspected. */
 const SPEED_TOLERANCE = 1e-4;
 /** A member is alive if its last STATUS is at most this many intervals old. */
 export const ALIVE_HEARTBEATS = 4;
@@ -43,7 +43,7 @@ export class ElapsedTime {
   #lagMs = 0;
   #sinceDecisionMs = 0;
   #stoodStill = false;
-  /** True if the lag includes excused time of this replica's batches, which neither the followers nor the next leader counted. */
+  /** True if the lag includes this leader's own slow transfers, which the other replicas did not count. */
   #ledSlowly = false;
   #overdueSinceUs: number | null = null;
 
@@ -60,10 +60,7 @@ export class ElapsedTime {
     return this.overdueSinceUs !== null;
   }
 
-  /**
-   * The elapsed time for a batch that this replica proposes now, or undefined if the batch need not state it. `undecidedMs` is what the
-   * batch before it reports, if that is not decided yet.
-   */
+  /** The elapsed time to put in a new batch, or undefined if none is needed. `undecidedMs` is the time in the preceding undecided batch. */
   next(undecidedMs = 0): number | undefined {
     if (!this.#counts) return undefined;
     this.#moveOn();
@@ -79,13 +76,13 @@ export class ElapsedTime {
     return elapsedMs <= this.#creditMs;
   }
 
-  /** Must be called with every heartbeat, because a longer silence counts as a pause of this replica. */
+  /** Call on every heartbeat. A longer gap between calls counts as a pause of this replica. */
   look(quorumAlive: boolean): void {
     this.#moveOn();
     if (!quorumAlive) this.#stoodStill = true;
   }
 
-  /** A batch cannot report the time of its own transfer. So followers demand at most 1 s for `excusedMs` (allowance.ts). */
+  /** A batch cannot include its own transfer time, so followers count at most 1 s of `excusedMs` as lag (allowance.ts). */
   decided(elapsedMs: number, { own, excusedMs = 0 }: { readonly own: boolean; readonly excusedMs?: number }): void {
     this.#moveOn();
     const slowMs = Math.max(0, excusedMs - UNSTATED_MS_MAX);
@@ -102,7 +99,7 @@ export class ElapsedTime {
     this.#overdueSinceUs = overUs > 0 ? Math.min(this.#overdueSinceUs ?? sinceUs, sinceUs) : null;
   }
 
-  /** Elapsed time counts only while batches are frequent. In a long idle period, a leader's pause would look like a lie. */
+  /** Elapsed time is tracked only while batches are frequent. When idle, a paused leader would look like it under-reports. */
   get #counts(): boolean {
     const { level, wakeMs, executedMs } = this.#context;
     return level() >= SINCE.elapsedTime && (wakeMs() ?? Number.POSITIVE_INFINITY) <= executedMs() + UNSTATED_MS_MAX;
@@ -113,7 +110,7 @@ export class ElapsedTime {
     return 4_000 + 3 * this.#context.options.requestTimeoutMs;
   }
 
-  /** The time that no batch has reported, as far as the credit covers it. */
+  /** The unreported time, capped at the credit. */
   get #dueMs(): number {
     const gapMs = this.#sinceDecisionMs;
     const countedMs = this.#stoodStill || gapMs > this.#gapMsMax ? Math.min(gapMs, UNSTATED_MS_MAX) : gapMs;

@@ -66,7 +66,6 @@ export class Equivocations {
     this.#context.emit({ type: "equivocated", equivocation });
   }
 
-  /** Whether two more signatures may be verified. */
   #mayCheck(voter: Voter): boolean {
     const { nowUs } = this.#context;
     if (nowUs >= voter.windowEndUs) {

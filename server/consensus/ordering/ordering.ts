@@ -57,7 +57,7 @@ import { ViewEnd } from "./view-end.ts";
 import type { VoteRecovery } from "./vote-recovery.ts";
 import { Voting } from "./voting.ts";
 
-/** A proposal still undecided after this time may lack the vote of a member that is waiting for an ACCEPT of the previous instance. */
+/** A proposal undecided after this time may be blocked on a member that still needs an ACCEPT for the previous instance. */
 const STUCK_US = 10_000;
 
 export class Ordering implements Listener {
@@ -125,7 +125,7 @@ export class Ordering implements Listener {
     return this.chain.acting;
   }
 
-  /** Includes the leader of the next instance, which others may have reached already. */
+  /** Whether `replica` is the acting leader or leads the next instance, which others may have reached. */
   acts(replica: ReplicaId): boolean {
     const next = leaderOf(this.#context.view, this.#regency.number, this.#running.instance + 1);
     return replica === this.acting || replica === next;
@@ -136,7 +136,6 @@ export class Ordering implements Listener {
     return this.acting === this.#context.self && this.permission.obstructs(this.#running);
   }
 
-  /** See distance.ts. */
   get wantsDirect(): boolean {
     return this.#batching.distance.wantsDirect;
   }
@@ -203,7 +202,7 @@ export class Ordering implements Listener {
     this.progress();
   }
 
-  /** Call when more is allowed in the installed regency, so that buffered messages may now count. */
+  /** Call when the regency is journaled or synced, to replay buffered messages. */
   regencyOpened(): void {
     this.#replay();
     this.progress();
@@ -302,7 +301,7 @@ export class Ordering implements Listener {
    */
   onStatus(from: ReplicaId, { decided, digest }: MessageOf<"STATUS">): void {
     const { instance, round } = this.#running;
-    // Without a SYNC, a decision would count as a proof of the regency (`#markSynced`).
+    // Ignore the claim before the SYNC, because a decision would wrongly mark the regency as synced.
     if (decided !== instance || !this.#regency.isSynced || this.#context.view.mode === "cft") return;
     if (round.accepts.has(from)) return;
     round.accepts.add({ sender: from, digest, signature: EMPTY, standing: "valid" });
@@ -340,7 +339,7 @@ export class Ordering implements Listener {
     if (number > 0 && message.instance <= (syncInstance ?? 0)) return null;
     if (this.#running.round.proposal || this.#running.round.refused) return null;
     const rejection = this.#consider(message, message.batch, message.envelopes);
-    // An early PROPOSE continues the leader's own batch. A later regency may have decided one with a later timestamp instead.
+    // Do not blame the leader for an old timestamp if its previous batch lost: an early PROPOSE builds on that batch.
     const proposed = this.chain.previous?.round.proposal?.candidate.digest === this.chain.lastDecided.digest;
     return rejection?.code === "PROPOSE_TIMESTAMP" && !proposed ? null : rejection;
   }
@@ -541,7 +540,7 @@ export class Ordering implements Listener {
     return this.permission.mayProposeEarly(this.#running) && !this.#own.proposedEarly && this.#batching.wantsEarly;
   }
 
-  /** The batch's times follow on from those of `running`. Followers buffer the message until they have decided `running`. */
+  /** Proposes the next instance while `running` is undecided. Followers buffer the message until they decide `running`. */
   #proposeEarly(running: Batch): void {
     const { nowUs, level, view } = this.#context;
     const { agreedTime, elapsedTime, lastDecided } = this.chain;

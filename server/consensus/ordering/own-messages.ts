@@ -32,7 +32,7 @@ export class OwnMessages {
   readonly #voteRecovery: VoteRecovery;
   /** The ACCEPT for the last decided instance, which others may still need. */
   #lastAccept: Accept | null = null;
-  /** The PROPOSE and WRITE for the last decided instance. A member that missed them may be the one whose ACCEPT the others lack. */
+  /** The PROPOSE and WRITE for the last decided instance, resent in case the others need a lagging member's ACCEPT. */
   #lastVotes: readonly OrderingMessage[] = [];
   /** Messages restored from the clean-stop record. */
   #restored: readonly OrderingMessage[] = [];
@@ -87,9 +87,7 @@ export class OwnMessages {
     this.#context.broadcast(message);
   }
 
-  /**
-   * Call after a decision. If the leader's own batch was not the one decided, Q members have left the regency, so its votes do not matter.
-   */
+  /** Call after a decision. If another batch was decided, Q members have left the regency, so the early proposal is harmless. */
   resumeEarly(): void {
     if (this.#early) this.#takeUp(this.#early.message, this.#early.requests);
     this.#early = null;

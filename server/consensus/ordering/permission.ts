@@ -73,15 +73,15 @@ export class Permission {
     if (!this.mayVote || this.#viewEnd.ended || this.#chain.executionLags) return false;
     if (this.#abstains(running)) return false;
     if (this.#mayHaveProposedEarly(running)) return false;
-    // A certificate ends the forgotten state, but may be for an early PROPOSE that this leader has forgotten.
+    // A certificate without a proposal may be for an early PROPOSE that this leader sent before losing its journal.
     if (running.round.certification && !running.round.proposal) return false;
     // In the instance of a SYNC, the SYNC is the proposal.
     return journaled && syncInstance !== null && (number === 0 || running.instance > syncInstance);
   }
 
   /**
-   * Checked in addition to `mayPropose`, for the instance after `running`. The accept record makes a restarted leader abstain there. The
-   * next instance's view and level must be known, and from level 6 on no release without invariant 6 can take over this journal.
+   * Whether to propose the instance after `running`, given `mayPropose`. The leader's accept record must be on disk, so that it abstains
+   * there after a restart. The next view and level must be known, and level 6 excludes releases without invariant 6.
    */
   mayProposeEarly({ round: { proposal, ownAccept } }: RunningInstance): boolean {
     if (!proposal?.message || ownAccept?.digest !== proposal.candidate.digest || !this.#leadsEarly) return false;
@@ -129,8 +129,7 @@ export class Permission {
   }
 
   /**
-   * True if the others would wait in vain for this replica to act in this instance. With a lost journal, this applies only once it has
-   * caught up, because no replica waits for it in decided instances.
+   * True if this replica cannot act in this instance, so that the others would wait in vain. With a lost journal, this applies only once it has caught up.
    */
   obstructs(running: RunningInstance): boolean {
     if (this.forgetful && running.instance <= this.#until) return true;

@@ -33,7 +33,6 @@ import type { BatchProposal, Candidate } from "../state/running-instance.ts";
 
 const COMPARED_BYTES_MIN = 16 * 1024;
 
-/** Results that need not be recomputed. */
 export interface Known {
   /** The requests of a batch that this replica just built. */
   readonly own?: readonly Request[] | undefined;
@@ -101,7 +100,7 @@ export function proposalFault(
   if (batch.upgrade !== undefined && !isSignedUpgrade(context, batch)) return reject("ignore", "PROPOSE_UPGRADE");
   if (batch.outlined && context.level() < SINCE.outlinedBatches) return reject("ignore", "PROPOSE_LEVEL");
   if (batch.elapsedMs !== undefined && context.level() < SINCE.elapsedTime) return reject("ignore", "PROPOSE_LEVEL");
-  // Without the `attaches` flag the join would be refused, so a leader could block it and remain leader.
+  // Require the `attaches` flag, or a leader could block a join by omitting it without being replaced.
   const attaches =
     context.level() >= SINCE.joinByProposal && batch.requests.length === 1 && batch.requests.some(attachesReady);
   if ((batch.attaches ?? false) !== attaches) return reject("ignore", "PROPOSE_LEVEL");
@@ -184,10 +183,7 @@ export function examineAgain(context: CoreContext, queue: RequestQueue, proposal
   });
 }
 
-/**
- * Where clients must sign, no correct leader proposes such a request. Must run before others vouch, because vouching does not replace a
- * signature.
- */
+/** Whether an unproven request is unsigned, which proves the leader faulty if clients must sign. Call before applying others' vouches. */
 export function lacksSignature({ candidate, envelopes, unproven }: BatchProposal): boolean {
   return candidate.batch.requests.some(
     ({ digest }, index) => unproven.has(digest) && !isSigned(envelopes[index] as Uint8Array),

@@ -12,9 +12,8 @@ import type { CoreContext } from "../state/context.ts";
 import type { Chain } from "./chain.ts";
 
 const BYTES_MIN = 64 * 1024;
-/** An attempt fails after this fraction of the normal duration. */
+/** An attempt fails if it takes longer than this fraction of the normal duration. */
 const TIME_SHARE = 0.9;
-/** After this many attempts, the normal duration is measured again. */
 const ATTEMPTS_MAX = 16;
 const BACKOFF_BATCHES_MIN = 2;
 const BACKOFF_BATCHES_MAX = 256;

@@ -64,7 +64,7 @@ export class VoteRecovery implements Listener {
   #horizon: { readonly instance: number; readonly regency: number };
   readonly #testimonies = new Map<ReplicaId, Testimony>();
   readonly #verifying = new Set<ReplicaId>();
-  /** The newest WRITE (cft: ACCEPT) of each member. It is not verified: only its sender gets it back, and checks it. */
+  /** Each member's newest WRITE (cft: ACCEPT). Unverified, because it is only returned to its sender, which verifies it. */
   readonly #votes = new Map<ReplicaId, WrittenVote>();
   #forgotten: Forgotten | null;
   #heard: boolean;
@@ -82,7 +82,7 @@ export class VoteRecovery implements Listener {
     this.#milestones = milestones;
     this.#regency = regency;
     this.#consulted = start.hear;
-    // A WRITE may be sent before its instance has a record; an ACCEPT may not.
+    // A WRITE may precede its journal record, so it can be one instance ahead of the journal.
     const ahead = this.#crashOnly || start.fresh ? 0 : 1;
     this.#horizon = { instance: start.journaledUpTo + ahead, regency: start.regency };
     this.#forgotten = start.forgotten;
@@ -259,13 +259,13 @@ export class VoteRecovery implements Listener {
     return write.instance > this.#horizon.instance || write.regency > this.#horizon.regency;
   }
 
-  /** Bogus votes from a time when this replica was faulty must not keep it from voting after its repair. */
+  /** Ignores implausible votes, so that those sent while this replica was faulty do not block it after its repair. */
   #isCredible(write: WrittenVote | null, testimonies: readonly Testimony[]): boolean {
     if (!write || this.#crashOnly) return write !== null;
     return write.instance <= this.#certifiedBy(testimonies) + 1 && write.regency <= this.#floorOf(testimonies);
   }
 
-  /** Steps 2 to 5, as far as the answers allow. */
+  /** Runs steps 2 to 5 of the file header, as far as the answers allow. */
   #conclude(): void {
     const testimonies = [...this.#testimonies.values()];
     if (testimonies.length < this.#needed) return;
@@ -275,7 +275,7 @@ export class VoteRecovery implements Listener {
       this.#context.emit({ type: "forgotten", reason: "older" });
       this.#forgotten = forgotten;
       this.#heard = false;
-      // On disk before any later record, or another crash could hide that the journal is too old.
+      // Write this record first, or a later record followed by a crash could hide that the journal is stale.
       this.#context.holdJournal();
       this.#context.journalNow([{ type: "forgotten", ...forgotten }], () => undefined);
     }

@@ -131,7 +131,7 @@ export class Voting {
     if (!replaced) this.#journal(running, round, candidate, certification);
   }
 
-  /** During the verification a later regency, or a decision for another batch, may have reached the journal. */
+  /** Rechecked after verification, because a later regency or another decision may have been journaled meanwhile. */
   #mayReplace(replaced: LastRecord, { lastRecord }: RunningInstance, round: VotingRound, digest: Digest): boolean {
     return this.#permission.isOpen(round) && (lastRecord === replaced || lastRecord?.digest === digest);
   }

@@ -24,10 +24,10 @@ import {
   RESULTS_PACE,
 } from "../../../protocol/base/limits.ts";
 
-/** Smoothing windows in instances: for the pace, the shortest duration, and (below) the highest pace. */
+/** Smoothing windows, in instances, for the throughput and the shortest duration. */
 const SMOOTHED_OVER = 8;
 const SHORTEST_KEPT = 4_096;
-/** How full the queue should be at the end of an instance. */
+/** The target queue fill at the end of an instance. */
 const FILL_AIM = 0.75;
 /** After each instance, `shed` changes by this factor times the distance from `FILL_AIM`. */
 const SHED_GAIN = 0.1;
@@ -45,12 +45,11 @@ export function requestCost(bytes: number, commands: number): number {
 export interface Standing {
   readonly cost: number;
   readonly count: number;
-  /** Roughly the fraction of the client's new requests that is refused: those whose lot is below this value. */
+  /** The approximate fraction of the client's new requests to refuse. */
   readonly shed: number;
 }
 
 export interface Applicant extends Standing {
-  /** The cost of the new request. */
   readonly wanted: number;
   readonly lot: number;
   /** The client claims that this is its session's only unfinished request. */
@@ -72,10 +71,7 @@ export class Admission {
   /** True if requests were waiting after the last decision. Otherwise the time until the next one includes idle time. */
   #backlog = false;
 
-  /**
-   * Cost per microsecond, as a ratio of sums. On a shared processor decisions come in bursts, so a mean of the individual paces would be
-   * far too high.
-   */
+  /** Throughput in cost per microsecond. A ratio of sums, because decisions come in bursts that would inflate a mean of ratios. */
   get #pace(): number {
     return this.#us === 0 ? 0 : this.#cost / this.#us;
   }
@@ -97,15 +93,15 @@ export class Admission {
     return Math.min(QUEUE_US_MAX * this.#pace, (count * this.#cost) / this.#requests);
   }
 
-  /** The cost that one client may put into a batch if the others want less. All of them wait for the whole batch. */
+  /** The cost that one client may add to a batch when the others need less. Bounded, because all wait for the whole batch. */
   extra(clients: number): number {
     const longerBy = Math.max(LONGER_BY_MIN, 1 / clients);
-    // With the mean, a client that makes instances longer could make them longer still.
+    // Use the shortest duration: with the mean, a client that slows instances would raise its own allowance.
     const us = Number.isFinite(this.#shortestUs) ? this.#shortestUs : 0;
     return Math.max(BATCH_COST_EACH_MIN, longerBy * this.#fastest * us);
   }
 
-  /** The cost of these bytes, or what a replica can execute during the shortest recent instance. */
+  /** The cost of these bytes, capped at the work that fits in the shortest recent instance. */
   costWithinInstance(bytes: number): number {
     return Math.min(bytes / BYTES_PER_COST, (this.#shortestUs / 1_000) * RESULTS_PACE);
   }
@@ -152,8 +148,8 @@ export class Admission {
 }
 
 /**
- * A request's lot in [0, 1), the same at every replica: FNV-1a of its session and sequence (`name`) and of the present
- * time interval (`round`), so that a retry draws again.
+ * A request's pseudorandom number in [0, 1) for load shedding, equal at all replicas. It hashes (FNV-1a) the session and sequence number
+ * (`name`) and the time interval (`round`), so a retry gets a new number.
  */
 export function lotOf(name: Uint8Array, round: number): number {
   let hash = 0x811c_9dc5;
