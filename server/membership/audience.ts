@@ -76,7 +76,7 @@ export class Audience {
     if (shown) this.#say([to], shown);
   }
 
-  /** Sends to all other members. A STATUS also goes to future members, which use it to follow the cluster, and to former ones. */
+  /** Sends to all other members. A STATUS also goes to future and former members. */
   broadcast(message: Message): void {
     this.#say(this.#otherMembers, message);
     if (message.type !== "STATUS") return;
@@ -104,7 +104,7 @@ export class Audience {
     }
   }
 
-  /** The STATUS at the beginning of the first view without this member. Earlier releases retire only on a STATUS of exactly that view. */
+  /** The STATUS at the start of the first view without this member. Earlier releases retire only on a STATUS of that exact view. */
   #statusFor(to: ReplicaId, { view, link }: Removal): MessageOf<"STATUS"> {
     const known = this.#statuses.get(to);
     if (known) return known;

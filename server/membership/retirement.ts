@@ -27,7 +27,6 @@ export interface Removal {
   readonly link: Link;
 }
 
-/** The members of earlier views that are not in `view`. */
 export function removalsUpTo(chain: ViewChain, view: View): ReadonlyMap<ReplicaId, Removal> {
   const removals = new Map<ReplicaId, Removal>();
   for (let id = 0; id < view.id; id++) {
@@ -63,8 +62,8 @@ export function retireWhenDone(replica: Leaving, view: View, clock: Clock): void
 }
 
 /**
- * Like `retireWhenDone`, but during a transfer, when members send a removed replica no state. `retired` resolves once enough of them have
- * shown by a STATUS that they know of the `removal`. It never resolves if there is no removal.
+ * Like `retireWhenDone`, for a replica in a state transfer. `retired` resolves once enough members report a view at or after the `removal`,
+ * and never if there is none.
  */
 export function retirementWithoutState(
   removal: Removal | undefined,

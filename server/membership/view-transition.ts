@@ -19,7 +19,7 @@ import type { Clock } from "../ports/clock.ts";
 import type { Executor } from "../service/executor.ts";
 import type { Views } from "./views.ts";
 
-/** The timeout for step 3. */
+/** The timeout for fetching the log up to the view's last batch. */
 const LOG_TIMEOUT_US = 10_000_000;
 
 interface Parts {
@@ -62,7 +62,7 @@ export class ViewTransition {
     this.#cancelTimeout ??= clock.at(clock.nowUs() + LOG_TIMEOUT_US, () => this.#giveUpLog());
   }
 
-  /** The replicas that have the log of this view may be gone. */
+  /** Falls back to a state transfer, because the replicas with this view's log may be gone. */
   #giveUpLog(): void {
     this.#replica.leave({ type: "transfer", reason: "the log of this replica's view is not available" });
   }

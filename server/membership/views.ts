@@ -26,7 +26,6 @@ export interface ViewsParts {
   readonly crypto: Crypto;
   readonly genesis: View;
   readonly nowUs: () => number;
-  /** Reports a replica that sent invalid view links. */
   readonly misbehaved: (from: ReplicaId) => void;
 }
 
@@ -54,7 +53,6 @@ export class Views {
     return this.#chain.newest.administrators.some((key) => sameBytes(key, signKey));
   }
 
-  /** Whether the key belongs to a member of the newest view. */
   isMember(signKey: Uint8Array): boolean {
     return this.#chain.newest.members.some((member) => sameBytes(member.signKey, signKey));
   }
@@ -144,9 +142,7 @@ export class Views {
     return { proven, all: proven.length === fresh.length };
   }
 
-  /**
-   * Drops links to known views. Compares instances, not bytes: the same link can have the signatures of other members.
-   */
+  /** Drops links to known views. Compares instances, because copies of a link can have different signatures. */
   #fresh(links: readonly Uint8Array[]): Uint8Array[] {
     const firstInstance = this.#chain.firstInstanceOf(this.#chain.newest.id);
     return links.filter((bytes) => {

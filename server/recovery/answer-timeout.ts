@@ -4,7 +4,7 @@
  */
 import type { BulkType, Progress } from "../../protocol/ordering/progress.ts";
 
-/** The assumed share of the link: TCP shares it unevenly, and proposals use it too. */
+/** The link share assumed for an answer, because TCP is uneven and proposals compete. */
 const RATE_SHARE = 1 / 2;
 
 export interface AnswerClock {
@@ -25,7 +25,6 @@ interface Expected {
 
 export class AnswerTimeout {
   readonly sinceUs: number;
-  /** Bytes of the answer received so far. */
   bytes = 0;
   readonly #clock: AnswerClock;
   readonly #expected: Expected;

@@ -29,7 +29,7 @@ import { Witnesses } from "./witnesses.ts";
 
 /** After this long without log to execute, another donor is tried, if there is one. */
 const LOG_STALL_US = 10_000_000;
-/** The same timeout for waiting for a root to compare. */
+/** The corresponding timeout while waiting for a state root. */
 const ROOT_STALL_US = 60_000_000;
 const STARVED_US = 1_000_000;
 const REPLAY_BYTES = 4 * 1024 * 1024;
@@ -82,7 +82,7 @@ export class Attempt {
   /** The total time spent waiting only for log. Unlike `#progressUs`, it is not reset by a batch. */
   #logWaitUs = 0;
   #logWaitSinceUs: number | null = null;
-  /** The last proven instance, once no member has sent more log for a long time. Then a trial can begin (trial.ts). */
+  /** The last proven instance, set once the log has stalled. It allows a trial execution (trial.ts). */
   #provenEnd: number | null = null;
 
   constructor({ donor, header }: DonorChoice, options: AttemptOptions) {
@@ -158,7 +158,7 @@ export class Attempt {
     this.#progressBytes = this.#options.logFetch.receivedBytes;
   }
 
-  /** Log that only faulty members may have earns no extra time, or they would control the pace. */
+  /** Extends the timeout for log bytes, unless only faulty members may have the log: they could then stall the transfer. */
   onLog(bytes: number): void {
     const { logFetch, port } = this.#options;
     this.progressed();
@@ -224,7 +224,7 @@ export class Attempt {
   #judgeRoots(): void {
     const { view, log, offers } = this.#options;
     const { instance } = this.header;
-    // The chunks were checked against the checkpoint's root, so it need not be computed for a member that has the same.
+    // The chunks were verified against the checkpoint's root, so skip recomputing it if a member signed the same root.
     if (
       this.#startedEmpty &&
       this.#witnesses.at(instance).some((id) => offers.rootsOf(id).get(instance) === this.#root)
@@ -269,7 +269,7 @@ export class Attempt {
     return true;
   }
 
-  /** No step is possible. After a while another donor is tried, whether or not this one is at fault. */
+  /** Handles a stall: after a timeout, tries another donor, whether or not this one is at fault. */
   #stalled(): AttemptOutcome | null {
     const { view, donors, port, logFetch } = this.#options;
     const arriving = Math.min(logFetch.receivedBytes - this.#progressBytes, HISTORY_BYTES_MAX);
@@ -281,7 +281,7 @@ export class Attempt {
     const other = donors.other(this.donor);
     // Do not wait for roots if the log would suffice: members without a root may be fetching state too, which would deadlock.
     if (!forLog && !other && donors.logMayDo) return { type: "needless" };
-    // Roots take time to compute, so they get longer than the log, unless another donor's checkpoint has enough.
+    // Wait longer for roots, which are slow to compute, unless another donor's checkpoint is already confirmed.
     if (needsRoots && !forLog && !other?.witnessed && stalledUs < ROOT_STALL_US) return null;
     if (other) return { type: "dropped", code: forLog ? "LOG_MISSING" : "ROOTS_MISSING" };
     // There is no other donor, and no member sends the log above this state. Without root witnesses (crash mode, or f = 0) no member lies,

@@ -107,7 +107,6 @@ export class CatchUp {
   #end: HistoryPoint | null = null;
   readonly #verifying = new Set<Segment>();
   #lastAsked: ReplicaId = -1;
-  /** When the last instance was decided. */
   #movedUs = 0;
   #seenInstance = -1;
   #learning = false;
@@ -115,7 +114,7 @@ export class CatchUp {
   #scarceSinceUs: number | null = null;
   /** When the empty replica first learned that it is more than `emptyLagMax` behind. */
   #claimedUs: number | null = null;
-  /** Begins when many instances are missing, and ends when these are decided and few others are missing. */
+  /** The current catch-up run, or null while the replica is nearly up to date. */
   #course: CatchUpRun | null = null;
   #beyondReach = false;
   readonly #others: OtherHistories;
@@ -160,7 +159,6 @@ export class CatchUp {
     return { ...course, sources: [...sources].sort((a, b) => a - b), instance, to, secondsLeft };
   }
 
-  /** See `OtherHistories.evidence`. */
   get otherHistory(): OtherHistory | null {
     return this.#others.evidence;
   }
@@ -178,17 +176,14 @@ export class CatchUp {
     return this.#claims.statuses.get(replica);
   }
 
-  /** See `Claims.countUpTo`. */
   countUpTo(instance: number, sinceUs: number): number {
     return this.#claims.countUpTo(instance, sinceUs);
   }
 
-  /** See `Claims.heightOf`. */
   heightOf(replica: ReplicaId, sinceUs: number): number | null {
     return this.#claims.heightOf(replica, sinceUs);
   }
 
-  /** See `Claims.abstainingUntil`. */
   get abstainingUntil(): number {
     return this.#claims.abstainingUntil(this.#context.nowUs);
   }
@@ -260,10 +255,7 @@ export class CatchUp {
     return Math.max(1, Math.min(this.#claims.credible, this.#horizon) - instance - arrived);
   }
 
-  /**
-   * Instances that began during catch-up arrive as proposals. As long as these are likely to fit into the buffer for future
-   * messages, they are fetched only if they are still missing at the end.
-   */
+  /** The last instance to fetch for now. Later ones arrive as proposals, and are left to the message buffer if they are likely to fit. */
   get #horizon(): number {
     const { instance } = this.#chain.lastDecided;
     if (!this.#course || instance >= this.#course.to) return Number.POSITIVE_INFINITY;
@@ -322,7 +314,7 @@ export class CatchUp {
     });
     const leader = leaderOf(view, this.#regency.number, this.#claims.credible);
     const followers = able.filter((id) => id !== leader);
-    // The leader needs its link for proposals. Two followers are enough, unless both can be faulty.
+    // Spare the leader's link if enough followers can serve the log, including a correct one.
     const sparesLeader = this.#course !== null && followers.length >= Math.max(2, view.weakQuorum);
     return this.#requests.eligible(sparesLeader ? followers : able)[0] ?? null;
   }

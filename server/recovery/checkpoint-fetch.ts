@@ -18,9 +18,9 @@ import type { VerifiedChunk } from "./transfer-contract.ts";
 const MIB = 1024 * 1024;
 /** No more chunks are requested while this many bytes are waiting to be written. */
 const UNSTAGED_BYTES_MAX = 8 * MIB;
-/** Chunks are written together once they have this many bytes. */
+/** Chunks are written in groups of this size. */
 const STAGE_BYTES = 4 * MIB;
-/** Secondary sources are added after a review period with fewer bytes. At higher rates the CPU is often the limit. */
+/** Secondary sources are added if a review period brings fewer bytes than this. Faster transfers are usually CPU-bound. */
 const REVIEW_US = 5_000_000;
 const REVIEW_BYTES = 40 * MIB;
 const SLOW_WINDOW_US = 60_000_000;
@@ -51,7 +51,6 @@ export class CheckpointFetch {
   bytes = 0;
   readonly #options: CheckpointFetchOptions;
   readonly #donor: ChunkSource;
-  /** All sources, including the donor. */
   readonly #sources = new Map<ReplicaId, ChunkSource>();
   readonly #addedUs = new Map<ReplicaId, number>();
   /** The sizes of the chunks that have not arrived. */
@@ -127,7 +126,7 @@ export class CheckpointFetch {
     source.ask((digest) => late.has(digest));
   }
 
-  /** Members take turns as secondary sources until they have chunks to contribute. */
+  /** Periodically replaces idle secondary sources with other members. */
   #reviewSources(): void {
     const { port, others, secondariesMax, donor } = this.#options;
     const nowUs = port.nowUs();

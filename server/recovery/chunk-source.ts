@@ -22,7 +22,7 @@ const ASKED_MAX = 8;
 const WINDOW_US = 500_000;
 const REPEAT_US = 2_000_000;
 const STALL_US = 5_000_000;
-/** A source is outpaced once it has taken this many times as long as another for a chunk. */
+/** A source counts as slow if a chunk takes this many times as long as from another source. */
 const OUTPACED_TIMES = 4;
 
 export interface OfferedCheckpoint {
@@ -53,7 +53,6 @@ export class ChunkSource {
   receivedBytes = 0;
   readonly #context: SourceContext;
   readonly #asked = new Map<Digest, { readonly index: number; readonly atUs: number }>();
-  /** The next index to consider. */
   #next = 0;
   #recentUs: number[] = [];
   /** The last chunk's time from request to arrival. */

@@ -7,7 +7,7 @@ import { CHUNKS_MAX } from "../../protocol/base/limits.ts";
 import type { ImageHeader } from "../../protocol/ordering/image.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
-/** Less log than this is not worth a newer checkpoint, even on a slow link. */
+/** Below this much log to replay, waiting for a newer checkpoint does not pay off. */
 const STALE_BYTES = 2 * 1024 * 1024;
 /** A checkpoint may claim this many times the W-th largest size, a bound that f faulty members cannot raise. */
 const SIZE_TOLERANCE = 1.25;
@@ -27,7 +27,6 @@ export interface DonorQuestion {
   rootsOf(member: ReplicaId): ReadonlyMap<number, Digest>;
   /** The last instance of the current state. Only a checkpoint above it helps. */
   readonly position: number;
-  /** The highest instance known to be decided. */
   readonly target: number;
   /** False if the member is known not to serve the log from `from` on. */
   servesLog(member: ReplicaId, from: number): boolean;

@@ -43,7 +43,7 @@ export class BatchChoice {
     this.#alone = null;
     if (alone?.state === "waiting") return [alone];
     const costMaxEach = this.#shares.costMaxEach(this.#clients, this.#admission, limits.sharedBytes);
-    // If most clients are debtors, the median limits none of them. So debtors get a lower limit.
+    // Clients over their work budget get a lower limit, because the median would not limit them if they are the majority.
     const costMaxOfDebtor = costMaxEach && Math.min(costMaxEach, this.#admission.extra(clients));
     const share = (queue: ClientQueue): number | null => (queue.debtor ? costMaxOfDebtor : costMaxEach);
     const small = this.#smallFirst ? this.#fair(limits, share, limits.bytesMax) : [];
@@ -51,8 +51,7 @@ export class BatchChoice {
     if (small.length > 0) return small;
     if (overdue.length > 0) return this.#oldestFirst(limits, overdue);
     const taken = this.#fair(limits, share);
-    // A request above its client's share waits, unless the batch would be empty. Then only one is taken, so that other
-    // clients, which will return soon, do not wait for a long batch.
+    // If all requests exceed their client's share, take just one, to keep the batch short for the other clients.
     return taken.length > 0 ? taken : this.#fair({ ...limits, requestsMax: 1 }, () => null);
   }
 

@@ -17,7 +17,7 @@ import { type Lane, takeRoundRobin } from "./round-robin.ts";
 export interface BatchLimits {
   readonly requestsMax: number;
   readonly bytesMax: number;
-  /** Bytes that the clients may always share, provided that they can be served within a short instance. */
+  /** Minimum bytes to divide among the clients, if they can be served within a short instance. */
   readonly sharedBytes?: number;
   readonly overheadBytes: number;
   readonly nowUs: number;
@@ -28,7 +28,7 @@ export interface BatchLimits {
 
 interface Filled<L> {
   readonly taken: PendingRequest[];
-  /** A request that stands alone, for the next batch. */
+  /** A request that must be alone in the next batch. */
   readonly alone: PendingRequest | null;
   /** The clients served in the last, incomplete round. They come last next time. */
   readonly served: readonly L[];
@@ -57,7 +57,7 @@ export function fillBatch<L extends Lane<PendingRequest>>(
     return true;
   };
   const served = takeRoundRobin<PendingRequest, L>(lanes, (entry) => entry.cost, take);
-  // Otherwise a small request would wait for a whole round of large ones.
+  // Add small requests last, so that they need not wait for a round of large ones.
   for (const lane of lanes) {
     const entry = lane.next();
     if (entry && entry.cost <= ROUND_COST && take(entry)) lane.advance();
@@ -80,10 +80,7 @@ export class Shares {
     return this.#last.size > (this.#last.has(client) ? 1 : 0);
   }
 
-  /**
-   * The clients' median demand, or null (no bound) for a single client. Clients of the last two batches count
-   * too, because they will probably be back soon.
-   */
+  /** The per-client cost limit: the median demand of current and recent clients, or null (no limit) for a single client. */
   costMaxEach(clients: ReadonlyMap<Digest, ClientQueue>, admission: Admission, sharedBytes = 0): number | null {
     const wants = new Map<Digest, number>();
     for (const costs of [this.#before, this.#last]) {

@@ -17,7 +17,7 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { requestCost, type Standing } from "./admission.ts";
 import type { Lane } from "./round-robin.ts";
 
-/** Where a request comes from. `reserved` (RESOLVE) and `statement` must always get through. */
+/** The quota that a request counts against. `reserved` (RESOLVE) and `statement` must never be crowded out. */
 export type Source = "client" | "replica" | "reserved" | "statement";
 
 export function sourceOf(kind: RequestKind): Source {
@@ -35,18 +35,18 @@ export interface PendingRequest {
   readonly arrivedUs: number;
   /** When the leader can first be blamed: the arrival time plus the time to serve earlier requests. */
   readonly dueUs: number;
-  /** The fair time (lateness.ts) at which it is this request's turn. */
+  /** The virtual time (lateness.ts) at which fair queuing would serve this request. */
   fairTime: number;
   state: "waiting" | "unseen" | "barred" | "proposed" | "decided";
   forwardedUs: number;
-  /** When it was first forwarded to all members, and when to the leader alone (relay.ts). */
+  /** When the request was first forwarded to all members, and when to the leader alone (relay.ts). */
   announcedUs: number | null;
   relayedUs: number | null;
   /** When enough members had forwarded the request for a correct leader to get it ordered. */
   witnessedUs: number | null;
   /** When the request became *urgent*: W members have forwarded it, so the leader may soon be blamed for it. */
   urgentUs: number | null;
-  /** When W members had announced it, if that was before it arrived. */
+  /** When W members had announced the request, if that preceded its arrival. */
   announcedBeforeUs: number | null;
   /** The client resent the request, so it is still waiting for the reply. */
   asked: boolean;
@@ -80,16 +80,16 @@ export class ClientQueue implements Standing {
   /** The urgent entries, in the order in which they became urgent. Null saves an allocation for most clients. */
   urgent: Set<PendingRequest> | null = null;
   cost = 0;
-  /** When the client's debts are paid (debts.ts); -Infinity if it had none. */
+  /** When the client's throttling ends (debts.ts); -Infinity if it was not throttled. */
   paidUs: number;
-  /** The cost served to each other client while this one paid its debts. The leader is not blamed for it. */
+  /** The cost served to each other client while this one was throttled. */
   passedOver = 0;
   servedUs = 0;
   /** Like `servedUs`, but also for requests that were not pending here. */
   orderedUs = Number.NEGATIVE_INFINITY;
   /** When the oldest request reached the head of the queue; Infinity if unknown. */
   headUs = Number.POSITIVE_INFINITY;
-  /** Requests whose lot is below this are refused (admission.ts). */
+  /** The fraction of new requests to refuse (admission.ts). */
   shed = 0;
   seen = 0;
   /** The deficit counter of round-robin.ts. */
@@ -133,7 +133,7 @@ export class ClientQueue implements Standing {
     this.#trim();
   }
 
-  /** Compacts the array only rarely, to amortize the cost. */
+  /** Compacts the array rarely, to amortize the cost. */
   #trim(): void {
     const { entries } = this;
     while (this.head < entries.length && entries[this.head]?.state === "decided") entries[this.head++] = undefined;
@@ -156,9 +156,7 @@ export class ClientQueue implements Standing {
     return new ClientLane(this, costMax !== null, exemptBeforeUs);
   }
 
-  /**
-   * True if the request has been urgent long enough to exceed the budget. Time in debt does not count, because no leader is blamed for it.
-   */
+  /** True if the request has been urgent long enough to exceed the budget. Throttled time does not count. */
   isExempt({ urgentUs }: PendingRequest, beforeUs: number): boolean {
     return urgentUs !== null && Math.max(urgentUs, this.paidUs) <= beforeUs;
   }
@@ -179,7 +177,7 @@ export class ClientLane implements Lane<PendingRequest> {
   requestBytesMax = Number.POSITIVE_INFINITY;
   readonly #bounded: boolean;
   readonly #exemptBeforeUs: number;
-  /** In reverse order, so that `pop` returns the next request. */
+  /** In reverse order, for `pop`. */
   readonly #urgent: PendingRequest[] | null;
   #at: number;
 

@@ -67,7 +67,7 @@ interface Debt {
   readonly paidUs: number;
 }
 
-/** A client's weight is 1 if it is served regularly, and less if rarely. `all` is the sum. */
+/** Client weights and their sum. A regularly served client weighs 1, and a rare one less. */
 interface Presence {
   readonly of: ReadonlyMap<Digest, number>;
   readonly all: number;
@@ -99,7 +99,7 @@ export class Debts {
       if (cost <= RESULTS_FREE_COST) continue;
       presence ??= this.#presence(timestampMs);
       const others = presence.all - (presence.of.get(client) ?? 0);
-      // If the others send only rarely, their weight is below 1 and the wait short.
+      // Rarely active clients weigh less than 1, which shortens the wait.
       const shares = Math.max(others + Math.min(1, others), DEBT_TIMES_MIN * Math.min(1, others));
       this.#delay(client, (cost * shares) / RESULTS_PACE, { timestampMs, nowUs });
     }
@@ -108,8 +108,7 @@ export class Debts {
 
   #delay(client: Digest, ms: number, { timestampMs, nowUs }: { timestampMs: number; nowUs: number }): void {
     const before = this.#debtors.get(client);
-    // Timestamps rise faster than the clock while catching up, and slower while agreed time is ahead. So the shorter remainder of the
-    // earlier wait is used.
+    // Batch timestamps and the local clock can run at different speeds, so use the shorter remainder of the earlier wait.
     const left = before ? Math.min(before.paidMs - timestampMs, (before.paidUs - nowUs) / 1_000) : 0;
     const waitMs = Math.min(DEBT_MS_MAX, Math.max(0, left) + ms);
     // A wait of zero is recorded too, so that no leader is blamed for earlier delays (lateness.ts).

@@ -75,11 +75,11 @@ export class Lateness {
     const { paidUs, headUs } = queue;
     const turnUsMax = queue.debtor ? Math.max(DEBTOR_TURN_US_MAX, queue.count * 1_000 * DEBT_MS_MAX) : TURN_US_MAX;
     const turnUs = this.hadTurn(entry) ? dueUs : Math.min(this.#servedAtUs, arrivedUs + turnUsMax);
-    // The client's other requests may be served first and cause new debts, so its oldest one has its own bound.
+    // The client's oldest request has a fixed bound, because its newer ones could keep adding debt.
     return Math.max(dueUs, turnUs, queue.oldest === entry ? Math.min(paidUs, headUs + turnUsMax) : paidUs);
   }
 
-  /** Forwarding blames no leader, so it need not wait for long debts. */
+  /** When to forward the request. Long throttling does not delay this, because forwarding blames no leader. */
   forwardUs(entry: PendingRequest): number {
     return Math.min(this.dueUs(entry), Math.max(entry.dueUs, entry.arrivedUs + TURN_US_MAX));
   }
@@ -93,8 +93,8 @@ export class Lateness {
   }
 
   /**
-   * Ignores a request that fewer than `witnesses` replicas have: even a correct leader might not get it ordered. Time before they forwarded
-   * it counts only up to `doubtUs`, because only forwarding makes it urgent at the leader.
+   * The earliest due time of the requests that `witnesses` replicas have; even a correct leader may fail to order the others. Time before a
+   * request was forwarded counts only up to `doubtUs`.
    */
   oldestDueUs(witnesses: number, doubtUs = Number.POSITIVE_INFINITY, fetchUs?: Judging["fetchUs"]): number | null {
     let oldest: number | null = null;
@@ -132,9 +132,8 @@ export class Lateness {
 }
 
 /**
- * The time from which a request's wait is blamed on the leader, for rating its speed. A client controls which replicas get a valid MAC, so
- * time before enough members forwarded the request counts only up to `doubtUs`. It does not count at all if the request had to be forwarded
- * without having been relayed, which excuses a slow leader once per relay period (relay.ts).
+ * When a request's wait starts to count against the leader's speed. The leader may not have had a valid copy, so time before the request
+ * was forwarded counts only up to `doubtUs`, and only if it was relayed (relay.ts).
  */
 export function blamedSinceUs(entry: PendingRequest, { nowUs, doubtUs, fetchUs }: Judging): number {
   const { arrivedUs, announcedUs, relayedUs, witnessedUs } = entry;
@@ -150,6 +149,5 @@ function fetchTimeUs({ request: { bytes } }: PendingRequest, fetchUs: Judging["f
 export interface Judging {
   readonly nowUs: number;
   readonly doubtUs: number;
-  /** The time that the leader gets for fetching a request of this size. */
   readonly fetchUs?: ((bytes: number) => number) | undefined;
 }

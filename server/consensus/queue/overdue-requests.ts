@@ -16,7 +16,6 @@ const FORWARD_AGAIN_TIMEOUTS = 4;
 const UNSEEN_AFTER_US = 1_000_000;
 
 interface Parts {
-  /** Oldest first. */
   readonly arrivals: Iterable<PendingRequest>;
   readonly lateness: Lateness;
   readonly drop: (entry: PendingRequest) => void;
@@ -41,8 +40,8 @@ export class OverdueRequests {
   }
 
   /**
-   * Marks the returned requests as forwarded. While the queue is crowded, an overdue request that its client did not
-   * send again is dropped, unless it is urgent: the leader has refused it too. The leader keeps what it can propose.
+   * Returns the requests to forward, and marks them. Under overload, drops overdue requests that are neither urgent nor resent, because the
+   * leader has refused them too. The leader keeps those that it can propose.
    */
   take(nowUs: number, timeoutUs: number, max: number, leads: boolean): PendingRequest[] {
     if (this.#turnedAway) this.#turnedAwayUs = nowUs;
@@ -88,8 +87,8 @@ export class OverdueRequests {
 }
 
 /**
- * Tracks UPGRADEs that must no longer be proposed (protocol section 9.4). An UPGRADE to a level that too few members support blocks all
- * decisions, so agreed time stops and it would never expire. It is therefore also overdue once it has waited here for its validity period.
+ * Tracks UPGRADEs that must no longer be proposed (protocol section 9.4). An unsupported UPGRADE blocks all decisions and stops agreed
+ * time, so its expiry is also checked on the local clock.
  */
 export class OverdueUpgrades {
   readonly #seenUs = new Map<Digest, number>();

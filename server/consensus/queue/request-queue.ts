@@ -193,8 +193,8 @@ export class RequestQueue {
   }
 
   /**
-   * The source to charge a forwarded request to, or null if it does not fit. An urgent request may also use the room that admission control
-   * keeps free, because its client can fill the forwarding reserve through a single member.
+   * The quota to charge a forwarded request to, or null if it does not fit. An urgent request may also use the client quota, because its
+   * client could fill the forwarding quota through one member.
    */
   roomForForwarded(request: Request, urgent: boolean): Source | null {
     // Each member has at most one unsettled space report.
@@ -281,7 +281,6 @@ export class RequestQueue {
     if (queue.seen === (sign === 1 ? 1 : 0)) this.#clientsSeen += sign;
   }
 
-  /** True if client requests were refused recently. */
   get crowded(): boolean {
     return this.#overdue.crowded;
   }
@@ -419,7 +418,7 @@ export class RequestQueue {
     if (entry.queue.count === 0) this.#clients.delete(entry.queue.account);
   }
 
-  /** Dropping the entry instead would lose its forwards, and the followers would blame a leader that lacks it. */
+  /** Moves the entry to its current account's queue. Dropping it would lose the record of who forwarded it. */
   #regroup(entry: PendingRequest): void {
     const { queue, request, state } = entry;
     if (queue.account === this.accounts.of(request.client)) return;
@@ -491,8 +490,8 @@ export class RequestQueue {
   }
 
   /**
-   * Under overload a follower holds requests that the leader has shed. Served clients could just as well fill their shares with valid
-   * requests, so cautious mode gains nothing while sessions that send one request at a time still have room.
+   * True for ordinary overload, in which a follower also holds requests that the leader has shed. Cautious mode would not help: most
+   * pending requests are from clients being served, and the queue still has room.
    */
   #isPlainOverload(nowUs: number): boolean {
     let served = 0;
@@ -524,7 +523,7 @@ export class RequestQueue {
       if (entry.dueUs > beforeUs) break;
       if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
     }
-    // Due times are not in order of arrival, so that scan can end before a request for which the leader would be blamed.
+    // Due times are not in arrival order, so the scan above can miss a request that would get the leader blamed.
     for (let pending = -1; pending !== this.pending; ) {
       pending = this.pending;
       for (const entry of this.lateness.witnessed(2)) {
@@ -542,8 +541,8 @@ export class RequestQueue {
   }
 
   /**
-   * When this batch's requests began to wait for the leader; null if none is pending here. Excludes time in debt, time in which the leader
-   * may have lacked a request (`blamedSinceUs`), and the time for which it may hold a debtor back after the last decision (batching.ts).
+   * When this batch's requests began to wait for the leader; null if none is pending here. Excludes throttling (batching.ts), and time in
+   * which the leader may have lacked a request (`blamedSinceUs`).
    */
   waitingSinceUs(requests: readonly Request[], judging: Judging, idleSinceUs = 0): number | null {
     let earliest: number | null = null;

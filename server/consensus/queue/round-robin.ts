@@ -43,7 +43,6 @@ export function takeRoundRobin<T, L extends Lane<T>>(
   return [];
 }
 
-/** Lets the caller skip the rounds in which no lane would be served. */
 function roundsToServeOne<T>(lanes: readonly Lane<T>[], costOf: (item: T) => number): number {
   let rounds = Number.POSITIVE_INFINITY;
   for (const lane of lanes) {

@@ -14,7 +14,7 @@ const FORWARDED_MAX = 32;
 const FORWARDED_BYTES_MAX = 512 * 1024;
 
 export class Unseen {
-  /** Number of members that must have a request, including this replica. */
+  /** How many members must have a request, including this replica. */
   needed = 1;
   readonly #entries = new Set<PendingRequest>();
   #bytes = 0;
@@ -40,15 +40,13 @@ export class Unseen {
     if (this.#entries.delete(entry)) this.#bytes -= entry.request.bytes.length;
   }
 
-  /** The request to evict, if a limit is exceeded. */
   get surplus(): PendingRequest | undefined {
     const full = this.#entries.size > UNSEEN_MAX || this.#bytes > UNSEEN_BYTES_MAX;
     return full ? this.#entries.values().next().value : undefined;
   }
 
   /**
-   * Each request is forwarded once, newest first so that old ones cannot delay them. While the queue is crowded, only those
-   * that a client sent again: other members have refused the rest.
+   * Forwards each request once, newest first. Under overload, forwards only resent requests, because the other members have refused the rest.
    */
   toForward(nowUs: number, { beforeUs, crowded }: { beforeUs: number; crowded: boolean }): PendingRequest[] {
     const found: PendingRequest[] = [];

@@ -1,8 +1,6 @@
 /**
- * The part of an instance's duration that links and disks explain, and for which no leader is blamed (protocol section 5,
- * "Slow links and disks").
- *
- * Invariant: it depends only on bytes that have arrived and on this replica's own disk, never on a claim.
+ * Computes the time that slow links and disks justify, for which no leader is blamed (protocol section 5, "Slow links and disks").
+ * Invariant: it depends only on bytes received and on the local disk, never on a peer's claim.
  */
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
@@ -33,8 +31,7 @@ export function transferOf({ arrivals }: CoreContext, { arrival, proposal }: Vot
 }
 
 /**
- * Like `transferOf`, but longer while pieces keep arriving: clients may take most of this site's downlink. A leader leaves
- * the verdict to its followers.
+ * Like `transferOf`, but extended while pieces keep arriving, because clients may saturate the downlink. A leader always grants itself the maximum.
  */
 export function congestedTransferOf(context: CoreContext, { round, instance }: RunningInstance): Period | null {
   const period = transferOf(context, round);
@@ -54,7 +51,7 @@ export function overlapUs(period: Period | null, fromUs: number, untilUs: number
   return period ? Math.max(0, Math.min(period.untilUs, untilUs) - Math.max(period.fromUs, fromUs)) : 0;
 }
 
-/** The excused time of an instance that is decided now. A batch with no room for another request may take T, whatever its size. */
+/** The time not held against the leader for an instance decided now. A full batch gets an extra T. */
 export function excusedUs(context: CoreContext, running: RunningInstance, decided: Candidate): number {
   const { round, sinceUs } = running;
   const { nowUs, options, arrivals } = context;

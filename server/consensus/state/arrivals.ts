@@ -2,7 +2,7 @@
  * Tracks the large messages that are arriving from members, so that nothing in flight is requested again (protocol section 5,
  * "Slow links and disks").
  *
- * Invariant: whatever a member sends, it is never awaited for longer than the largest request takes at the minimum rate.
+ * Invariant: no wait exceeds the transfer time of the largest request at the minimum rate.
  */
 import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import type { BulkType, Progress } from "../../../protocol/ordering/progress.ts";
@@ -36,7 +36,7 @@ export class Arrivals {
     if (type !== null) this.#of(from)[type] = this.#clock.nowUs + PAUSE_US;
   }
 
-  /** Another message of this type may be queued behind the one that has arrived. */
+  /** Call when a message is complete. Allows a short gap before the next one. */
   completed(from: ReplicaId, type: BulkType): void {
     this.#of(from)[type] = this.#clock.nowUs + GAP_US;
   }

@@ -12,7 +12,7 @@ const TELL_US = 1_000_000;
 const SILENCE_US_MAX = 10_000_000;
 /** Readings kept per member. The one with the latest time is used, because network delay makes a clock seem behind. */
 const READINGS_MAX = 4;
-/** How long a correction is cached, unless the clock jumps against the monotonic one. */
+/** How long a correction is cached, unless the wall clock jumps. */
 const COMPUTED_US = 250_000;
 const JUMP_MS_MIN = 100;
 

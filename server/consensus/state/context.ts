@@ -40,14 +40,12 @@ export interface ContextOptions {
   readonly settled: Settled;
   readonly options: ConsensusOptions;
   readonly firstInstance: number;
-  /** The view of an instance, as far as the chain of views is known. */
   readonly viewAt: (instance: number) => View;
   /** Carried over from the previous view (caution.ts). */
   readonly cautiousUntilUs?: number;
   readonly levelNewest?: number;
   /** The level in force. The core may use it only to decide whether it votes for a proposal. */
   readonly level?: () => number;
-  /** See `Service.wakeMs`. */
   readonly wakeMs?: () => number | null;
   /** Whether the cluster orders an empty batch at its start (wake-time.ts). Default false. */
   readonly wantsFirstBatch?: boolean;
@@ -163,8 +161,8 @@ export class CoreContext {
   }
 
   /**
-   * Delays journal writes until `releaseJournal`. Vote recovery compares the end of the journal with the votes that
-   * others remember, so that end must not move before the comparison is done, in case of another crash.
+   * Delays journal writes until `releaseJournal`. Vote recovery compares the journal's end with the votes that peers report, and a write
+   * followed by a crash would invalidate that comparison.
    */
   holdJournal(): void {
     this.#held ??= [];

@@ -19,7 +19,7 @@ export type { SignatureCheck };
 /** Links an asynchronous effect to the input that completes it. */
 export type Ticket = number;
 
-/** Has the shape of storage's records, which the core may not import. */
+/** Duplicates the storage layer's record type, which the core may not import. */
 export interface JournaledInstance {
   readonly view: number;
   readonly instance: number;
@@ -39,7 +39,7 @@ export type CoreRecord =
   | { readonly type: "wanted"; readonly view: number; readonly regency: number }
   /** Erases the clean-stop record. */
   | { readonly type: "started" }
-  /** The journal is lost or too old (`Forgotten` in restart.ts). */
+  /** The journal is lost or stale (restart.ts). */
   | { readonly type: "forgotten"; readonly until: number | null; readonly regency: number }
   | { readonly type: "remembered" };
 
@@ -63,7 +63,7 @@ export type Input =
       readonly tookUs: number;
       readonly timestampMs: number;
       readonly costs: ResultCosts;
-      /** Pauses that apply even to a client that is alone. */
+      /** Per-client pauses that apply even without competing clients. */
       readonly pausesMs?: ReadonlyMap<Digest, number> | undefined;
     }
   /** Administrators chose this leader in the instance that was just executed. */
@@ -98,7 +98,6 @@ export interface Decision {
 export type Effect =
   | { readonly type: "send"; readonly to: ReplicaId; readonly message: Message }
   | { readonly type: "broadcast"; readonly message: Message }
-  /** See `Links.throttle`. */
   | { readonly type: "throttle"; readonly peer: ReplicaId; readonly bytes: number | null }
   /** One synced write, answered by `journaled`. */
   | { readonly type: "journal"; readonly ticket: Ticket; readonly records: readonly CoreRecord[] }
@@ -128,7 +127,7 @@ export type Effect =
   /** A quorum of other replicas has decided a different history. */
   | { readonly type: "otherHistory"; readonly instance: number; readonly replicas: readonly ReplicaId[] }
   | { readonly type: "forgotten"; readonly reason: string }
-  /** The forgotten votes can no longer cause harm. */
+  /** Vote recovery is complete. */
   | { readonly type: "remembered" }
   /** An UPGRADE to a level that this release does not support was decided. The replica stops before executing it. */
   | { readonly type: "levelUnknown"; readonly error: QuorateError }

@@ -2,7 +2,7 @@
 import { assert } from "../../../protocol/base/errors.ts";
 import type { Ticket } from "./contract.ts";
 
-/** A slower disk counts as failed. */
+/** A disk slower than this counts as failed. */
 const SYNC_US_MAX = 10_000_000;
 /** A slow sync is remembered for this many times its duration. */
 const KEPT_TIMES = 4;

@@ -23,13 +23,11 @@ export interface LedInstance {
 export interface Listener {
   /** Called every 50 ms while any work is pending. */
   onTimers?(): void;
-  /** Part of a large message has arrived from a peer. */
   onProgress?(from: ReplicaId, progress: Progress): void;
   /** A proposal was examined, or the signatures of its requests were verified. */
   onExamined?(proposal: BatchProposal): void;
   /** `led` is null if the batch came with a SYNC or from a peer's log. */
   onDecided?(led: LedInstance | null, batch: Batch): void;
-  /** Missing batches have arrived. */
   onBatches?(): void;
   /** The leader broke a rule in a way that every correct replica notices, or its round cannot reach a quorum. */
   onLeaderFailed?(reason: string): void;
@@ -37,7 +35,7 @@ export interface Listener {
   onHandedOver?(): void;
   /** A new regency was installed. `failed` was the acting replica in the previous one. */
   onRegency?(failed: ReplicaId): void;
-  /** Vote recovery allows more messages than before. */
+  /** Vote recovery has lifted a restriction on sending. */
   onAllowed?(): void;
   /** Vote recovery allows votes only from this regency on, so the replica must ask for it. */
   onFloor?(regency: number): void;

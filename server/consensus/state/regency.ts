@@ -39,7 +39,7 @@ export class Regency {
     return this.#syncInstance !== null;
   }
 
-  /** The instance of the SYNC, or of the proof that there was one. 0 in regency 0, which needs none. */
+  /** The instance of the SYNC, or of a certificate or decision that implies it. 0 in regency 0. */
   get syncInstance(): number | null {
     return this.#syncInstance;
   }

@@ -57,7 +57,7 @@ export interface Start {
   readonly abstainUntil: number;
   /** Messages from the clean-stop record. They are resent unchanged, because peers may have the originals. */
   readonly resend: readonly Message[];
-  /** The clean-stop record must be erased before a new vote, or a start after a crash would trust it. */
+  /** The clean-stop record must be erased before voting, or a later crash would look like a clean stop. */
   readonly eraseCleanStop: boolean;
 }
 
@@ -80,11 +80,8 @@ export function regenciesIn(
 }
 
 /**
- * The start in a view that this process has just reached. The disk may have been restored to an older state, so the members are asked which
- * of this replica's votes they remember, as at every start.
- *
- * `returning` is set if the journal already held the end of the previous view when it was opened. The replica may then
- * have voted in the new view before it lost its state, so it starts as after a crash.
+ * The start state for a view that this process has just reached. `returning` is set if the journal already had the end of the previous view
+ * at startup: the replica may have voted in the new view, so it starts as after a crash.
  */
 export function startInView(at: {
   lastDecided: Position;
@@ -114,13 +111,13 @@ export function startInView(at: {
 
 const UNBOUNDED: Forgotten = { until: null, regency: 0 };
 
-/** If `until` is within the view that ends at `end`, nothing was sent in a later one. Otherwise the next view's members are asked too. */
+/** The vote restriction to carry into the next view: none if `until` is at most `end`, and otherwise unbounded until peers answer. */
 export function forgottenAfter(end: number, forgotten: Forgotten | null): Forgotten | null {
   const bounded = forgotten === null || (forgotten.until !== null && forgotten.until <= end);
   return bounded ? null : UNBOUNDED;
 }
 
-/** An `until` up to `firstInstance` came from members of an earlier view, so those of this one must be asked. */
+/** Resets a bound that came from an earlier view's members, so that this view's members are asked. */
 export function forgottenFrom(firstInstance: number, forgotten: Forgotten | null): Forgotten | null {
   const earlier = firstInstance > 1 && forgotten?.until != null && forgotten.until <= firstInstance;
   return earlier ? UNBOUNDED : forgotten;

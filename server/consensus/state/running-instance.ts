@@ -24,7 +24,7 @@ export interface BatchProposal {
   readonly candidate: Candidate;
   readonly envelopes: readonly Uint8Array[];
   readonly sinceUs: number;
-  /** Requests whose origin is not proven yet. */
+  /** Requests that are not authenticated yet. */
   readonly unproven: Set<Digest>;
   /** A SYNC selected the batch, or this replica proposed it. Origins and timestamp are then not checked. */
   readonly selected: boolean;
@@ -49,7 +49,6 @@ export class VotingRound {
   readonly writes = new VoteBox();
   readonly accepts = new VoteBox();
   proposal: BatchProposal | null = null;
-  /** Tracks the pieces of the leader's proposal as they arrive. */
   arrival: { readonly sinceUs: number; lastUs: number; bytes: number } | null = null;
   executionUs = 0;
   /** The leader proposed an invalid batch, so its further proposals are ignored. */

@@ -31,7 +31,7 @@ export function keepersOf(view: View, selection: Certificate): ReplicaId[] {
   return view.mode === "cft" ? view.members.map(({ id }) => id) : selection.votes.map((vote) => vote.replica);
 }
 
-/** The synchronizer is the same whether or not leaders rotate. */
+/** The member that coordinates a regency's leader change, with or without rotation. */
 export function synchronizerOf(view: View, regency: number): ReplicaId {
   return (view.members[regency % view.n] as { id: ReplicaId }).id;
 }

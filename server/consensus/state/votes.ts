@@ -19,7 +19,6 @@ export interface Vote {
  */
 export class VoteBox {
   readonly #votes = new Map<ReplicaId, Vote>();
-  /** Nearly always has a single element. */
   readonly #tallies: { readonly digest: Digest; count: number }[] = [];
 
   add(vote: Vote): boolean {
@@ -31,7 +30,6 @@ export class VoteBox {
     return true;
   }
 
-  /** True if the sender has already voted for a different digest. */
   conflicts({ sender, digest }: Pick<Vote, "sender" | "digest">): boolean {
     const known = this.#votes.get(sender);
     return known !== undefined && known.digest !== digest;

@@ -9,9 +9,9 @@
 
 /** A correct leader prioritizes a request at most this many T after it is due. */
 const PRIORITY_SHARE = 1.5;
-/** Covers the instance running at that time, an early proposal, and one fair batch. */
+/** Covers the running instance, an early proposal, and one round-robin batch. */
 const FREE_INSTANCES = 3;
-/** Time spent on senior requests also pays for the fair batches in between. */
+/** Time spent on the oldest urgent requests counts this many times, to cover the round-robin batches in between. */
 const SENIOR_CREDIT = 3;
 
 export class Backlog {

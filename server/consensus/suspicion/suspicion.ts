@@ -14,12 +14,11 @@ const UNPROVEN_SHARE = 1 / 4;
 /** A client counts as neglected after this many instances for other clients, and this fraction of T. */
 const SERVED_OTHERS = 8;
 const NEGLECTED_SHARE = 1 / 2;
-/** With rotating leaders, requests are forwarded sooner, so that they have witnesses before `NEGLECTED_SHARE`. */
+/** With rotating leaders, requests are forwarded sooner, so that enough members have them before `NEGLECTED_SHARE`. */
 const FORWARD_SHARE = 1 / 4;
 /** The fraction of T that a member on probation gets for a SYNC, which takes longer than a proposal. */
 const PROBATION_SYNC_SHARE = 1 / 4;
 
-/** What the replica waits for, and since when. */
 export interface Waiting {
   readonly nowUs: number;
   readonly synced: boolean;
@@ -31,9 +30,8 @@ export interface Waiting {
   /** While catching up, waiting requests say nothing about the leader. */
   readonly behind: boolean;
   readonly proposedSinceUs: number | null;
-  /** When the proposal began to be held although enough members answer ASKs. */
+  /** Since when the proposal has been held for unauthenticated requests, provided that enough members answer ASKs. */
   readonly unprovenSinceUs: number | null;
-  /** See wake-time.ts. */
   readonly wantedSinceUs: number | null;
   /** While a replica abstains, the leader must order more instances, even empty ones. */
   readonly abstaining: boolean;
@@ -104,7 +102,6 @@ export class Suspicion {
     this.#servedUs = [];
   }
 
-  /** `failed` is the member to blame, if any. */
   regencyInstalled(nowUs: number, failed: ReplicaId | null): void {
     this.#regencySinceUs = nowUs;
     this.#timeout.installed();
@@ -133,7 +130,7 @@ export class Suspicion {
     const dueUs = waiting.oldestDueUs === null ? null : Math.max(waiting.oldestDueUs, progressUs);
     if (older(dueUs, 2 * timeoutUs, waiting.allowance?.dueUs)) return "REQUEST_OVERDUE";
     const heldUs = nowUs - Math.max(waiting.unprovenSinceUs ?? nowUs, sinceUs);
-    // A client causes this wait, so allow the other members the time that the batch took to arrive here, not the minimum rate.
+    // A client causes this wait, so allow only the batch's actual transfer time, not the worst case.
     const arrivedInUs = overlapUs(waiting.allowance?.transfer ?? null, 0, nowUs - heldUs);
     if (heldUs >= fullUs * UNPROVEN_SHARE + arrivedInUs) return "REQUEST_UNPROVEN";
     if (older(waiting.proposedSinceUs, 2 * timeoutUs)) return "PROPOSAL_OVERDUE";
@@ -167,7 +164,7 @@ const DOUBLINGS_MAX = 5;
 /** A member is *silent* after this many base values of T without a message, and this many missed STATUS messages. */
 const SILENT_TIMEOUTS = 4;
 const SILENT_HEARTBEATS = 8;
-/** A shorter silence is normal, however short the timeout. */
+/** Silence for fewer heartbeats than this is always tolerated. */
 const PAUSE_HEARTBEATS = 3;
 
 export interface LeaderTimeoutOptions {
@@ -237,9 +234,8 @@ const TIMES_SUSTAINED = 4;
 const LEADERS_REMEMBERED = 5;
 
 /**
- * Detects a leader that orders everything, but late (protocol section 5, "Slow leader"). Unlike throughput, the time that requests wait for
- * a proposal does not depend on the load. A leader is slow if its median delay exceeds T/4 and four times
- * the median of the last few leaders, which one slow leader or odd client cannot move for long.
+ * Detects a leader that orders everything, but late (protocol section 5, "Slow leader"). It measures how long requests wait for a proposal,
+ * which is independent of load. A leader is slow if its median delay exceeds both T/4 and four times the median of recent leaders.
  */
 export class LeaderMonitor {
   readonly #baseUs: number;

@@ -29,7 +29,6 @@ export interface AdminAccessOptions extends AdminRequestCheck {
   readonly access: "local" | "all";
   /** The bearer token for status and metrics, or null if there is none. */
   readonly token: string | null;
-  /** Whether administrators have decided that clients must encrypt. */
   mustEncrypt?(): boolean;
   /** Whether the keys belong to a client, an administrator or a replica of this cluster. */
   knows(keys: PublicKeys): boolean;

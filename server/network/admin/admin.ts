@@ -31,10 +31,8 @@ export interface Health {
 export interface AdminRoutes {
   livez(): Health;
   readyz(): Health;
-  /** The metrics in Prometheus text format. */
   metrics(): Promise<string>;
   status(): Promise<object>;
-  /** The cluster file that the replica uses. */
   clusterFile?(): object;
   /** If omitted, the paths below /snapshot/ do not exist. */
   snapshot?(request: SnapshotRequest): Promise<SnapshotAnswer>;
@@ -42,7 +40,6 @@ export interface AdminRoutes {
   ready?(): string | null;
   /** False if the body is not a valid invitation. */
   invitation?(body: Uint8Array): boolean;
-  /** Answers the paths below /governance/. */
   governance?(request: GovernanceRequest): Promise<SealedAnswer>;
 }
 
@@ -233,7 +230,7 @@ const SNAPSHOT_PATHS = new Set(["/snapshot/offer", "/snapshot/manifest", "/snaps
 
 const PROXY_HEADERS = ["forwarded", "x-forwarded-for", "x-real-ip"];
 
-/** The caller behind a proxy has no known address, so that a proxy on this machine does not make everybody local. */
+/** Treats a proxied caller's address as unknown, so that a local proxy does not make every caller look local. */
 function callerOf(address: string, header: (name: string) => unknown): string {
   return PROXY_HEADERS.some(header) ? UNKNOWN_CALLER : address;
 }
@@ -255,7 +252,7 @@ class Body {
 }
 
 const REQUEST_MS_MAX = 10_000;
-/** By default Node checks for timed-out requests only every 30 s, and until then silent callers would keep their sockets. */
+/** Node's default 30 s check interval would let silent callers hold their sockets for too long. */
 const TIMEOUTS = { headersTimeout: REQUEST_MS_MAX, requestTimeout: REQUEST_MS_MAX, connectionsCheckingInterval: 2_000 };
 
 /** @throws QuorateError PORT_IN_USE, CONFIG_INVALID */

@@ -29,7 +29,7 @@ export class Distribution {
     this.name = options.name;
     this.#options = options;
     if (options.label === undefined) this.#begin("");
-    // The registry uses only the name of a metric and its function `get`.
+    // The cast is safe: the registry uses only `name` and `get`.
     registry.registerMetric(this as unknown as Histogram);
   }
 
@@ -51,7 +51,6 @@ export class Distribution {
     }
   }
 
-  /** Called by the registry. */
   async get(): Promise<object> {
     const { name, help, buckets, label } = this.#options;
     const values: object[] = [];

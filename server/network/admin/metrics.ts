@@ -10,7 +10,6 @@ import type { Fault } from "../base/fault-log.ts";
 import { Distribution } from "./distribution.ts";
 import { publishProcess } from "./process-metrics.ts";
 
-/** The timed phases of an instance. */
 export type Phase = "journal" | "verify" | "execute" | "state_write";
 
 /** Bounds the label combinations of rejections. Further ones count under the code "OTHER". */
@@ -51,7 +50,6 @@ interface TreeGauges {
 
 export class Metrics {
   readonly registry = new Registry();
-  // The driver sets these values.
   view = 0;
   regency = 0;
   isLeader = false;
@@ -196,7 +194,6 @@ export class Metrics {
     this.#phases.add(seconds, phase);
   }
 
-  /** The metrics in Prometheus text format. */
   text(): Promise<string> {
     return this.registry.metrics();
   }

@@ -1,6 +1,6 @@
 /**
- * The usual metrics of a Node.js process. prom-client would measure the event loop's lag with a timer of 10 ms, which would cause most
- * wake-ups of an idle replica. It counts the period as lag, so a longer one needs gauges of our own, under the same names.
+ * The standard Node.js process metrics. prom-client samples event loop lag every 10 ms, which keeps an idle replica awake, so this file
+ * publishes the same gauges from a slower timer.
  */
 import { type Histogram, monitorEventLoopDelay } from "node:perf_hooks";
 import { collectDefaultMetrics, Gauge, type Registry } from "prom-client";

@@ -31,7 +31,6 @@ export interface LinkEvents {
   onAbsent?(peer: ReplicaId): void;
   /** A new connection from `host` is about to replace the peer's open link. */
   onReplaced?(peer: ReplicaId, host: string): void;
-  /** The port is open at this IP address. */
   onListening?(address: string): void;
   onFault(fault: LinkFault): void;
 }
@@ -39,7 +38,7 @@ export interface LinkEvents {
 /** A message type, or flow control (links/paced-links.ts). */
 export type LinkFeature = MessageType | "PIECES";
 
-/** The bytes of messages since the links were opened, without framing. */
+/** Message bytes since the links were opened, excluding framing. */
 export interface Traffic {
   readonly sentBytes: number;
   readonly receivedBytes: number;
@@ -84,11 +83,9 @@ export interface ClientConnection {
   readonly encrypted: boolean;
   /** True if the client has proved that it holds an administrator's or a member's signing key. */
   readonly administers?: boolean;
-  /** The client has sent CAN_LARGE_ANSWERS. */
   readonly acceptsLargeAnswers?: boolean;
-  /** The client has sent CAN_LARGE_VALUES. */
   readonly readsLargeValues?: boolean;
-  /** Bytes that the client has not read yet, as far as this is known. */
+  /** Estimated bytes that the client has not read yet. */
   readonly queuedBytes: number;
   /**
    * The frame must not change afterwards. False if the connection has ended, or was closed because the client reads too
@@ -116,7 +113,7 @@ export interface GatewayEvents {
   onRepeat?(connection: ClientConnection, repeat: Repeat): void;
   /** The cluster's time, for clients whose clock is wrong. If omitted, no time is sent. */
   timeMs?(): number;
-  /** The encoded view links from this view on. Anybody gets them, even before AUTH. None by default. */
+  /** The encoded view links from this view on; none by default. Served even before AUTH. */
   links?(fromView: number): readonly Uint8Array[];
   /** The encoded list of addresses, or null if the replica has none. */
   addresses?(): Uint8Array | null;
@@ -132,7 +129,6 @@ export interface GatewayEvents {
   onClosed(connection: ClientConnection): void;
   /** `client` is set after AUTH. */
   onFault(fault: { code: string; remote: string; client?: Digest }): void;
-  /** A connection was refused because too many are open. */
   onFull?(): void;
 }
 

@@ -66,7 +66,7 @@ export class FaultLog {
     }
     const { source, from, code, remote } = fault;
     const client = fault.client === undefined ? {} : { client: hex(fault.client) };
-    // Not a warning: a replica that has just restarted also holds a correct leader's proposals.
+    // HELD faults are only informational, because a restarted replica also holds valid proposals.
     this.#options.logger[code.startsWith("HELD") ? "info" : "warn"](
       { source, from, code, remote, ...client, suppressed: kind.suppressed },
       `refused: ${name}`,

@@ -8,11 +8,10 @@ import { readFileSync } from "node:fs";
 const RESERVED = 4_096;
 const ADMIN_MAX = 256;
 const ADMIN_SHARE = 8;
-/** The limit assumed if the real one cannot be read. Such systems allow at least this many. */
+/** The limit assumed if the real one cannot be read. */
 const DESCRIPTORS_ASSUMED = 8_192;
 
 export interface SocketBudget {
-  /** The process's limit on open files. */
   readonly descriptors: number;
   readonly clients: number;
   readonly admin: number;

@@ -46,7 +46,7 @@ interface Source {
   count: number;
 }
 
-/** An IPv4 address, or an IPv6 /64, all of which one host can use. uWebSockets writes mapped IPv4 addresses in hexadecimal. */
+/** Groups by IPv4 address or IPv6 /64, because one host can use a whole /64. uWebSockets writes mapped IPv4 addresses in hex. */
 function sourceOf(address: string): string {
   if (!address.includes(":")) return address;
   const [head = [], tail = []] = address.split("::").map((part) => part.split(":"));

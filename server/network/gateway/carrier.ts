@@ -47,7 +47,6 @@ export interface Receivers<One extends Receiver = Receiver> {
   readonly limits: CarrierLimits;
   readonly size: number;
   open(carrier: Carrier): One;
-  /** A connection was refused because too many sockets are open. */
   full(): void;
   fault(code: string, remote: string): void;
   /** Closes all connections with GOING_AWAY. */

@@ -19,7 +19,6 @@ export interface CertificateFiles {
   readonly keyFile: string;
 }
 
-/** A validated certificate and its key. */
 export interface Pem {
   readonly cert: string;
   readonly key: string;
@@ -89,7 +88,6 @@ export class Certificate {
   readonly #nowMs: () => number;
   readonly #timer: NodeJS.Timeout;
   #loaded: Loaded | null = null;
-  /** What was wrong with the files when they were last read. */
   #fault: string | null = null;
   #alarm: Alarm | null = null;
 

@@ -52,7 +52,6 @@ import { SealedQueue } from "./sealed-queue.ts";
 
 export type CloseName = keyof typeof CLOSE_CODES;
 
-/** Tests may set lower values. */
 export interface GatewayLimits extends CarrierLimits {
   readonly connectionsMax: number;
   readonly connectionsPerClientMax: number;
@@ -79,9 +78,8 @@ export type Authenticate = (
 ) => { client: Digest; administers?: boolean } | { refused: CloseName };
 
 /**
- * The sender must be a client, with a MAC that is valid for this replica and nonce. An administrator must also sign,
- * because the MAC does not prove possession of the signing key. An administrator must keep its first box key: each new one would count as
- * another client, with its own share of connections and queues.
+ * Verifies the AUTH's MAC for this replica and nonce. An administrator must also sign, because the MAC does not prove possession of the
+ * signing key, and must keep one box key, because each new one would get its own connection quota.
  */
 export function authenticator(options: {
   crypto: Crypto;
@@ -117,7 +115,6 @@ export function authenticator(options: {
   };
 }
 
-/** The time source, which the simulator replaces. */
 export interface SessionTime {
   /** A monotonic clock. */
   nowMs(): number;
@@ -154,10 +151,7 @@ const PART_ACK = encodePartAck();
 const STILL_HERE = encodeNotice(0);
 /** A client that pings gets a notice after this many seconds without a frame, because its ping may be stuck behind a large request. */
 const QUIET_LOOKS_MAX = 3;
-/**
- * The rate limit for a connection's questions: one answer in this time, with a burst of `ANSWERS_AT_ONCE_MAX`. The rest
- * is dropped.
- */
+/** Rate limit for a connection's control queries: one per interval, with bursts of `ANSWERS_AT_ONCE_MAX`. Excess ones are dropped. */
 const ANSWER_MS_MIN = 250;
 const ANSWERS_AT_ONCE_MAX = 8;
 /** Clients of the first release show this to their user. A close reason has at most 123 bytes. */
@@ -174,8 +168,7 @@ export class ClientSession implements ClientConnection, Receiver {
   authenticated = false;
   administers = false;
   /**
-   * True if the client reconnected while barred for flooding. It gets no answer until the handshake times out, because after a refusal it
-   * would reconnect immediately.
+   * True if a client banned for flooding reconnected. Its handshake is left to time out, because a refusal would trigger an immediate retry.
    */
   held = false;
   closed = false;
@@ -259,7 +252,6 @@ export class ClientSession implements ClientConnection, Receiver {
     this.close(CLOSE_CODES.NOT_A_CLIENT, PLAIN_REASON);
   }
 
-  /** Counts a fault, then closes the connection. */
   fail(name: CloseName, fault: string): void {
     if (this.closed) return;
     this.#owner.fault(fault, this.remote, this);
@@ -443,7 +435,7 @@ export class ClientSessions implements Receivers<ClientSession> {
     const { crypto, authenticate } = this.#options;
     const claimed = clientIdOf(crypto, publicKeysFrom(auth.keys));
     session.account = this.events.accountOf?.(claimed) ?? claimed;
-    // The flood check comes first: the shared key for the AUTH costs more than everything else here.
+    // Check for a ban first, because deriving the shared key is expensive.
     session.held = this.floods.barred(session.account, this.#time.nowMs(), claimed !== session.account);
     if (session.held) return;
     const outcome = authenticate(auth, session.nonce, session.encrypted);
@@ -456,7 +448,7 @@ export class ClientSessions implements Receivers<ClientSession> {
     }
   }
 
-  /** Anybody may ask, even before AUTH: a client that knows only an old view may not know the keys of the current members. */
+  /** Answers control queries even before AUTH, because a client with an old view may not know the current members' keys. */
   answer(session: ClientSession, question: Question): void {
     const nowMs = this.#time.nowMs();
     const paidMs = Math.max(session.answersPaidMs, nowMs) + ANSWER_MS_MIN;

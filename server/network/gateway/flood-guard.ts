@@ -18,7 +18,7 @@ import { lowerMedian } from "../../consensus/state/median.ts";
 const WINDOW_MS = 250;
 /** Consecutive windows of flooding after which a client is cut off. */
 const STRIKES = 4;
-/** A flood is more than this many times the client's share of the served traffic, and of the median of all clients. */
+/** A flood exceeds this multiple of both the client's fair share and the median client's traffic. */
 const SHARES = 8;
 /** A flood's refused requests also cost at least this much per window. Less than that is harmless. */
 const AWAY_COST_MIN = 500 * REQUEST_COST;
@@ -87,7 +87,7 @@ export class FloodGuard {
     this.#windowMs = nowMs;
     let served = 0;
     for (const { came, away } of traffic.values()) served += came - away;
-    // The median ensures that no client counts as flooding when all overload the replica, or when it briefly serves none.
+    // Using the median avoids false positives under general overload or during a stall.
     const typical = lowerMedian([...traffic.values()].map(({ came }) => came)) ?? 0;
     const most = SHARES * Math.max(served / traffic.size, typical);
     for (const [client, { came, away, parentAway }] of traffic) {

@@ -27,14 +27,13 @@ export class GatewayEncryption {
   #handshake: NoiseHandshake | null = null;
   #keys: NoiseKeys | null = null;
   #cipher: FrameCipher | null = null;
-  /** Set once the carrier has taken over the encryption. */
   #carrier: CarrierEncryption | null = null;
 
   constructor(options: GatewayEncryptionOptions) {
     this.#options = options;
   }
 
-  /** True once the client has begun a handshake. Everything after that is encrypted. */
+  /** True once the client has begun a handshake. */
   get begun(): boolean {
     return this.#handshake !== null;
   }

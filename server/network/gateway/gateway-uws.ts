@@ -21,7 +21,7 @@ class UwsCarrier implements Carrier {
   readonly remote: string;
   readonly #socket: UwsSocket<Data>;
   readonly #queueBytesMax: number;
-  /** True if data may be buffered. The amount is queried only then, because that is a call into C++. */
+  /** True if data may be buffered. Avoids a native call to query the amount otherwise. */
   buffered = false;
 
   constructor(socket: UwsSocket<Data>, queueBytesMax: number) {
@@ -110,7 +110,7 @@ export async function openUwsGateway(uws: Uws, options: GatewayServerOptions): P
   };
 }
 
-/** The library closes a connection with bad framing itself, and gives the reason as English text. */
+/** Maps the library's English close reason to a fault code. */
 function faultOf(reason: string): string | null {
   if (reason.includes("too big")) return "FRAME_TOO_LARGE";
   if (reason.includes("nvalid")) return "WEBSOCKET_PROTOCOL";

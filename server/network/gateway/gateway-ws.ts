@@ -14,7 +14,7 @@ const SEND = { binary: true, compress: false, fin: true } as const;
 /** How long clients have to read the close frame before their connections are cut. */
 const GOODBYE_MS = 100;
 const IDLE_LOOKS = 6;
-/** Corked bytes count as unread, so many of them would make a quick reader seem slow. */
+/** Limits corking, because corked bytes count as unread and would make a fast reader look slow. */
 const CORKED_BYTES_MAX = 16 * 1024;
 
 class WsCarrier implements Carrier {
@@ -119,10 +119,7 @@ export async function openWsGateway(
   };
 }
 
-/**
- * Pings a client that was silent for half of `idleMs`, and disconnects it after the full time. A part of a large frame counts as a sign of
- * life.
- */
+/** Pings a client after half of `idleMs` of silence, and disconnects it after `idleMs`. Partial frames count as activity. */
 function dropIdle(carriers: ReadonlySet<WsCarrier>): void {
   for (const carrier of carriers) {
     const { bytesRead } = carrier.stream;

@@ -36,7 +36,7 @@ export interface GatewayOptions {
   readonly limits?: Partial<GatewayLimits>;
   /** Makes the port accept `wss:` as well as `ws:`, always using the ws library. Returns the current certificate, or null. */
   readonly tls?: (() => Pem | null) | undefined;
-  /** Maximum open connections, authenticated or not; defaults to the `socketBudget`. */
+  /** Maximum open connections; defaults to the `socketBudget`. */
   readonly socketsMax?: number;
   /** Moves sockets and encryption to a thread. `failed` reports an unexpected exit, which is a bug. */
   readonly thread?: { readonly failed: (error: Error) => void };

@@ -72,7 +72,7 @@ export class SealedQueue {
     this.#endPause?.();
   }
 
-  /** `own` loses a tie, so that a newcomer does not displace a request of a client that has no more than it. */
+  /** Over the limit, drops a request of the client with the longest queue, or of `own` in a tie. */
   #shed(own: Waiting[]): void {
     const weightOf = (list: Waiting[]): number => list.length - (list[0]?.sender.administers ? 0.5 : 0);
     let [count, longest] = [0, own];

@@ -70,7 +70,7 @@ export interface Uws {
 /** The server library for the gateway. "auto" uses uWebSockets.js where its binary loads. */
 export type Implementation = "uws" | "ws" | "auto";
 
-/** The package for servers has a binary for each version of Node.js (build/pack-server.ts). */
+/** The server package bundles a binary for each Node.js version (build/pack-server.ts). */
 function packedBinary(): string {
   const { platform, arch, versions } = process;
   return fileURLToPath(new URL(`../../../uws/uws_${platform}_${arch}_${versions.modules}.node`, import.meta.url));
@@ -108,7 +108,6 @@ export async function uwsFor(implementation: Implementation): Promise<Uws | null
 
 export interface UwsListener {
   readonly port: number;
-  /** Stops accepting connections. Open ones stay open. */
   stop(): void;
 }
 

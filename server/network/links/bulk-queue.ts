@@ -11,7 +11,7 @@ import type { BulkType } from "../../../protocol/ordering/progress.ts";
 import { LANES, type Lane, type PieceHeader } from "./pieces.ts";
 import { PIECE_BYTES_MIN, SendWindow } from "./send-window.ts";
 
-/** This many bytes from each end identify a message: they cover its instance, index, or client and sequence, and its envelope or proof. */
+/** Messages are keyed by this many bytes from each end, which cover their identifying fields. */
 const KEY_BYTES = 128;
 /** If a PROPOSE is queued for this long, the peer cannot keep up with the writes. */
 const STALE_US = 10_000_000;
@@ -61,7 +61,6 @@ export class BulkQueue {
     if (type === "PROPOSE") this.#proposals++;
   }
 
-  /** See `Links.throttle`. */
   throttle(bytes: number | null): void {
     this.#quotaBytes = bytes === null ? null : (this.#quotaBytes ?? 0) + bytes;
   }

@@ -15,7 +15,6 @@ export type LinkFaultCode =
   | "LINK_CLUSTER"
   /** An id that is unknown, the replica's own, not the dialled one, or wrong for its role. */
   | "LINK_IDENTITY"
-  /** A wrong key, or changed bytes. */
   | "LINK_MAC"
   /** The peer cannot encrypt, which level 3 requires. */
   | "LINK_PLAIN"
@@ -46,7 +45,6 @@ export const FRAME_MESSAGES_MAX = 4_096;
 const PAYLOAD_BYTES_MAX = FRAME_BYTES_MAX - SEAL_BYTES;
 export const MESSAGE_BYTES_MAX = PAYLOAD_BYTES_MAX - LENGTH_BYTES;
 
-/** Adds the length prefix that `FrameSplitter` expects. */
 export function framed(body: Uint8Array): Uint8Array {
   return new Writer(LENGTH_BYTES + body.length).bytes(body).finish();
 }
@@ -67,15 +65,11 @@ export class FrameSplitter {
     this.bytesMax = bytesMax;
   }
 
-  /** Bytes received of an incomplete body. */
   get partialBytes(): number {
     return this.#body === null ? 0 : this.#bodyBytes;
   }
 
-  /**
-   * Passes complete bodies to `take`; one that is kept may keep its chunk alive. Stops at LINK_LENGTH or a fault of
-   * `take`, after which the connection must be closed.
-   */
+  /** Passes complete bodies to `take`; they may share the chunk's memory. After a fault, the connection must be closed. */
   push(chunk: Uint8Array, take: (body: Uint8Array) => LinkFaultCode | null): LinkFaultCode | null {
     let at = 0;
     while (at < chunk.length) {

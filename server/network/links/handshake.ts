@@ -51,7 +51,6 @@ export function peerSecret(
   return { secret, boxKey: options.member.boxKey };
 }
 
-/** The context of a handshake, including the replica's own keys. */
 export interface HandshakeContext extends BoxKeys {
   readonly crypto: Crypto;
   readonly cluster: Digest;
@@ -69,7 +68,6 @@ export type HandshakeStep =
   | { readonly type: "fault"; readonly code: LinkFaultCode }
   | { readonly type: "refused" }
   | { readonly type: "wait" }
-  /** Send these bytes, and wait for the next frame. */
   | { readonly type: "send"; readonly bytes: Uint8Array }
   | {
       readonly type: "done";
@@ -118,7 +116,6 @@ interface LinkKeys {
   readonly receive: MacKey;
 }
 
-/** Consumes the body of each received frame, in order. */
 export class Handshake {
   readonly #context: HandshakeContext;
   readonly #role: LinkRole;

@@ -14,7 +14,6 @@ import { PIECE_BYTES_MAX } from "./send-window.ts";
 
 type Timing = Pick<Clock, "nowUs" | "defer">;
 
-/** The state of one connection. */
 class Flow {
   readonly queue = new BulkQueue();
   readonly assemblies = [new Assembly(), new Assembly()] as const;
@@ -24,7 +23,6 @@ class Flow {
 }
 
 export class PacedLinks implements Links {
-  /** The event handlers to pass to the inner links. */
   readonly events: LinkEvents;
   readonly #outer: LinkEvents;
   readonly #clock: Timing;
@@ -137,7 +135,7 @@ export class PacedLinks implements Links {
     else this.#outer.onMessage(from, result);
   }
 
-  /** An earlier `flush` piggybacks the acknowledgements, usually on a vote. */
+  /** Schedules a flush. If one happens sooner, the acknowledgements piggyback on it. */
   #flushSoon(): void {
     if (this.#flushDue) return;
     this.#flushDue = true;

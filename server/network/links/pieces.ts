@@ -10,7 +10,7 @@ import { MESSAGE_NUMBERS } from "../../../protocol/ordering/messages.ts";
 import { type BulkType, PACED_BATCH_BYTES_MIN, type Progress } from "../../../protocol/ordering/progress.ts";
 import { MESSAGE_BYTES_MAX } from "./frames.ts";
 
-/** Batches that wait for votes have a lane of their own, so that a transfer does not hold them up. */
+/** Proposed batches have their own lane, so that a state transfer does not delay them. */
 export type Lane = 0 | 1;
 
 export const LANES: Readonly<Record<BulkType, Lane>> = {
@@ -54,7 +54,6 @@ export function encodeRecord(record: LinkRecord): Uint8Array {
   return new Writer(RECORD_BYTES).u8(MARK).u8(kind).u32(value).finish();
 }
 
-/** Null if it is malformed. */
 export function decodeRecord(payload: Uint8Array): LinkRecord | null {
   if (payload.length !== RECORD_BYTES) return null;
   const [, kind = 0] = payload;

@@ -28,10 +28,7 @@ export interface ChainPort {
    * A replica's addresses in earlier views. One that lost its data knows only its cluster file, and may listen there.
    */
   formerly(replica: ReplicaId): readonly PeerAddress[];
-  /**
-   * Extends the chain. False if a link does not continue it. Each added link costs a quorum of signature checks, and so
-   * does the first refused one.
-   */
+  /** Extends the chain; false if a link does not continue it. Each link costs a quorum of signature checks. */
   take(links: readonly Uint8Array[]): boolean;
 }
 
@@ -47,7 +44,7 @@ export type PresentationStep =
   | { readonly type: "send"; readonly bytes: Uint8Array; readonly bodyBytesMax: number }
   | { readonly type: "done" };
 
-/** `body` is that of the first frame of a connection. */
+/** `body` is the connection's first frame. */
 export function isPresentation(body: Uint8Array): boolean {
   return body.length >= 4 && new Reader(body).u32() === MAGIC;
 }
@@ -138,7 +135,6 @@ function decodeKnown(body: Uint8Array): number | null {
   return isRejection(known) ? null : known;
 }
 
-/** Encodes as many links as fit into a frame. */
 function encodeLinks(links: readonly Uint8Array[]): Uint8Array {
   let bytes = 4;
   const some = links.slice(0, LINKS_PER_ANSWER_MAX).filter((link) => {

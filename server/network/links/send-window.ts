@@ -18,9 +18,9 @@ const DECREASE_MAX = 3 / 4;
 const PIECES_PER_WINDOW = 4;
 export const PIECE_BYTES_MIN = 8 * KIB;
 export const PIECE_BYTES_MAX = 128 * KIB;
-/** On a link with this window, joining pieces would cost more time than their transfer. */
+/** With a window this large, messages are sent whole, because reassembly would take longer than the transfer. */
 const FAST_BYTES = 2 * KIB * KIB;
-/** After this time, the round trip is measured again on an idle link. After twice the time, the link is drained for that. */
+/** After this time, the round trip is remeasured when the link is idle. After twice this time, the link is drained to measure it. */
 const ROUND_TRIP_KEPT_US = 5_000_000;
 
 interface Sample {
@@ -50,7 +50,6 @@ export class SendWindow {
     return Math.min(PIECE_BYTES_MAX, Math.max(PIECE_BYTES_MIN, Math.floor(this.#bytes / PIECES_PER_WINDOW)));
   }
 
-  /** Whether a message is sent as a single piece. */
   takesWhole(bytes: number, nowUs: number): boolean {
     return this.#bytes >= Math.max(FAST_BYTES, bytes / 2) && !this.#probes(nowUs);
   }
@@ -75,7 +74,7 @@ export class SendWindow {
     this.#roundTripUs = sample.probes ? tookUs : Math.min(this.#roundTripUs, tookUs);
     const factor = Math.min(GROWTH_MAX, (ROUND_TRIPS * this.#roundTripUs + QUEUE_US) / tookUs);
     const fitting = sample.inFlightBytes * factor + INCREASE_BYTES;
-    // A quick sample is only a lower bound: there may have been little to send.
+    // A fast sample never shrinks the window, because there may have been little to send.
     const least = factor < 1 ? this.#bytes * DECREASE_MAX : this.#bytes;
     this.#bytes = Math.min(BYTES_MAX, Math.max(BYTES_MIN, least, fitting));
   }

@@ -16,7 +16,6 @@ import type { Vocabulary } from "./vocabulary.ts";
 export interface TcpLinkEvents {
   onAuthenticated(link: TcpLink, peer: ReplicaId): void;
   onMessage(link: TcpLink, message: Uint8Array): void;
-  /** More of an unfinished frame has arrived. */
   onPartial(peer: ReplicaId, bytes: number): void;
   /** Called exactly once. `fault` is null for a normal close. */
   onClosed(link: TcpLink, fault: LinkFaultCode | null): void;
@@ -38,7 +37,6 @@ export class TcpLink {
   peer: ReplicaId | null = null;
   vocabulary: Vocabulary = new Set();
   encrypted = false;
-  /** The remote address, for diagnostics. */
   remote = "";
   /** Set by every chunk, and cleared by tcp-links.ts to detect silence. */
   heard = true;

@@ -23,7 +23,6 @@ import { type ChainPort, present } from "./presentation.ts";
 import { TcpLink } from "./tcp-link.ts";
 import { nonceOf, VOCABULARY } from "./vocabulary.ts";
 
-/** Tests may set lower values. */
 export interface LinkLimits {
   readonly handshakeMs: number;
   /** A link that receives nothing for this long is closed: its other end may have vanished. */
@@ -86,7 +85,6 @@ interface Slot {
   silentLooks: number;
   standingLooks: number;
   unreachedLooks: number;
-  /** Why the last dial failed. */
   problem: string;
   /** The connection that sends the chain of views. */
   presenting: Socket | null;
@@ -343,10 +341,7 @@ class TcpLinks implements Links {
     else this.#events.onAbsent?.(id);
   }
 
-  /**
-   * A member without a link may know only members that were replaced. Then it refuses links until it has the newer
-   * views.
-   */
+  /** Sends the view chain to an unconnected member, which refuses links if it knows only replaced members. */
   #present(slot: Slot): void {
     const { chain, cluster } = this.#options;
     if (!chain || chain.newest() === 0 || slot.presenting) return;
@@ -375,7 +370,6 @@ class TcpLinks implements Links {
   }
 }
 
-/** Closes the slot's connections, and cancels any scheduled redial. */
 function endConnections({ redial, dialling, presenting, link }: Slot): void {
   if (redial) clearTimeout(redial);
   dialling?.close(null);

@@ -22,7 +22,7 @@ export const NONCE_BYTES = 32;
 const RANDOM_BYTES = 16;
 const NUMBERS_BYTES = 8;
 const CHECK_BYTES = 8;
-/** The highest message number of the first release, whose nonces name none. */
+/** The highest message number of the first release, which advertises no message types. */
 const FIRST_RELEASE_LAST = 22;
 
 /** Feature bits. No message uses these numbers. */
@@ -37,7 +37,6 @@ assert(
   "there is a bit for each message number",
 );
 
-/** The vocabulary of this release. */
 export const VOCABULARY: Vocabulary = new Set(TYPES);
 /** The vocabulary that every release supports. */
 export const FIRST_VOCABULARY: Vocabulary = new Set(TYPES.filter((type) => BITS[type] <= FIRST_RELEASE_LAST));

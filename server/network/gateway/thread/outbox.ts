@@ -15,10 +15,8 @@ export class Outbox {
   #counters: Int32Array[] = [];
   #faults: (readonly [string, string])[] = [];
   #full = 0;
-  /** A call of `#offer` is scheduled. */
   #due = false;
 
-  /** `loop` is the state of the event loop (`LOOP`). */
   constructor(loop: Int32Array, post: (events: Events) => void) {
     this.#loop = loop;
     this.#post = post;

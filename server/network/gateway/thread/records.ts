@@ -10,7 +10,7 @@ import type { CarrierLimits } from "../carrier.ts";
 import type { Pem } from "../certificate.ts";
 import type { Implementation } from "../uws.ts";
 
-/** Records from the thread. */
+/** Record types from the thread. */
 export const EVENT = {
   /** The bytes are the client's address. */
   opened: 0,
@@ -75,7 +75,6 @@ export interface ThreadData extends ListenOptions {
 /** The event loop is `busy` from when the thread sends events until it has handled them. */
 export const LOOP = { ready: 0, busy: 1, exiting: 2 } as const;
 
-/** A shared 32-bit integer, initially 0. */
 export function sharedNumber(): Int32Array {
   return new Int32Array(new SharedArrayBuffer(Int32Array.BYTES_PER_ELEMENT));
 }

@@ -1,6 +1,6 @@
 /**
- * The connections on the gateway's thread. The relay passes their messages to the event loop and carries out its orders
- * (records.ts). It decides nothing, and encrypts once it has the keys of a connection.
+ * Handles connections on the gateway's thread: passes their messages to the event loop, executes its commands (records.ts), and encrypts
+ * frames once it has a connection's keys.
  */
 import { bytesOf, copyOf, keepable, latin1 } from "../../../../protocol/base/bytes.ts";
 import { readU32 } from "../../../../protocol/base/layout.ts";
@@ -17,7 +17,7 @@ const SLOW_LOOK_MS = 10;
 class Connection implements Receiver {
   readonly number: number;
   readonly carrier: Carrier;
-  /** Bytes that the event loop has sent and the system has not taken yet. */
+  /** Bytes sent by the event loop that the kernel has not accepted yet. */
   readonly unread = sharedNumber();
   cipher: FrameCipher | null = null;
   closed = false;
@@ -62,7 +62,7 @@ class Connection implements Receiver {
     const send = (): void => {
       for (const frame of frames) {
         bytes += frame.length;
-        // A library may retain a frame for a long time. Without a copy, that would keep the event loop's whole message alive.
+        // Copy the frame: the library may retain it, which would keep the whole shared buffer alive.
         if (this.closed || carrier.send(this.cipher?.seal(frame) ?? keepable(frame))) continue;
         this.gone("TOO_SLOW");
         carrier.end(CLOSE_CODES.TOO_SLOW, "TOO_SLOW");
@@ -103,7 +103,6 @@ export class Relay implements Receivers {
   readonly #crypto: Crypto;
   readonly #takeOrders: () => void;
   readonly #connections = new Map<number, Connection>();
-  /** The connections for which the library has bytes in its queue. */
   readonly #slow = new Set<Connection>();
   #nextLook: NodeJS.Timeout | undefined;
   #lastNumber = 0;
@@ -130,9 +129,8 @@ export class Relay implements Receivers {
   }
 
   /**
-   * A library reads all its sockets before the thread gets its next order, which can take many turns of the event loop.
-   * So the relay takes orders in between. Otherwise one client could delay all replies, and the order to end its own
-   * connection.
+   * Passes an event, and polls for commands after each flush. The library reads all sockets before it yields, so one busy client could
+   * otherwise delay all replies and its own disconnection.
    */
   pass(kind: number, connection: number, bytes?: Uint8Array): void {
     if (this.outbox.add(kind, connection, bytes)) this.#takeOrders();

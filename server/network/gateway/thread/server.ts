@@ -34,7 +34,6 @@ export interface ThreadServerOptions extends GatewayServerOptions<ClientSession>
   readonly implementation: ThreadData["implementation"];
   /** Makes the port accept TLS, too. Returns the current certificate, or null. */
   readonly tls?: (() => Pem | null) | undefined;
-  /** Reports that the thread exited unexpectedly, which is a bug. */
   readonly failed: (error: Error) => void;
 }
 
@@ -90,7 +89,6 @@ class ThreadCarrier implements Carrier {
 
 class ThreadServer implements Orders {
   readonly queueBytesMax: number;
-  /** Resolves with the port. */
   readonly listening: Promise<number>;
   readonly #options: ThreadServerOptions;
   readonly #worker: Worker;
@@ -136,7 +134,7 @@ class ThreadServer implements Orders {
   order(kind: number, connection: number, bytes?: Uint8Array): void {
     if (this.#state === "closed") return;
     if (kind === ORDER.end) this.#sessions.delete(connection);
-    // A message ends only before a frame. So the thread gets the keys together with the WELCOME, before the client can answer.
+    // Flush only before a frame, so that the keys reach the thread with the WELCOME, before the client can answer.
     if (kind === ORDER.send && this.#orders.bytes >= ORDERS_BYTES) this.#flush();
     if (this.#orders.count === 0) queueMicrotask(this.#flush);
     this.#orders.add(kind, connection, bytes);
@@ -205,7 +203,7 @@ class ThreadServer implements Orders {
     Atomics.notify(this.#loop, 0);
   };
 
-  /** Node.js aborts if the process exits while a thread has open sockets of uWebSockets.js. */
+  /** Waits for the thread, because Node.js aborts on exit if a thread has open uWebSockets.js sockets. */
   readonly #exit = (): void => {
     Atomics.store(this.#loop, 0, LOOP.exiting);
     Atomics.notify(this.#loop, 0);
