@@ -41,7 +41,7 @@ export class DonorSearch {
   #optional = false;
   /** The start of the transfer, or when the last donor was dropped. */
   #sinceUs = 0;
-  /** While the offers are stale: the instance from which roots, and so new checkpoints, are requested. Otherwise 0. */
+  /** While the offered checkpoints are stale, the instance from which new ones are requested. Otherwise 0. */
   #youngerFrom = 0;
   #slowTimeoutUs = SLOW_TIMEOUT_US;
   readonly #liars = new Set<ReplicaId>();
@@ -53,7 +53,6 @@ export class DonorSearch {
     this.#options = options;
   }
 
-  /** See the input "started" (transfer-contract.ts). */
   start({ position, optional }: { readonly position: number; readonly optional: boolean }): void {
     this.#startedUs = this.#options.nowUs();
     this.#sinceUs = this.#startedUs;
@@ -106,7 +105,6 @@ export class DonorSearch {
     return this.#options.nowUs() - this.#sinceUs;
   }
 
-  /** Null if there is no donor yet. */
   next(): DonorChoice | null {
     if (!this.#offersAreIn()) return null;
     const choice = this.#choose();
@@ -117,8 +115,7 @@ export class DonorSearch {
   }
 
   /**
-   * Whether to continue without a checkpoint. The wait must end: members that need this replica's votes to decide anything
-   * make no newer checkpoint.
+   * Whether to give up on a checkpoint and fetch the log. The wait is bounded, because a cluster that needs this replica's votes makes no new checkpoints.
    */
   get needless(): boolean {
     if (!this.#optional || !this.#offersAreIn() || this.#choose()) return false;
@@ -144,7 +141,7 @@ export class DonorSearch {
     return other !== null && !this.#tried.has(other.donor) ? other : null;
   }
 
-  /** Whether to abandon a slow attempt for any other donor, even one that was tried: it may have failed only once. */
+  /** Whether to abandon a slow attempt for another donor, even one that has failed before. */
   outwaited(donor: ReplicaId, waitedUs: number): boolean {
     return waitedUs >= this.#slowTimeoutUs && this.#choose(donor) !== null;
   }

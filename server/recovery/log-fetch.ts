@@ -95,7 +95,7 @@ export class LogFetch {
     this.#requests.disconnected(peer);
   }
 
-  /** Pass a null `donor` once the donor may be asked like any other member. */
+  /** Requests log up to `target`, avoiding `donor` unless it is null. */
   ask(target: number, donor: ReplicaId | null): void {
     const { view, log } = this.#options;
     this.#requests.expire();

@@ -24,7 +24,6 @@ interface Sample {
   readonly gap: number;
 }
 
-/** Where and when catching up began, and the bytes learned since. */
 export interface CatchUpRun {
   readonly from: number;
   /** The instance that W members had decided when catch-up began. */
@@ -34,10 +33,7 @@ export interface CatchUpRun {
   readonly pace: GapPace;
 }
 
-/**
- * How fast the gap shrinks. Counting learned instances would not do, because the others decide more meanwhile. Only the
- * last 5 to 10 seconds count, because instances differ in size.
- */
+/** Measures how fast the gap shrinks, net of new decisions, over the last 5 to 10 seconds. */
 export class GapPace {
   #older: Sample | null = null;
   #newer: Sample | null = null;

@@ -23,7 +23,7 @@ export const HISTORY_ANSWER = { type: "HISTORY", bytesMax: HISTORY_BYTES_MAX, si
 const BACK_OFF_US = 3_000_000;
 /** A member's *rate* is the throughput of its last answer. It is measured again after this long. */
 const RATE_KEPT_US = 10_000_000;
-/** Added to each batch and to each answer's time, so that small batches count and jitter does not. */
+/** Fixed overheads per batch and per answer, so that rates are meaningful for small batches and despite jitter. */
 const BATCH_BYTES = 1_024;
 const ANSWER_US = 10_000;
 const OUTPACED_TIMES = 4;
@@ -138,7 +138,7 @@ export class LogRequests {
     if (!oldest || oldest[1].timeout.sinceUs > sinceUs) return;
     const bytesPerS = ((this.receivedBytes - bytes) * 1_000_000) / (nowUs - sinceUs);
     const quicker = [...this.#bytesPerS].find(([id, rate]) => !this.#open.has(id) && rate > OUTPACED_TIMES * bytesPerS);
-    // A measurement counts once, because it may be outdated or faked.
+    // Use each measurement only once, because it may be outdated or faked.
     if (quicker) this.#bytesPerS.delete(quicker[0]);
     if (quicker || bytesPerS < (this.#port.linkBytesPerSMin * (n - 1)) / 2) this.#giveUp(oldest[0]);
   }

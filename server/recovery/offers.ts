@@ -74,9 +74,8 @@ export class Offers {
   }
 
   /**
-   * The certificate to keep as the newest after a transfer that ends at `place`: the newest one up to `place`. The fallback is the lowest
-   * above it, which the next STOPDATA must name although this replica lacks its batch. That batch is lost if the last other member that has
-   * it fails.
+   * The certificate to keep after a transfer that ends at `place`: the newest up to `place`, or else the lowest above it. In that case the
+   * next STOPDATA names a batch that only other members have.
    */
   certificateAt(place: number): Certificate | null {
     const offered = [...this.#certificates.values()].sort((a, b) => a.instance - b.instance);

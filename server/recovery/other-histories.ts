@@ -10,7 +10,6 @@ import type { Status } from "./claims.ts";
 /** Members whose history differs from this replica's at `instance`, and perhaps earlier. */
 export interface OtherHistory {
   readonly instance: number;
-  /** In ascending order. */
   readonly replicas: readonly ReplicaId[];
 }
 
@@ -51,10 +50,7 @@ export class OtherHistories {
     this.#context.emit({ type: "otherHistory", ...prevailing });
   }
 
-  /**
-   * A member that continued from a rolled-back disk may have a different history and stay behind for days. A member that lags only briefly
-   * is not compared.
-   */
+  /** Compares the histories of members that have lagged for a while. One restored from an old disk may have diverged. */
   compareBehind(statuses: ReadonlyMap<ReplicaId, Status>, instance: number, nowUs: number): void {
     const before = this.#comparedAt;
     if (nowUs - before.atUs < COMPARE_US) return;
@@ -66,9 +62,7 @@ export class OtherHistories {
     }
   }
 
-  /**
-   * Deciding more instances shows a common history with the voters, so differences at earlier instances are forgotten.
-   */
+  /** Forgets differences below `instance`, because a new decision shows a common history with the voters. */
   movedTo(instance: number): void {
     for (const [replica, found] of this.#found) if (found.instance < instance) this.#found.delete(replica);
   }

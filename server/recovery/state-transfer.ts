@@ -249,7 +249,6 @@ export class StateTransfer {
   #askOffer(to: ReplicaId): void {
     const { view, self } = this.#options;
     if (to === self) return;
-    // Here FETCH_OFFER asks for checkpoints and roots. Vote recovery sends it, too, to learn what others remember.
     const { rootsFrom } = this.#attempt ?? this.#donors;
     const message = { type: "FETCH_OFFER", view: view.id, regency: 0, rootsFrom } as const;
     this.#port.send(to, message);
@@ -309,7 +308,6 @@ export class StateTransfer {
     this.#end(attempt, attempt.advance());
   }
 
-  /** A null `ending` means that the attempt continues. */
   #end(attempt: Attempt, ending: AttemptOutcome | null): void {
     switch (ending?.type) {
       case undefined:

@@ -16,7 +16,7 @@ import type { ProvenBatch } from "./segments.ts";
 
 export type { ProvenBatch } from "./segments.ts";
 
-/** A chunk that matches its manifest. Storage has the same shape, but this folder may not import it. */
+/** A chunk verified against its manifest. Duplicates a storage type, which this folder may not import. */
 export interface VerifiedChunk {
   readonly digest: Digest;
   readonly bytes: number;

@@ -37,10 +37,10 @@ export class Trial {
   readonly #options: TrialOptions;
   /** The end of the proven history, above which the trial runs; 0 before the first. */
   #tryAfter = 0;
-  /** Exponential backoff: otherwise a faulty member could cause one trial after another, and leave the others no time to answer. */
+  /** Exponential backoff, so that a faulty member cannot monopolize the trials. */
   #waitUs = FIRST_WAIT_US;
   #asked: { readonly member: ReplicaId; readonly instance: number; readonly timeout: AnswerTimeout } | null = null;
-  /** Members that did not answer. They are asked again once all others have been silent, too. */
+  /** Members that did not answer. They are retried after all others have failed too. */
   readonly #silent = new Set<ReplicaId>();
   /** The member whose batch is being executed. */
   #trying: ReplicaId | null = null;

@@ -133,8 +133,7 @@ export class Witnesses {
     }
     before.delete(id);
     this.#both.add(id);
-    // A correct state never becomes wrong, so a member that matched and now differs contradicts itself. The reverse is not blamed: a wrong
-    // state can become correct when all its wrong entries are overwritten.
+    // A member that matched and now differs contradicts itself. The reverse is not blamed, because later writes can correct a wrong state.
     if (!matches) this.#options.contradictsItself(id);
   }
 }

@@ -38,7 +38,7 @@ export interface ReplicaParts {
   readonly trees: Trees;
   readonly hooks: RequestHooks;
   readonly start: Start;
-  /** See settled.ts. 0 if the state is known to be correct. */
+  /** The instance from which a fetched state is verified (settled.ts), or 0. */
   readonly settledFrom: number;
   readonly options: ConsensusOptions;
   readonly clock: Clock;
@@ -50,7 +50,6 @@ export interface ReplicaParts {
   readonly checkpointPeriod: number;
   /** When cautious mode ends (consensus/forwarding/caution.ts). */
   readonly cautiousUntilUs: number;
-  /** See process/founding-upgrades.ts. */
   readonly foundingUpgrades: readonly Request[];
   /** Reports a full disk. The replica only answers reads until `leaveFullDisk`. */
   diskFull(error: unknown): void;
@@ -62,7 +61,7 @@ export interface ReplicaParts {
   remembered(): void;
 }
 
-/** How a stage ends, which tells the host what comes next. */
+/** Why a stage (a running replica or a transfer) ended, so that the host can start the next one. */
 export type Ending =
   | { readonly type: "stopped" }
   /** A checkpoint is needed: no other replica's log reaches back to this state. */

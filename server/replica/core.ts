@@ -40,10 +40,7 @@ import type { OtherHistory } from "../recovery/other-histories.ts";
 import { ProvenEnd } from "./proven-end.ts";
 
 const TIMERS_INTERVAL_US = 50_000;
-/**
- * After this time without work, a replica skips every second STATUS. All releases count a member as alive for four
- * intervals.
- */
+/** After this much idle time, a replica sends STATUS half as often. That is safe: peers tolerate four intervals of silence. */
 const IDLE_AFTER_US = 3_000_000;
 const IDLE_INTERVALS = 2;
 
@@ -60,7 +57,6 @@ export interface CoreState {
   readonly abstainingUntil: number;
   readonly holding: boolean;
   readonly catchingUp: boolean;
-  /** See vote-recovery.ts for `forgotten` and `heard`. */
   readonly forgotten: boolean;
   readonly heard: boolean;
   readonly pendingRequests: number;
@@ -329,8 +325,8 @@ export class Core {
   }
 
   /**
-   * No clean-stop record is written while the journal is held: it may lack the regency of the new messages, and the
-   * record of the previous stop must stay valid.
+   * Writes no clean-stop record while journal writes are suspended, because the journal may lack the new messages' regency, and the
+   * previous record must stay valid.
    */
   #stop(): void {
     this.#stopped = true;
@@ -460,7 +456,7 @@ export class Core {
     this.#vouching.tick();
     this.#wakeTime.tick();
     this.#ordering.propose();
-    // Every tick sets the next timer. Otherwise a timer that fired slightly early would be the last one.
+    // Every tick rearms the timer, or ticks would stop after a timer that fired slightly early.
     this.#context.emit({ type: "wake", atUs: this.#statusAtUs + intervalUs });
     if (this.#waiting) this.#wakeForTimers();
   }
@@ -487,7 +483,6 @@ export class Core {
     this.#context.tell((part) => part.onTimers?.());
   }
 
-  /** From now on new votes may be sent. */
   #onCleanStopErased(): void {
     this.#ordering.permission.cleanStopErased();
     this.#ordering.progress();
@@ -497,8 +492,8 @@ export class Core {
   #status(): MessageOf<"STATUS"> {
     const { chain, permission } = this.#ordering;
     const { instance: decided, digest } = chain.lastDecided;
-    // A leader of the level 5 release leaves members out of the votes unless one of them abstains. Instance 1 is decided, so abstaining in it
-    // is true and has no other effect (decision 067).
+    // Workaround for level 5 leaders, which exclude some members from voting unless one abstains. Reporting an abstention in the decided
+    // instance 1 disables that, and has no other effect (decision 067).
     const everybodyVotes = decided > 0 && this.#context.level() < SINCE.allMembersVote ? 1 : 0;
     const abstainingUntil = Math.max(permission.abstainingUntil, everybodyVotes);
     const regency = this.#regency.durable;

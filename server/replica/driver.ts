@@ -58,7 +58,7 @@ export class Driver {
   readonly #viewTransition: ViewTransition;
   readonly #spaceReporter: SpaceReporter;
   readonly #shutdown: Shutdown;
-  /** Reads wait for this instance: the newest in the journal at the start, or the one that settles a fetched state. */
+  /** Reads wait until this instance is executed: the newest journaled at startup, or the one that verifies a fetched state. */
   readonly #readsFrom: number;
   /**
    * A new cluster raises its level up to this instance (protocol section 9). Reads wait for it, so that no client sees
@@ -68,7 +68,7 @@ export class Driver {
   #links: Links | null = null;
   #gateway: Gateway | null = null;
   #turnDue = false;
-  /** True if an input has given the core the time and the next turn is imminent. A turn requested by a timer does not set it. */
+  /** True if the core has the current time and a turn is already scheduled. */
   #timeKnown = false;
   #told = { regency: -1, collects: false, direct: false, full: false };
   /** The encryption requirements last applied to the links and the gateway. */
@@ -133,7 +133,7 @@ export class Driver {
     this.intake = new Intake(parts, this);
   }
 
-  /** Connects the replica to the network. The core resends the messages that it sent before, which were lost. */
+  /** Connects the replica to the network, and resends earlier messages. */
   run(links: Links, gateway: Gateway): void {
     // Messages that arrived while the gateway opened may already have ended the replica.
     if (this.halted) return;
@@ -162,7 +162,7 @@ export class Driver {
     return this.archive.source(() => this.core.offerFacts);
   }
 
-  /** The newest state with a root. If it is too old or missing, starts a checkpoint, which a later call returns. */
+  /** Returns the newest state root. If it is too old or missing, starts a checkpoint for a later call to return. */
   requestProvenState(): { readonly instance: number; readonly root: Digest } | null {
     return this.archive.requestRoot(Math.max(1, this.executedInstance - PROVEN_STATE_AGE));
   }
@@ -202,7 +202,7 @@ export class Driver {
     return this.recovered && this.core.current && !this.core.ending;
   }
 
-  /** Needs no other replica, so that a lone survivor answers after a restart. An empty disk must not look like an empty store. */
+  /** Local reads need no peers, so a lone survivor can answer them. A replica that has executed nothing refuses them. */
   get answersLocalReads(): boolean {
     const least = Math.max(1, this.#parts.settledFrom, this.#foundedAt);
     return this.executedInstance >= least && !this.core.ending && !this.core.behind;
@@ -213,7 +213,7 @@ export class Driver {
     return this.#parts.executor.permits(client, this.core.time.nowMs);
   }
 
-  /** The hint that lets clients send their requests to the leader alone. */
+  /** The hint that tells clients whether to send requests only to the leader. */
   get collector(): CollectorHint {
     const { id: view, faultModel, rotation } = this.#parts.cluster.view;
     const { regency, leads, behind, queue } = this.core;
@@ -285,13 +285,12 @@ export class Driver {
   }
 
   /**
-   * Work that can wait, such as execution, is deferred to the next turn. Between this replica's WRITE and the decision there is no such
-   * work, so votes are flushed immediately, and a vote without effects schedules nothing.
+   * Feeds an input to the core, deferring execution to the next turn. In the middle of a voting round, messages are flushed at once instead.
    */
   input(input: Input): void {
     if (this.#shutdown.closing) return;
     this.guard(() => {
-      // After an idle period the core would otherwise use the time of its last tick.
+      // Refresh the core's time, which is stale after an idle period.
       const timed = !this.#timeKnown && this.#giveTime("time");
       if (this.#step(input) || timed || !(isVote(input) || input.type === "progress")) {
         if (advancesRound(input) && this.core.voting && !this.#execution.due) this.#links?.flush();
@@ -344,7 +343,7 @@ export class Driver {
     this.#gateway?.collectorChanged?.();
   }
 
-  /** Like `#step`, returns true if the core emitted any effects. */
+  /** Returns true if the core emitted any effects. */
   #giveTime(type: "tick" | "time"): boolean {
     const { clock } = this.#parts;
     return this.#step({ type, nowUs: clock.nowUs(), wallMs: clock.wallMs() });
@@ -478,10 +477,7 @@ export class Driver {
     );
   }
 
-  /**
-   * A write has failed. On a full disk the replica keeps answering reads: if it halted, more than f full disks would
-   * leave no quorum for them. Any other failure halts it.
-   */
+  /** Handles a failed write by halting, unless the disk is full. Then the replica keeps serving reads, so that they still get a quorum. */
   failed(error: unknown): void {
     if (this.space.diskFull) return;
     const full = error instanceof QuorateError && error.code === "STORAGE_FULL";

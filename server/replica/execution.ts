@@ -58,7 +58,6 @@ export class Execution {
     return next !== undefined && next.instance <= this.#durableUpTo && !this.#writeBehind.full;
   }
 
-  /** Null if no batch is due. */
   next(): Executed | null {
     if (!this.due) return null;
     const { instance, digest, batch, envelopes } = this.#decided.shift() as Decision;
@@ -92,7 +91,6 @@ export class Execution {
     this.#indexWriter.look();
   }
 
-  /** See `WriteBehind.cut`. */
   cut(then: (snapshot: StateSnapshot) => void): boolean {
     return !this.aheadOfLinks && this.#writeBehind.cut(then);
   }

@@ -1,7 +1,6 @@
 /**
- * The effects that a replica still performs on a full disk (protocol section 8). It acts as if no write ever completed, so it sends
- * nothing that must wait for one, and it requests nothing. It still decides and executes what its journal holds, so a
- * batch that a quorum has journaled is seen by a quorum of reads.
+ * The effects that a replica still performs on a full disk (protocol section 8). It sends nothing that depends on a write, and fetches
+ * nothing. It still executes what its journal holds, so reads see every batch that a quorum has journaled.
  */
 import type { Effect } from "../consensus/state/contract.ts";
 

@@ -28,8 +28,8 @@ const FINE = 0.93;
 const FULL = 0.5;
 const FULL_TIMES = 2;
 /**
- * V8 runs no GC in an idle replica, which would never notice that keys fit again. So a replica that is refusing keys forces a GC when the
- * last one is this old, and at least `PAUSE_TIMES` times as old as a GC takes.
+ * While refusing keys, a replica forces a GC at this interval (at least `PAUSE_TIMES` GC durations), because an idle V8 runs none and freed
+ * memory would go unnoticed.
  */
 const COLLECTED_MS_MAX = 5_000;
 const PAUSE_TIMES = 100;
@@ -38,7 +38,6 @@ const CACHE_BYTES_MAX = 32 * MIB;
 /** The process is measured after this many bytes of requests or batches. */
 const LOOK_BYTES = 2 * MIB;
 
-/** Heap statistics: from V8, or from a fake in tests. */
 export interface HeapFigures {
   /** Maximum size of the old generation. */
   readonly bytesMax: number;
@@ -46,7 +45,6 @@ export interface HeapFigures {
   used(): number;
   /** Calls back after each full collection, until the returned function is called. */
   collected(then: () => void): () => void;
-  /** Forces a full collection. */
   collect(): void;
   nowMs(): number;
 }
@@ -92,7 +90,7 @@ export class Heap {
       this.#live = figures.used();
       this.#heldThen = null;
       const full = this.#live > figures.bytesMax - this.#reserveBytes * FULL;
-      // Only V8's own collections show that V8 needs memory, and could soon abort the process.
+      // Forced collections do not count, because only V8's own ones indicate memory pressure.
       if (!full) this.#fullTimes = 0;
       else if (!this.#collecting) this.#fullTimes++;
       this.#collecting = false;
@@ -143,7 +141,7 @@ export class Heap {
     return this.#alarm;
   }
 
-  /** `heldBytes` is roughly what the service holds in the heap. */
+  /** `heldBytes` estimates the service's heap use. */
   look(heldBytes: number): HeapUse {
     this.#heldThen ??= heldBytes;
     const heapBytes = Math.min(this.#figures.used(), Math.max(0, this.#live + heldBytes - this.#heldThen));

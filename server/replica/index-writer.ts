@@ -26,7 +26,7 @@ interface Parts {
 export class IndexWriter {
   readonly #parts: Parts;
   readonly #replica: SavingReplica;
-  /** Stays true after a failure. */
+  /** Stays true after a failure, to block further writes. */
   #busy = false;
   /** An update whose parts are on disk, but which is not committed yet. */
   #written: { readonly update: IndexUpdate; readonly instance: number } | null = null;

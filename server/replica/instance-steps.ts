@@ -13,7 +13,7 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { InstanceSteps } from "../../protocol/status.ts";
 import type { Decision } from "../consensus/state/contract.ts";
 
-/** Greater than 1, because messages of later instances can arrive before the running one is decided. */
+/** More than 1, because messages for later instances can arrive early. */
 const SLOTS = 4;
 const KEPT = 4;
 
@@ -117,7 +117,7 @@ export class StepRecorder {
     return record;
   }
 
-  /** Keeps the record if the batch is the first of its second. One that was learned from the log has no record. */
+  /** Keeps the record of the first batch in each second, unless that batch was fetched from a peer's log. */
   decided({ instance, digest, batch: { timestampMs, requests } }: Decision): void {
     this.#lastDecided = instance;
     const second = secondOf(timestampMs);

@@ -111,7 +111,7 @@ async function load(
   ranges: readonly { from: string; to: string }[],
 ): Promise<void> {
   const strays: string[] = [];
-  // A snapshot reads the tables without LevelDB, in half the CPU time and without leaving memory behind.
+  // Read through a snapshot: it bypasses LevelDB, which halves the CPU time and leaves no memory mapped.
   const snapshot = collected(await state.snapshot(), garbage);
   try {
     for (const range of ranges) {

@@ -16,7 +16,7 @@ const COLLECT_SHARE = 0.85;
 const THROTTLED_SHARE = 0.9;
 /** Between two collections the process must have grown by this share of the limit. */
 const GROWTH_SHARE = 1 / 24;
-/** A byte in flight is in several buffers, and in two queues: for ordering, and for the state store. */
+/** Memory used per in-flight byte, which is copied into several buffers and two queues. */
 const COPIES = 12;
 /** Enough for the largest request. */
 const IN_FLIGHT_BYTES_MIN = 4 * MIB;
@@ -66,7 +66,6 @@ function systemFigures(): ProcessFigures {
 
 export class ProcessMemory {
   readonly limitBytes: number;
-  /** As of the last measurement. */
   residentBytes = 0;
   readonly #figures: ProcessFigures;
   #leastSinceCollection = 0;

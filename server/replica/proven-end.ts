@@ -37,7 +37,6 @@ export class ProvenEnd implements Listener {
     this.#catchUp.historyAt(instance + 1, others);
   }
 
-  /** The waiting link takes effect once its instance is decided. */
   onDecided(): void {
     if (this.#link) this.#ordering.takeViewLink(this.#link);
   }

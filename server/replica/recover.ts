@@ -61,7 +61,7 @@ export async function recover(options: LoadOptions): Promise<Recovered> {
   return { executor, start, settledFrom: settledFrom(state), replayed: decided - applied.instance, savedIndex };
 }
 
-/** What the journal shows as accepted. Only valid certificates count. */
+/** The journal's newest accepted records, ignoring invalid certificates. */
 export async function acceptedIn(options: {
   crypto: Crypto;
   view: View;

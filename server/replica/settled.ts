@@ -18,6 +18,6 @@ export function settledFrom(state: Pick<StateStore, "note">): number {
   const note = state.note(NOTE);
   if (!note) return 0;
   const instance = decoded(() => new Reader(note).u53());
-  // Checksums catch damaged notes, so this is a bug. The state then is never trusted.
+  // Checksums catch corruption, so a malformed note is a bug. Never trust the state in that case.
   return isRejection(instance) ? Number.MAX_SAFE_INTEGER : instance;
 }

@@ -12,7 +12,6 @@ export interface EndingReplica {
   readonly core: { readonly queue: { readonly pending: number } };
   readonly space: { readonly diskFull: boolean };
   input(input: InputOf<"draining" | "stop">): void;
-  /** Executes the durable batches, and writes the state. */
   save(): Promise<void>;
   close(): void;
 }
@@ -89,7 +88,7 @@ export class Shutdown {
     return this.#coreStopped;
   }
 
-  /** Journals the clean-stop record: the messages that the next start must send again. Null forbids such a record. */
+  /** Journals the messages that the next start must resend. With null, writes no clean-stop record. */
   coreStopped(messages: readonly Message[] | null): void {
     if (messages === null) {
       this.#stopped();

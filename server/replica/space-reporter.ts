@@ -1,4 +1,4 @@
-/** Keeps this member's entry in the replicated space reports equal to what it measures (protocol section 8, "Space"). */
+/** Publishes this member's disk and memory shortages to the replicated state (protocol section 8, "Space"). */
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Signer } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysBytes } from "../../protocol/crypto/identity.ts";
@@ -16,7 +16,7 @@ import type { Space } from "../requests/space.ts";
 import type { ReplicaParts } from "./contract.ts";
 
 const RESEND_US = 1_000_000;
-/** Only gateways check the MAC that accompanies a signature. */
+/** A placeholder: only gateways check the MAC of a signed request. */
 const NO_MAC = "\0".repeat(AUTHENTICATOR_BYTES);
 
 type Parts = Pick<ReplicaParts, "crypto" | "cluster" | "self" | "identity" | "executor" | "clock" | "logger"> & {

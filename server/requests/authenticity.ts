@@ -26,7 +26,6 @@ import { positionOf, type ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Authentication } from "../consensus/state/contract.ts";
 import { ClientKeyring, type ClientKeys } from "./client-keyring.ts";
 
-/** The public keys of clients in the replicated state. */
 export interface KnownClients {
   /** The keys of a client that has or had a grant. */
   keysOf(client: Digest): Uint8Array | null;
@@ -89,10 +88,7 @@ export class Authenticity {
     return this.#matches(keys, statement, macAt(authenticator.macs, this.#position)) ? "authentic" : "unproven";
   }
 
-  /**
-   * Whether the envelope's keys may be used. An `administer` request needs no client: its statement's signatures are
-   * the proof.
-   */
+  /** Whether the envelope's keys may be used. An `administer` request needs no known client, because its statement is signed. */
   #learnable(request: Request): boolean {
     return request.kind === "administer" || this.#known.knows(request.client);
   }

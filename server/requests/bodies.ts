@@ -11,7 +11,7 @@ const EXPECTED_US = 500_000;
 
 export class Bodies {
   readonly #clock: Pick<Clock, "nowUs">;
-  /** The names of the large requests in the intake stage. */
+  /** The identifiers (session and sequence number) of the large requests being authenticated. */
   readonly #examined = new WeakMap<ClientConnection, Set<string>>();
   #expectedUntilUs = 0;
 
@@ -47,7 +47,7 @@ function nameOf(request: Uint8Array): string {
   return latin1(glance(request)?.name ?? EMPTY);
 }
 
-/** The request that a REPEAT stands for, without its commands. Its digest is only the client's claim, so it must never be ordered. */
+/** Builds a stub for the request that a REPEAT refers to. Its digest is unverified, so it must never be ordered. */
 export function withoutBody(
   crypto: Crypto,
   cluster: Digest,

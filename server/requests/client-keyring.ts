@@ -20,11 +20,9 @@ type Connected = Pick<ClientConnection, "client" | "id" | "administers" | "close
 
 export interface ClientKeys {
   readonly publicKeys: PublicKeys;
-  /** The public keys in wire format: 64 bytes. */
+  /** The 64-byte wire format of the public keys. */
   readonly publicBytes: Uint8Array;
-  /** The key for request MACs. */
   readonly incoming: MacKey;
-  /** The key for reply MACs. */
   readonly outgoing: MacKey;
 }
 

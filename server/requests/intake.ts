@@ -45,7 +45,7 @@ import { Revocations } from "./revocations.ts";
 import type { Space } from "./space.ts";
 import { type WatchedReplica, Watches } from "./watches/watches.ts";
 
-/** Number of answers to a client that has lost its rights before its connection is closed. */
+/** A revoked client's connection is closed after this many answers. */
 const TURNED_AWAY_MAX = 64;
 
 export interface IntakeParts {
@@ -66,7 +66,7 @@ export interface IntakeParts {
     | "refusal"
     | "isRepetition"
   >;
-  /** Until this instance is executed the state may be wrong, and no answer is taken from it. */
+  /** The state is unverified, and not used for answers, until this instance is executed. */
   readonly settledFrom: number;
   readonly hooks: Pick<RequestHooks, "maySend" | "refusal" | "judgesReplies">;
   readonly clock: Pick<Clock, "nowUs" | "wallMs">;
@@ -97,11 +97,9 @@ export interface ServingReplica extends WatchedReplica {
   };
   /** Shutting down: new requests get BUSY. */
   readonly draining: boolean;
-  /** Protocol section 3, "Unordered requests". */
   readonly answersReads: boolean;
   /** The state is good enough for local reads, which may be out of date. */
   readonly answersLocalReads?: boolean;
-  /** Whether the client has rights now. */
   admits(client: Digest): boolean;
   input(input: InputOf<"request">): void;
   /** Requests a turn of the event loop, in which `Intake.turn` runs. */
@@ -138,9 +136,7 @@ interface Size {
   readonly cost: number;
 }
 
-/**
- * When room is scarce, a lottery picks the requests to refuse. It is redrawn this often, so a retry has a new chance.
- */
+/** Under overload, requests are refused pseudorandomly. The seed changes at this interval, so that a retry can succeed. */
 const LOTS_MS = 1_000;
 /** A client's pause after each answer to an old statement or a forbidden request, plus 1 µs for each of its bytes. */
 const THROTTLE_US = 25_000;
@@ -206,7 +202,7 @@ export class Intake {
   receive(connection: ClientConnection, envelope: Uint8Array, bytes: Uint8Array): void {
     this.#parts.heap?.passed(bytes.length);
     const seen = glance(bytes);
-    // This replica is too far behind to use the request. The others order it, and it arrives with their logs.
+    // Drop the request while catching up: the other replicas will order it.
     if (seen?.kind === "ordered" && this.#replica.core.behind) {
       this.counts.shed++;
       return;
@@ -260,7 +256,7 @@ export class Intake {
     return "unwanted";
   }
 
-  /** False if the request made the connection close. */
+  /** Returns false if the connection was closed. */
   #judged(connection: ClientConnection, outcome: Outcome): boolean {
     const rejection = isRejection(outcome) ? outcome : this.#take(connection, outcome);
     return rejection === null || this.#reject(connection, rejection);
@@ -400,7 +396,7 @@ export class Intake {
     }
     const answer = (): number => {
       const cost = requestCost(bytes, 0);
-      // Receiving, hashing and encrypting happen elsewhere, so their time is estimated.
+      // Add an estimate for receiving, hashing and encrypting, which are not timed here.
       const sinceUs = this.#parts.clock.nowUs() - (1_000 * bytes) / READ_BYTES_PER_COST / RESULTS_PACE;
       send();
       this.pauses.read(received.connection.account, { cost, sinceUs });
@@ -413,7 +409,7 @@ export class Intake {
     this.#replica.input({ type: "request", request, envelope: envelopeBytes, replier: envelope.replier });
   }
 
-  /** The answer if the request was executed or can never be. Always null while the state may be wrong. */
+  /** The stored reply if the request was executed or cancelled. Null while the state is unverified. */
   #lookup(request: Request): OrderedReply | null {
     const { executor, settledFrom } = this.#parts;
     return executor.applied.instance < settledFrom ? null : executor.lookup(request);
@@ -441,7 +437,7 @@ export class Intake {
       this.#readsLeft -= costOf(request) + this.#serve(received);
       return;
     }
-    // Reads in the intake stage do not count in this queue, which may have filled meanwhile.
+    // Check again, because the queue may have filled while the read was being authenticated.
     if (!this.#reads.room(connection.account, request.bytes.length)) {
       connection.turnedAway(request.bytes.length);
       this.#busy(connection, request);

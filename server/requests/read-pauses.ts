@@ -11,13 +11,13 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { DEBT_MS_MAX, REQUEST_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import type { Clock } from "../ports/clock.ts";
 
-/** Large, because replicas of unequal speed do not pause in step, and a write waits for every replica of a quorum. */
+/** The pause as a multiple of the read's duration. Large, because replicas pause at different times and a write needs a quorum. */
 const PAUSE_TIMES = 10;
 const FREE_COST = 4 * REQUEST_COST;
 const SMALLER_TIMES = 4;
 /** Another client counts as active for as long as the pause would last, but at least this long after it was served. */
 const RECENT_US_MIN = 10_000;
-/** Shorter pauses add up until a timer can measure them. */
+/** Pauses below the timer resolution accumulate. */
 const TIMER_US = 1_000;
 
 interface Served {
@@ -26,7 +26,7 @@ interface Served {
   cost: number;
 }
 
-/** The last two clients that were served. For every client, one of them is the last *other* one. */
+/** The last two distinct clients served, to find the most recent client other than a given one. */
 class LastTwo {
   #last: Served = { client: null, atUs: Number.NEGATIVE_INFINITY, cost: 0 };
   #before: Served = { client: null, atUs: Number.NEGATIVE_INFINITY, cost: 0 };
@@ -58,7 +58,7 @@ export class ReadPauses {
     for (const { client } of requests) this.#writers.served(accountOf(client), nowUs, 0);
   }
 
-  /** Charges for the work since `sinceUs`. Its counted `cost` limits the measured time, which may include a garbage collection. */
+  /** Charges the client for the time since `sinceUs`, capped by `cost` to exclude garbage collection pauses. */
   read(client: Digest, { cost, sinceUs }: { readonly cost: number; readonly sinceUs: number }): void {
     this.#readers.served(client, sinceUs, cost);
     if (cost <= FREE_COST) return;

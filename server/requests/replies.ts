@@ -60,7 +60,7 @@ export class Replies {
   readonly collector: ReplyCollector;
   readonly #parts: Parts;
   readonly #replica: ReplyingReplica;
-  /** For each connection, the highest sequence of its session that was executed while it was open, whichever replica replied. */
+  /** For each connection, the highest sequence number of its session that was executed while it was open. */
   readonly #executedUpTo = new WeakMap<ClientConnection, number>();
   #gateway: Pick<Gateway, "connectionOf"> | null = null;
 
@@ -217,7 +217,7 @@ export class Replies {
     return connection.send(encodeReply(crypto, keys.outgoing, { cluster: cluster.id, client }, reply));
   }
 
-  /** Only the store has a history. The results of other services are not examined. */
+  /** Replaces results that old clients cannot decode. Applies only to the key-value store. */
   #readable(answer: Answer): Answer {
     const { crypto, executor } = this.#parts;
     const result = executor.history && answer.result && readableResults(answer.result);
@@ -232,7 +232,7 @@ export class Replies {
   }
 }
 
-/** The client table does not keep such a result, so its delivery must not depend on one member. */
+/** True if the result is too large for the reply cache, so that every replica must send it in full. */
 function isLostIfWithheld(result: Uint8Array | null): boolean {
   return result !== null && result.length > CACHED_REPLY_BYTES_MAX;
 }

@@ -72,7 +72,6 @@ export class RequestHooks {
     return this.#replier !== null;
   }
 
-  /** The reason for refusing the request, or null if it is accepted. */
   refusal(request: Request): string | null {
     if (this.#verifier === null || request.kind !== "ordered") return null;
     const { client, session, sequence, commands } = request;
@@ -93,7 +92,6 @@ export class RequestHooks {
     };
   }
 
-  /** Whether the application lets this reply be sent. */
   maySend(reply: OrderedReply, { repeated }: { readonly repeated: boolean }): boolean {
     if (this.#replier === null || reply.request.kind !== "ordered") return true;
     const { client, session, sequence, commands } = reply.request;

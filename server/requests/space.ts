@@ -64,7 +64,7 @@ export class Space {
     return this.#unreported !== 0 || this.#executor.spaceReports.isShort();
   }
 
-  /** The reason if this replica refuses the request on its own. Once its shortage is reported, `Executor.refusal` decides. */
+  /** The error code if a local shortage refuses the request. Once the shortage is replicated, `Executor.refusal` decides instead. */
   refusesGrowth(request: Request): SpaceRefusal | null {
     const shortage = this.#unreported;
     if (shortage & LOW_DISK && this.#executor.grows(request, "disk")) return "STORAGE_FULL";

@@ -1,6 +1,6 @@
 /**
- * Answers the vote recovery of other replicas during a transfer (protocol section 4, "Lost journal"). This replica does
- * not vote then, but its journal still holds their votes, so they need not wait until it has a state.
+ * Answers other replicas' vote recovery queries from the journal during a state transfer, so that they need not wait for it to finish
+ * (protocol section 4, "Lost journal").
  */
 
 import type { Crypto } from "../../protocol/crypto/contract.ts";

@@ -15,7 +15,6 @@ type Fetched = Pick<TransferState, "bytesTotal" | "receivedBytes" | "missingByte
 
 export class Pace {
   bytesPerSecond = 0;
-  /** Null if there is no estimate. */
   secondsLeft: number | null = null;
   #samples: { readonly atUs: number; readonly bytes: number; readonly missingBytes: number }[] = [];
   #fetchedUs: number | null = null;
@@ -44,7 +43,7 @@ export class Pace {
     const [first = last] = this.#samples;
     const spanUs = atUs - first.atUs;
     this.bytesPerSecond = spanUs > 0 ? (Math.max(0, receivedBytes - first.bytes) * 1_000_000) / spanUs : 0;
-    // New writes add to the missing bytes, which also jump when the size of the log becomes known.
+    // Use the net rate if possible, because new writes add to the missing bytes.
     const shrinking = ((first.missingBytes - missingBytes) * 1_000_000) / spanUs;
     const rate = shrinking > 0 ? Math.min(shrinking, this.bytesPerSecond) : this.bytesPerSecond;
     const writeUs = (bytesTotal * this.#writingUs) / Math.max(1, this.#writtenBytes);

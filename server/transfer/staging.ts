@@ -55,7 +55,6 @@ export class Staging {
   #staged: StagedState | null = null;
   #state: StateStore | null = null;
   #executor: Executor | null = null;
-  /** Null while no root is being computed. */
   #builder: ImageBuilder | null = null;
   #unwrittenBytes = 0;
   #loaded = false;
@@ -82,7 +81,7 @@ export class Staging {
     this.#staged = await this.#opening;
   }
 
-  /** From now on an error in executing batches is not the donor's fault, but a bug. */
+  /** Marks the state as confirmed, after which execution errors count as local bugs. */
   believe(): void {
     this.#believed = true;
   }
@@ -131,7 +130,7 @@ export class Staging {
   /** Loads the state lazily, for the first batch: a checkpoint that is confirmed at its own instance may need no batch. */
   async #load(state: StateStore, executor: Executor): Promise<StagingReport | null> {
     if (this.#loaded) return { type: "completed" };
-    // LevelDB itself would keep each table that it reads mapped into memory.
+    // Read through a snapshot, because a LevelDB iterator leaves every table that it reads memory-mapped.
     const snapshot = collected(await state.snapshot(), this.#options.garbage);
     try {
       for await (const chunk of snapshot.chunks({ from: "", to: KEYS_END })) {
@@ -203,7 +202,6 @@ export class Staging {
     return root === null ? null : this.#undone(state, { type: "tried", instance, root });
   }
 
-  /** Undoes the batch that was tried. */
   #undone(state: StateStore, report: StagingReport): StagingReport {
     const made = this.#newExecutor(state);
     if ("error" in made) throw made.error;
@@ -242,7 +240,7 @@ export class Staging {
     this.#executor = null;
   }
 
-  /** Keeps the staged chunks unless a state was made from them, whose entries executed batches may have changed. */
+  /** Resets for another donor. Keeps the staged chunks, unless a state was built from them and may have changed them. */
   async discard(): Promise<StagingReport> {
     this.#abandoned = false;
     this.#believed = false;
@@ -257,7 +255,7 @@ export class Staging {
   async close(): Promise<void> {
     this.#executor = null;
     this.#unwrittenBytes = 0;
-    // A transfer stopped right after its start may still be opening the state, which would lock out the next one.
+    // Wait for a pending open, whose lock would otherwise block the next transfer.
     await this.#opening?.catch(() => undefined);
     this.#opening = null;
     await this.#state?.close();

@@ -298,7 +298,6 @@ export class Transfer {
   }
 }
 
-/** The fault codes in plain words, for the log. */
 const REASONS: Readonly<Record<string, string>> = {
   STALLED: "it delivered nothing for five seconds, or far less than bandwidthMbitMin",
   SLOW: "it delivered too little",

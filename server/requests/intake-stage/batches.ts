@@ -15,7 +15,7 @@ export interface Raw {
   readonly request: Uint8Array;
 }
 
-/** Includes the digest, so that the event loop need not compute it. It reads everything else from the request itself. */
+/** Includes the digest, so that the event loop need not compute it. */
 export type Answer =
   | { readonly type: "authentic" | "unproven" | "forged"; readonly digest: Digest }
   | { readonly type: "malformed"; readonly code: string };

@@ -18,7 +18,7 @@ import type { ClientKeys } from "../client-keyring.ts";
 /** "unproven": the client's keys are unknown, or this replica's MAC is wrong. "forged": a valid MAC, but an invalid signature. */
 export type Proof = "authentic" | "unproven" | "forged";
 
-/** A well-formed request, and whether its envelope proves it authentic. */
+/** A well-formed request and its authentication result. */
 export interface Judged {
   readonly request: Request;
   readonly envelope: Envelope;

@@ -13,7 +13,6 @@ import {
 import type { ClientConnection } from "../../network/base/contract.ts";
 import type { Outcome } from "./contract.ts";
 
-/** A request in the *line* (queue) of its connection. */
 export interface QueuedRequest {
   readonly connection: ClientConnection;
   readonly bytes: number;
@@ -37,7 +36,7 @@ export class ConnectionOrder {
   readonly #total: Load = { requests: 0, bytes: 0 };
   readonly #release: (connection: ClientConnection, outcome: Outcome) => boolean;
 
-  /** If `release` returns false, the connection is closed, and the rest of its line is dropped. */
+  /** If `release` returns false, the connection is closed, and its queued requests are dropped. */
   constructor(release: (connection: ClientConnection, outcome: Outcome) => boolean) {
     this.#release = release;
   }
@@ -83,7 +82,7 @@ export class ConnectionOrder {
     place.outcome = outcome;
     const { connection } = place;
     const line = this.#lines.get(connection);
-    // The line was dropped.
+    // The connection was closed.
     if (!line) return;
     let head: QueuedRequest | null = line.head;
     while (head?.outcome) {

@@ -74,7 +74,6 @@ export class RangeIndex<T> {
     this.#chunks.splice(at, 1, chunkOf(ranges.slice(0, half)), chunkOf(ranges.slice(half)));
   }
 
-  /** Does nothing if the range is not in the index. */
   delete(range: OwnedRange<T>): void {
     const at = this.#chunkAt(range);
     const ranges = this.#chunks[at]?.ranges ?? [];

@@ -26,12 +26,12 @@ import { type Filter, wants } from "./filter.ts";
 
 const REPORT_BYTES = RANGE_BYTES_MAX;
 const REPORT_CHANGES = WATCH_CHANGES_MAX - DELETED_KEYS_MAX - EARLIER_LIMITS.txnParts;
-/** No revision is added after this many changes were examined, matching or not. */
+/** A report ends at the next revision once this many changes were examined. */
 const LOOKED_AT_MAX = 1_000;
 /** Maximum size of the reports cached for other watches. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024;
 
-/** A watch's progress: its client has all changes up to `told`, and none matches from there up to `clean`. */
+/** A watch's progress: changes up to `told` were sent, and none from there up to `clean` matches. */
 export interface Cursor {
   readonly told: number;
   readonly clean: number;
@@ -40,7 +40,6 @@ export interface Cursor {
 export class Report {
   readonly after: number;
   readonly upTo: number;
-  /** Number of changes. */
   readonly size: number;
   /** True if released clients cannot decode one of the values. */
   readonly hasLargeValue: boolean;

@@ -1,12 +1,12 @@
 /**
- * Limits the watched ranges at a replica (docs/internals/store.md, "Watches"). A client may use at most as many as
- * remain free afterwards, so one client gets at most half of all.
+ * Limits the watched ranges at a replica (docs/internals/store.md, "Watches"). A client may not hold more ranges than remain free, so it
+ * gets at most half of them.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { WATCH_RANGES_TOTAL_MAX } from "../../../protocol/base/limits.ts";
 import type { StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 
-/** A range counts as one extra range per this many bytes of its bounds, which limits the memory of all watches. */
+/** Each this many bytes of range bounds count as one more range, to limit memory. */
 const KEY_BYTES_PER_RANGE = 1_024;
 
 /** A watch's size, counted in ranges. At least 1, because a watch without ranges also needs memory. */

@@ -93,7 +93,7 @@ export interface WatchedReplica {
 /** A connection that has watches. */
 interface Feed {
   readonly connection: ClientConnection;
-  /** Keyed by the sequence of the watch request. */
+  /** Keyed by the watch request's sequence number. */
   readonly watches: Map<number, Watch>;
   readonly due: Set<Watch>;
   /** Reports left in this round. */
@@ -251,7 +251,7 @@ export class Watches {
     this.#look(history);
     this.#wakeQuiet(turn);
     if (this.#round.length === 0 && this.#due.size > 0) this.#beginRound(turn);
-    // Serve feeds as soon as their pause ends, or a read by the same client would come first and start the next pause.
+    // Serve a connection as soon as its pause ends, before one of its reads can trigger another pause.
     for (const feed of this.#paused) {
       if (this.#pauses.endUs(feed.connection.account) === null && this.#paused.delete(feed)) this.#round.push(feed);
     }
@@ -364,7 +364,7 @@ export class Watches {
     }
     const report = this.#reports.next(history, filter, watch);
     if (report.size > WATCH_CHANGES_MAX && !feed.connection.acceptsLargeAnswers) {
-      // This client cannot decode the report. On `compacted`, the application rereads the keys and continues.
+      // The client cannot decode this report. Send `compacted`, so that it rereads the keys and continues.
       this.#remove(watch);
       const result: StoreResult = { type: "compacted", oldest: report.upTo };
       return this.#say(feed.connection, watch, { position: history.revision, result });
@@ -445,7 +445,7 @@ const { watch: WATCH, unwatch: UNWATCH, stamped: STAMPED } = storeCommandSchema.
 function watchCommandIn({ commands }: Request, level: number): WatchCommand | StoreCommandOf<"unwatch"> | null {
   const [bytes] = commands;
   if (!bytes || commands.length !== 1) return null;
-  // In CBOR, a number above 23 has a second byte.
+  // CBOR encodes tags above 23, such as `STAMPED`, in two bytes.
   if (bytes[1] !== WATCH && bytes[1] !== UNWATCH && !(bytes[1] === 24 && bytes[2] === STAMPED)) return null;
   const command = decoded(() => decodeStoreCommand(bytes));
   if (isRejection(command)) return null;
