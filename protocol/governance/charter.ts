@@ -128,7 +128,7 @@ function requireDistinct(crypto: Crypto, parties: readonly Party[]): void {
     for (const mark of keyMarks(crypto, party)) {
       const owner = owners.get(mark);
       if (owner)
-        throw wrong(`${owner} and ${name} list the same key, so one copied it; ask both for their files again`);
+        throw wrong(`${owner} and ${name} list the same key, so one of them copied it; ask both for their files again`);
       owners.set(mark, name);
     }
   }

@@ -299,16 +299,16 @@ export class Transfer {
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  STALLED: "it delivered nothing for five seconds, or far less than bandwidthMbitMin",
-  SLOW: "it delivered too little",
-  LOG_MISSING: "no replica delivers the log after its checkpoint",
+  STALLED: "it sent nothing for five seconds, or far less than bandwidthMbitMin",
+  SLOW: "it sent data too slowly",
+  LOG_MISSING: "no replica serves the log after its checkpoint",
   ROOTS_MISSING: "no other replica has a root to compare its checkpoint with",
   CHECKPOINT_GONE: "it no longer offers that checkpoint",
   CHECKPOINT_HISTORY: "its checkpoint does not belong to the proven history",
   CHECKPOINT_TIME: "its checkpoint has a later timestamp than the batches after it",
-  CHECKPOINT_ROOT: "enough replicas reported a different state that at least one of them is correct",
+  CHECKPOINT_ROOT: "more than f replicas reported a different state",
   LEVEL_UNKNOWN: "its state is at a level that this release does not know; asking other replicas to confirm",
-  CHECKPOINT_UNUSABLE: "its checkpoint contains data that no replica writes",
+  CHECKPOINT_UNUSABLE: "its checkpoint contains invalid data",
   CHUNK_DIGEST: "a chunk does not match its manifest",
   CHUNK_MALFORMED: "a chunk cannot be read",
   MANIFEST_DIGEST: "its manifest does not match its checkpoint",
@@ -316,12 +316,12 @@ const REASONS: Readonly<Record<string, string>> = {
   MANIFEST_SIZE: "its manifest contradicts the sizes it offered",
   MANIFEST_TWICE: "its manifest names a chunk twice",
   OFFER_CERTIFICATE: "it offered an invalid certificate",
-  ROOT_SIGNATURE: "it offered roots with a signature that is not its own",
+  ROOT_SIGNATURE: "it offered a root with an invalid signature",
   ROOT_TWICE: "it signed two roots for one instance",
   ROOTS_CONTRADICT: "its roots contradict each other",
   ROOT_CONTRADICTS: "its root contradicts the state that was accepted",
-  HISTORY_CHAIN: "its part of the log contradicts the certificate it came with",
-  HISTORY_CERTIFICATE: "its part of the log came with an invalid certificate",
+  HISTORY_CHAIN: "its log segment contradicts the attached certificate",
+  HISTORY_CERTIFICATE: "its log segment has an invalid certificate",
 };
 
 function reasonOf(code: string): string {

@@ -210,7 +210,7 @@ export class Metrics {
       ["quorate_ready", "1 while /readyz passes", () => (this.ready ? 1 : 0)],
       ["quorate_refuses_puts", "1 while disk or memory is too low for new data", () => (this.refusesPuts ? 1 : 0)],
       ["quorate_quorum", "Replicas in a quorum", () => this.quorum],
-      ["quorate_weak_quorum", "Replicas among which one is correct", () => this.weakQuorum],
+      ["quorate_weak_quorum", "Replicas needed to include a correct one", () => this.weakQuorum],
       ["quorate_rotation", "Instances in a leader's turn; 0 when one leads until it fails", () => this.rotation],
       [
         "quorate_leaders_on_probation",
@@ -234,7 +234,7 @@ export class Metrics {
         "Clients that connected without encryption in the last 7 days",
         () => this.plainClients,
       ],
-      ["quorate_watches", "Watches of clients at this replica", () => this.watches],
+      ["quorate_watches", "Open client watches at this replica", () => this.watches],
       [
         "quorate_history_oldest_revision",
         "Oldest revision that can be read; 0 without a history",
@@ -381,7 +381,7 @@ export class Metrics {
     const rejected = this.#rejected;
     new Counter({
       name: "quorate_rejected_total",
-      help: "Frames, messages and requests refused, by who sent them and why",
+      help: "Frames, messages and requests refused, by sender and reason",
       labelNames: ["source", "from", "code"],
       registers,
       collect() {
@@ -398,7 +398,7 @@ export class Metrics {
       ["quorate_replica_connected", "1 while the replica is connected", "up"],
       ["quorate_replica_round_trip_seconds", roundTrip, "seconds"],
     ]);
-    const proven = "1 while this replica has a file which proves that the replica signed two different votes";
+    const proven = "1 while this replica has evidence that the labelled replica signed two conflicting votes";
     const accused = () => this.accused.map((replica) => ({ replica, one: 1 }));
     this.#publishRows("replica", accused, [["quorate_contradiction", proven, "one"]]);
     const stores = () => [...this.#disk].map(([store, bytes]) => ({ store, bytes }));
