@@ -306,7 +306,7 @@ const REASONS: Readonly<Record<string, string>> = {
   CHECKPOINT_GONE: "it no longer offers that checkpoint",
   CHECKPOINT_HISTORY: "its checkpoint does not belong to the proven history",
   CHECKPOINT_TIME: "its checkpoint has a later timestamp than the batches after it",
-  CHECKPOINT_ROOT: "more than f replicas reported a different state",
+  CHECKPOINT_ROOT: "enough other replicas reported a different state",
   LEVEL_UNKNOWN: "its state is at a level that this release does not know; asking other replicas to confirm",
   CHECKPOINT_UNUSABLE: "its checkpoint contains invalid data",
   CHUNK_DIGEST: "a chunk does not match its manifest",
