@@ -38,7 +38,7 @@ interface Judged {
   readonly file: string;
   /** Null if the file is not a valid receipt. */
   readonly note: Note | null;
-  /** Whether it is signed by current keys. */
+  /** Whether the receipt is signed by current keys. */
   readonly current: boolean;
   verdict: Judgement["verdict"] | "invalid";
   why: string;
@@ -80,7 +80,7 @@ async function readReceipt(io: Io, archive: Archive, file: string): Promise<Judg
     const { note, current } = withRepaired(saved, (text) => {
       const parts = parseReceipt(text);
       const opened = openNote({ crypto, genesis, chain: viewsOf(archive) }, parts);
-      // Only the note is judged, so check that the values shown with it match.
+      // Only the signed note is verified below, so check that the receipt's values match it.
       statementOf(crypto, opened.note, parts);
       return opened;
     });

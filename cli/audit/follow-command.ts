@@ -118,8 +118,8 @@ async function takeFirstState(
 }
 
 /**
- * The views and addresses stored with the cluster file, or the archive's views if they are newer. New ones are also kept in memory, because
- * that directory may be read-only.
+ * Starts from the views stored with the cluster file, or from the archive's if those are newer. Updates are also kept in memory, because
+ * the directory may be read-only.
  */
 async function rememberedViews(choice: ClusterChoice, archived: ViewChain): Promise<ViewStore> {
   const files = viewStoreOf(choice);

@@ -72,7 +72,7 @@ interface Answer {
 
 interface Arrival extends Answer {
   readonly history: MessageOf<"HISTORY"> | null;
-  /** The history was requested to compare it with the archive. */
+  /** True if the history was requested only for comparison with the archive. */
   readonly compares: boolean;
 }
 
@@ -264,7 +264,6 @@ export class Follower {
     return true;
   }
 
-  /** The latest responses of the current members. */
   #current(): Answer[] {
     return this.#options.cluster.known().members.flatMap(({ id }) => this.#answers.get(id) ?? []);
   }
@@ -300,7 +299,7 @@ export class Follower {
     return offers.length < quorum || offers.filter(({ view }) => view > id).length >= weakQuorum || this.#isBehind();
   }
 
-  /** An upper bound on what a quorum had executed at `sinceMs`: any Q responses include one of its correct members. */
+  /** An upper bound on the instance that a quorum had executed at `sinceMs`: any two quorums share a correct member. */
   #decidedSince(sinceMs: number): number {
     const claims = this.#current().flatMap(({ askedMs, offer }) =>
       offer && askedMs >= sinceMs ? [offer.decided] : [],

@@ -82,7 +82,7 @@ interface Context {
   readonly request: LogRequest;
 }
 
-/** Empty if the filters leave it out. */
+/** Empty if the filters exclude the record. */
 function lineOf(audited: Audited, context: Context): string {
   const { keys } = context.request;
   if (audited.type === "statement") return keys ? "" : statementLine(audited, context);

@@ -11,7 +11,7 @@ export class Arrivals {
     this.#meanGapMs = 1_000 / perSecond;
   }
 
-  /** Resolves at the next arrival, or at `stop`, to the time from which its latency counts. */
+  /** Resolves at the next arrival or on `stop`. Returns the start time for measuring latency. */
   async next(): Promise<number> {
     this.#lastMs -= Math.log(1 - Math.random()) * this.#meanGapMs;
     const waitMs = this.#lastMs - performance.now();

@@ -1,6 +1,6 @@
 /**
- * One phase of a benchmark: a warm-up, then the measured time. Each client starts an operation when its previous one is
- * complete, or with a `rate` at the next arrival after that. An operation counts only if it ends in the measured time, and none outlives the phase.
+ * One phase of a benchmark: a warm-up, then the measurement. Each client runs one operation at a time; with a `rate`, it first waits for an
+ * arrival. Only operations that end during the measurement count, and none outlives the phase.
  */
 import { createHistogram, type RecordableHistogram } from "node:perf_hooks";
 import { Arrivals } from "./arrivals.ts";
@@ -10,7 +10,7 @@ const LATENCY_US_MAX = 3_600_000_000;
 const ERROR_PAUSE_MS = 50;
 const TICK_MS = 100;
 
-/** A histogram of latencies in microseconds. */
+/** In microseconds. */
 export function latencyHistogram(): RecordableHistogram {
   return createHistogram({ lowest: 1, highest: LATENCY_US_MAX, figures: 3 });
 }

@@ -21,7 +21,6 @@ export class ClusterNews {
     this.#weakQuorum = weakQuorum;
   }
 
-  /** One line for each change that this answer shows. */
   changes(answer: StatusAnswer): string[] {
     const { replica, problem } = answer;
     const answeredBefore = (this.#answers.get(replica)?.problem ?? null) === null;

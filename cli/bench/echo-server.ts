@@ -20,7 +20,7 @@ const gateway = await openGateway({
   listen: { host: "127.0.0.1", port: 0 },
   events: {
     admit: () => true,
-    // The HELLO offers encryption together with the time.
+    // The gateway offers encryption only if its HELLO carries the time.
     timeMs: () => Date.now(),
     onRequest: (connection, envelope, request) => connection.send(replyTo(envelope, request)),
     onClosed: () => {},

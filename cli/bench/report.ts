@@ -145,7 +145,6 @@ export function intervalJson(number: number, interval: Interval): string {
 
 const BAR_COLUMNS = 30;
 
-/** A table with a bar for each interval, and the marks of what happened in the cluster during it. */
 export function timelineText(intervals: readonly Interval[]): string {
   const most = Math.max(1, ...intervals.map(opsPerSecond));
   const rows = intervals.map((interval) => {

@@ -19,7 +19,6 @@ export interface Interval {
   readonly marks: readonly string[];
 }
 
-/** A period without responses. */
 export interface Gap {
   readonly ms: number;
   readonly fromMs: number;
@@ -80,7 +79,6 @@ export class Timeline implements PhaseObserver {
     if (this.#advance() !== null) this.#marks.push(text);
   }
 
-  /** Closes the intervals that have passed, even empty ones. */
   tick(): void {
     this.#advance();
   }

@@ -65,7 +65,7 @@ export async function prefill(kv: BytesKv, workload: Workload): Promise<void> {
   }
 }
 
-/** The command of the fan-out limit: for a mix a put, or a get if it has no puts. */
+/** The command used to measure the fan-out limit: a put, or a get if the mix has no puts. */
 export function sampleCommand(workload: Workload): Command {
   if (workload.type === "noop") {
     return { type: "noop", payload: new Uint8Array(workload.requestBytes), replyBytes: workload.replyBytes };

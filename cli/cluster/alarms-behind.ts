@@ -19,7 +19,6 @@ const ASKED_AFTER: ReadonlySet<ErrorCode> = new Set([
 /** An edited cluster file can also cause these. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set(["CLUSTER_MISMATCH", "REFUSED", "NOT_ADMINISTRATOR"]);
 
-/** Returns nothing for an error that neither an alarm nor an edited file could explain. */
 export async function alarmsBehind(error: unknown, globals: Globals): Promise<readonly string[]> {
   if (!(error instanceof QuorateError && (ASKED_AFTER.has(error.code) || REFUSALS.has(error.code)))) return [];
   try {
@@ -32,7 +31,7 @@ export async function alarmsBehind(error: unknown, globals: Globals): Promise<re
     const edited = await editedLines(cluster, replicas, { timeoutMs: ANSWER_MS_MAX, asker });
     return ASKED_AFTER.has(error.code) ? [...edited, ...alarmLines({ replicas }, Date.now())] : edited;
   } catch {
-    // The original error matters more.
+    // Do not mask the original error.
     return [];
   }
 }

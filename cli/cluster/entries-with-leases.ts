@@ -25,7 +25,7 @@ export async function* entriesWithLeases(
   }
   const { consistency = "linearizable" } = options;
   const commands = new Commands(kv.service, { clock: systemClock(), orderedReads: false, consistency });
-  // Only a read that names its revision returns leases.
+  // Only a read at an explicit revision returns leases.
   const revision = await newestRevision(kv, options);
   if (revision === 0n) return;
   const entries = readRange(commands, new LeaseScope(bytes), { ...options, revision });

@@ -20,7 +20,7 @@ export function isNoAnswer(error: unknown): error is QuorateError {
 export interface LastingOptions extends SessionOptions {
   /** The deadline for starting connection attempts, in `performance.now()` time. */
   readonly until?: number | undefined;
-  /** The user's timeout limits each attempt to reach the cluster, but not their number. */
+  /** Retry indefinitely; the user's timeout then limits only each attempt. */
   readonly outlastsTimeout?: boolean;
 }
 

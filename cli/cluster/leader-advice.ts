@@ -80,7 +80,7 @@ export function leaderAdvice(
     reports.get(from)?.peers?.find(({ replica }) => replica === to)?.leastRoundTripMs ?? Number.POSITIVE_INFINITY;
   const distance: Distance = (one, other) => Math.max(said(one, other), said(other, one));
   const ids = [...reports].flatMap(([id, { votes }]) => (votes === false ? [] : [id]));
-  // A leader change would stall such a cluster.
+  // With fewer than n-f voters, a leader change would stall.
   if (ids.length < cluster.n - cluster.f) return null;
   const estimates = ids
     .map((leader) => ({ leader, milliseconds: estimateMs(cluster, ids, distance, leader) }))

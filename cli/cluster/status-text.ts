@@ -18,7 +18,7 @@ import { gainsEnough, leaderAdvice } from "./leader-advice.ts";
 interface Named {
   /** The name that a quorum confirms; null if there is none, or no quorum responds. */
   readonly name: string | null;
-  /** In hexadecimal digits. */
+  /** Hexadecimal. */
   readonly signKey: string;
 }
 
@@ -30,7 +30,7 @@ export interface ClusterStatus {
   /** Instances in a leader's turn; 0 if a leader stays until it fails. */
   readonly rotation: number;
   readonly reachable: number;
-  /** A change needs several administrators. Not in the JSON. */
+  /** Whether a change needs several administrators. Omitted from the JSON. */
   readonly needsProposals?: boolean;
   /** The open proposals, read from a quorum; undefined if the read failed. */
   readonly proposals?: readonly { id: string; title: string; approvals: number; needed: number }[] | undefined;
@@ -130,7 +130,7 @@ function wideCells({ checkpoints, log, disk, watches }: ReportedStatus): string[
   ];
 }
 
-/** One line if all replicas that answer run the same build; during an upgrade, one for each build with its replicas. */
+/** One line for each build; during an upgrade, each line lists its replicas. */
 function versionLines({ replicas }: ClusterStatus): string[] {
   const builds = new Map<string, number[]>();
   for (const { replica, status } of replicas) {
@@ -145,7 +145,7 @@ function versionLines({ replicas }: ClusterStatus): string[] {
   );
 }
 
-/** The current turn, as the replica that has decided the most sees it. */
+/** The current leader's turn, according to the most advanced replica. */
 function turnLines({ rotation, replicas }: ClusterStatus): string[] {
   const furthest = replicas.map(({ status }) => status).sort((a, b) => (b?.decided ?? 0) - (a?.decided ?? 0))[0];
   if (rotation === 0 || !furthest) return [];
@@ -155,7 +155,7 @@ function turnLines({ rotation, replicas }: ClusterStatus): string[] {
   return [`replica ${leader} leads up to instance ${last}${failed}`];
 }
 
-/** The kept history, as the replica that has executed the most sees it. */
+/** The retained history, according to the most advanced replica. */
 function historyLines({ replicas }: ClusterStatus): string[] {
   const [newest] = replicas.map(({ status }) => status).sort((a, b) => (b?.executed ?? 0) - (a?.executed ?? 0));
   if (!newest?.history) return [];
@@ -164,7 +164,7 @@ function historyLines({ replicas }: ClusterStatus): string[] {
   return [`history from revision ${oldest} on: ${changes} changes, ${formatBytes(bytes)} (limits: ${limits})`];
 }
 
-/** A head needs a quorum of replicas that mirror its prefix. */
+/** Mirrors can serve a prefix only if a quorum of replicas mirrors it. */
 function mirroredLines({ replicas, quorum }: ClusterStatus): string[] {
   const trees = replicas.flatMap(({ replica, status }) =>
     (status?.mirrored ?? []).map((tree) => ({ replica, ...tree })),
@@ -209,7 +209,6 @@ function roundTripLines({ replicas }: ClusterStatus): string[] {
   return [`round trips: ${range} (longest from replica ${longest.from} to replica ${longest.to})`];
 }
 
-/** Each row shows one replica's measurements. */
 function roundTripTable({ replicas }: ClusterStatus): string[] {
   const trips = roundTripsIn(replicas);
   if (trips.length === 0) return [];

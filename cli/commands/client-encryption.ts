@@ -44,7 +44,6 @@ export function encryptionCommand(io: Io): Command {
     });
 }
 
-/** Lists the clients that would be refused if encryption were required. */
 async function concerned(io: Io, globals: Globals, cluster: ClusterChoice): Promise<string> {
   await followViews(globals, io, cluster);
   const view = reachedView(await knownAddresses(cluster));

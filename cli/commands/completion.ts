@@ -41,7 +41,6 @@ interface CommandPath {
   readonly command: Command;
 }
 
-/** The visible subcommands. */
 function verbsOf(command: Command): Command[] {
   const visible = command.createHelp().visibleCommands(command);
   return command.commands.filter((verb) => visible.includes(verb));

@@ -71,7 +71,6 @@ const FOUNDING_OPTIONS = [
   "level",
 ] as const;
 
-/** The options that `kv init` and `kv dev` share. */
 export function addClusterOptions(command: Command): Command {
   const number = (flags: string, text: string, range: { min: number; max: number }): Option =>
     new Option(flags, text).argParser(integerIn(range));
@@ -294,7 +293,7 @@ async function restoreCluster(
   const { foundable } = await import("../snapshot/foundable.ts");
   const { restoredSettings } = await import("../snapshot/restored-settings.ts");
   const { warningsText } = await import("../snapshot/text.ts");
-  // Scripts of earlier releases restore such files without an option, so former keys get only a warning.
+  // Replaced keys cause only a warning, so that scripts written for earlier releases keep working.
   const accepted = { unproven: options.unproven, formerView: true } as const;
   const old = await foundable(io, { file, path, old: namedCluster(globalsOf(command)) }, accepted);
   const { clusterFile, standing, instance, root, sha256, level } = old.summary;

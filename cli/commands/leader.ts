@@ -1,4 +1,4 @@
-/** `kv leader`: chooses the replica that leads. */
+/** `kv leader`: moves the leader to another replica. */
 
 import { Argument, Command } from "commander";
 import { knownView } from "../../client/files/known-cluster.ts";

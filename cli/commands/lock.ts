@@ -28,7 +28,6 @@ export interface LockTask {
   readonly name: string;
   readonly words: readonly string[];
   readonly globals: Pick<Globals, "cluster" | "identity">;
-  /** How long to wait for the lock, and the resulting deadline; no limit by default. */
   readonly wait?: { readonly ms: number; readonly until: number } | undefined;
   readonly signals: Signals;
 }
@@ -95,7 +94,7 @@ export async function runHolding(kv: Locking, io: Io, task: LockTask): Promise<n
 
 async function taken(kv: Locking, { name, wait, signals: { asked } }: LockTask): Promise<Lock> {
   if (!wait) return await kv.lock(name, { signal: asked });
-  // The first try is not limited by the wait, so a free lock is always taken.
+  // `--wait` does not limit the first attempt, so a free lock is always acquired.
   let obstacle: Error | null = null;
   const tried = await kv.tryLock(name, { signal: asked }).catch((error: unknown) => {
     if (!isNoAnswer(error)) throw error;

@@ -1,4 +1,4 @@
-/** `kv offer`: the first half of the transfer of an owned key. */
+/** `kv offer`: offers an owned key to another party. */
 import { Command } from "commander";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";

@@ -1,4 +1,4 @@
-/** `kv party found`: options and help. The work is in cli/party/, and is loaded on demand. */
+/** Options and help of `kv party found`. The implementation in cli/party/ is loaded on demand. */
 import { Command, Option } from "commander";
 import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { ROTATION_DEFAULT, ROTATION_MAX } from "../../protocol/ordering/view.ts";

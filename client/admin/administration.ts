@@ -27,7 +27,7 @@ import { areAdministrators, requireAdministrators, signersOf, submitStatement } 
 /** A statement is valid for the call's timeout plus this long, in cluster time. */
 const VALID_MS = 60_000;
 const ATTEMPTS_MAX = 8;
-/** How often `moveLeader` checks which leader the replicas have reported. This sends nothing. */
+/** How often `moveLeader` checks the locally known leader. */
 const LOOK_MS = 5;
 /** Higher than every client's id. Listing from here returns only the highest statement number. */
 const LAST_ID = latin1(new Uint8Array(32).fill(0xff));
@@ -159,9 +159,8 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * @internal Sets the limits that `next` derives from those in force. The statement gets the very next number, so the
-   * cluster refuses it if other limits were signed and set in between. Then `next` is called again. From level 6 on, a
-   * proposal with a lower number that is finished in between goes unnoticed, and is replaced.
+   * @internal Sets the limits that `next` derives from the current ones. The statement takes the very next number, so a concurrent change
+   * makes it fail and retry. From level 6, a concurrently finished proposal with a lower number is silently overwritten.
    */
   async changeHistory(next: () => Promise<HistoryLimits>): Promise<HistoryLimits> {
     for (let attempt = 1; ; attempt++) {
@@ -224,7 +223,7 @@ export class Administration implements AsyncDisposable {
     while (this.#session.leader !== replica && this.#clock.monotonicMs() < untilMs && !signal?.aborted) {
       await pause(this.#clock, LOOK_MS, signal);
     }
-    // The replica's regency has begun, but only an ordered request proves that it leads.
+    // Only an ordered request proves that the new leader works.
     await this.#page(LAST_ID, options);
     const { leader } = this.#session;
     if (leader === replica) return { previous, leader };
@@ -292,10 +291,7 @@ export class Administration implements AsyncDisposable {
   }
 }
 
-/**
- * If the cluster has answered a list, enough administrators have signed. So a NOT_ADMINISTRATOR after it means that the
- * level is too low.
- */
+/** The preceding LIST succeeded with the same keys, so NOT_ADMINISTRATOR here means that the level is too low. */
 function explainRefusal({ type }: Step, error: unknown): unknown {
   const { level } = STATEMENTS[type];
   if (level === FOUNDING_LEVEL || !(error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR")) return error;

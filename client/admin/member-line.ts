@@ -26,7 +26,7 @@ import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../base/ports.ts";
 
 const BUSY_PAUSE_MS = 250;
-/** Otherwise the holder of a member's key could collect requests that become valid after that key is replaced. */
+/** Limits how far ahead a member's clock may be, so that a stolen key cannot collect signed requests for later use. */
 const AHEAD_MS_MAX = 60 * 60_000;
 
 export interface MemberRequest {
@@ -40,7 +40,7 @@ export interface MemberRequest {
 }
 
 export interface MemberProblem {
-  /** Continues "replica 2 …" or "replica 2: …". It contains no text chosen by the member. */
+  /** Text to follow "replica 2". Never chosen by the member. */
   readonly problem: string;
   /**
    * - "unreachable": no connection, or it was lost. The client port is also closed while a replica fetches a state.
@@ -68,7 +68,7 @@ interface Call {
   readonly request: MemberRequest;
   readonly resolve: (answer: MemberAnswer) => void;
   readonly timer: Scheduled;
-  /** Null unless the request waits for its answer on the current channel. */
+  /** Set while the request awaits its answer on the current channel. */
   sent: { readonly id: number; open(answer: Uint8Array): SealedAnswer | null } | null;
   /** The retry delay after a "busy" response. */
   pause: Scheduled | null;
@@ -84,7 +84,7 @@ export class MemberLine {
   readonly #options: LineOptions;
   readonly #calls = new Set<Call>();
   #channel: Channel | null = null;
-  /** The next frame of the handshake; null after it. */
+  /** The next expected handshake frame; null once connected. */
   #expected: "HELLO" | "CAPABILITIES" | "WELCOME" | null = "HELLO";
   #lastId = 0;
   /** The member's time minus the monotonic clock. */
@@ -214,7 +214,7 @@ export class MemberLine {
     this.#originMs = timeMs - clock.monotonicMs();
     this.#expected = "CAPABILITIES";
     channel.send(encodeSignal("ASK_CAPABILITIES"));
-    // A connection replaces an older one of the same client and session. Real session numbers are timestamps, and far higher.
+    // Use a random session number far below real ones, so that this connection does not replace a session's.
     const session = 1 + new Reader(crypto.random(4)).u32();
     const client = clientIdOf(crypto, identity);
     const statement = authStatement({ cluster, replica, nonce, client, session, encrypted: channel.encrypts === true });

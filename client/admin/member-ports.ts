@@ -88,7 +88,7 @@ export async function askMember(address: MemberAddress, path: string, options: M
   const client = answer.problem === null ? sealedBytes(answer) : failureOf(answer, options);
   if (client.problem === null) return client;
   const tried = portText("client", member.clientPort, client);
-  // At the admin port, a refused request may need no signature, and thus no accurate clock.
+  // After FORBIDDEN, try the admin port: it may not need a signature, which fails with a wrong clock.
   const isFinal = answer.problem === null ? answer.status !== FORBIDDEN : answer.cause === "timeout" && !early;
   if (isFinal) return { ...client, tried };
   const admin = await (early ??
@@ -127,7 +127,7 @@ function isShut({ problem }: Failure): boolean {
   return problem === NOT_RUNNING || problem === NO_CONNECTION;
 }
 
-/** A key that may not connect gets the status with which the route would refuse it. */
+/** Maps a refused connection to the HTTP status that the route would return. */
 function failureOf({ problem, cause }: MemberProblem, { secret }: MemberGet): Failure {
   return cause === "refused" ? { problem, status: secret ? DENIED : FORBIDDEN } : { problem };
 }
@@ -138,7 +138,7 @@ function clearerOf(client: Failure, admin: Failure): Failure {
   return admin.status !== undefined || (client.problem === NOT_RUNNING && !isShut(admin)) ? admin : client;
 }
 
-/** `askMember` in the form of `MemberRequests.ask`. The body of an answer with an error status is left out. */
+/** Adapts `askMember` to `MemberRequests.ask`. Error responses lose their body. */
 export function askingOver(network: Network) {
   return async (member: Member, { path, ...request }: MemberRequest) => {
     const answer = await askMember(member, path, { asker: null, ...network, ...request });
@@ -186,7 +186,7 @@ async function atClientPort(
   return answer;
 }
 
-/** Resolves as soon as there is an answer, and otherwise early enough to leave time for the admin port. */
+/** Whether the client port is still unconnected after a short wait, which leaves time to try the admin port. */
 function isSlowToConnect(answer: Promise<unknown>, isConnected: () => boolean, timeoutMs: number): Promise<boolean> {
   return new Promise((resolve) => {
     const timer = clock.after(Math.min(SILENT_MS, timeoutMs / 4), () => resolve(!isConnected()));

@@ -22,7 +22,6 @@ export interface MemberRequestsOptions {
   readonly crypto: Crypto;
   readonly transport: Transport;
   readonly clock: Clock;
-  /** The cluster's id. */
   readonly cluster: Digest;
   /** A client's or an administrator's identity. */
   readonly identity: Identity;
@@ -40,7 +39,7 @@ export class MemberRequests {
     this.#options = { ...options, sign: options.crypto.signer(options.identity.signSeed) };
   }
 
-  /** `member` has the address to dial. It may be a replica that has not joined yet. */
+  /** `member` may be a replica that has not joined yet. */
   ask(member: Member, request: MemberRequest): Promise<MemberAnswer> {
     if ((request.body ?? EMPTY).length > SEALED_BODY_BYTES_MAX) {
       return Promise.resolve({ problem: "cannot accept a request this large", cause: "refused" });
@@ -51,12 +50,11 @@ export class MemberRequests {
     return line.ask(request);
   }
 
-  /** Whether the member has accepted this identity on a connection that is still open. */
   isConnected(member: Member): boolean {
     return this.#lines.get(keyOf(member))?.connected === true;
   }
 
-  /** Closes the connections, and ends the waiting requests with a problem. A later `ask` connects again. */
+  /** Closes the connections and fails pending requests. A later `ask` reconnects. */
   close(): void {
     for (const line of this.#lines.values()) line.close();
     this.#lines.clear();

@@ -32,7 +32,7 @@ export interface Joining {
   readonly invitation: Uint8Array | null;
 }
 
-/** Sends a request to a member, like `MemberRequests.ask`. It never rejects. */
+/** Like `MemberRequests.ask`; never rejects. */
 export type AskMember = (
   member: Member,
   request: MemberRequest,
@@ -93,7 +93,7 @@ async function invited({ ask, look }: ReadinessOptions): Promise<Joining> {
   return joining;
 }
 
-/** A string is the reason why there is no READY. */
+/** Returns the READY, or a string that says why there is none. */
 async function askReady({ ask }: ReadinessOptions, member: Member): Promise<ReadyAnswer | string> {
   const answer = await ask(member, { path: "/ready", ...LIMITS });
   if (answer.problem !== null) {

@@ -8,7 +8,7 @@ import { FORBIDDEN, NOT_RUNNING } from "./admin-port.ts";
 import { askMember, type MemberAddress, type MemberBytes, type MemberGet } from "./member-ports.ts";
 import type { Asker } from "./network.ts";
 
-/** Releases that predate levels report none. */
+/** Releases without levels report none, and count as level 0. */
 export function levelsIn({ level = FOUNDING_LEVEL, levelNewest = FOUNDING_LEVEL }: ReportedStatus): {
   readonly level: number;
   readonly newest: number;
@@ -16,10 +16,7 @@ export function levelsIn({ level = FOUNDING_LEVEL, levelNewest = FOUNDING_LEVEL 
   return { level, newest: levelNewest };
 }
 
-/**
- * The highest level that W members report: one of them is correct, and the level never falls. Null if fewer than n-f
- * answer, because the others may know a higher one.
- */
+/** The highest level that a weak quorum reports. Null if fewer than n-f answer, because the rest may know a higher one. */
 export function levelInForce({ n, f, mode }: Pick<View, "n" | "f" | "mode">, said: readonly number[]): number | null {
   return said.length < n - f ? null : credibleMaximum({ weakQuorum: weakQuorumOf({ f, mode }) }, said);
 }
@@ -61,7 +58,7 @@ function isLinked(replica: number, answers: readonly StatusAnswer[], file: Clust
   return linked.length >= weakQuorumOf(file);
 }
 
-/** An answer of another replica or cluster at that address does not count. */
+/** Rejects an answer from another replica or cluster at that address. */
 export async function askReplica(
   member: MemberAddress,
   asking: { clusterId: string; timeoutMs: number; asker: Asker | null },

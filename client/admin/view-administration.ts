@@ -60,7 +60,7 @@ export class ViewAdministration {
     return new ViewAdministration({ ...options, ...opened });
   }
 
-  /** The view that the cluster had when a quorum last answered this client. */
+  /** The view as of the last quorum answer. */
   get view(): View {
     return this.#session.chain.newest;
   }
@@ -131,7 +131,7 @@ export class ViewAdministration {
     try {
       await this.#order(signed);
     } catch (error) {
-      // The cluster may have made the change in spite of the error.
+      // The change may have been made despite the error.
       if (!(await this.#reached(next, error instanceof QuorateError && error.code === "UNKNOWN_OUTCOME"))) throw error;
       return next;
     }

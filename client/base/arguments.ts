@@ -102,7 +102,7 @@ export function leaseIdOf(lease: LeaseId | { readonly id: LeaseId }): Uint8Array
   );
 }
 
-/** `at` says that the next page begins at the key, not after it. In reverse order it always begins below the key. */
+/** If `at`, the next page begins at the key instead of after it. In reverse it always begins below the key. */
 export function continuationKey(continuation: string): { readonly key: Uint8Array; readonly at: boolean } {
   try {
     const at = continuation.startsWith(AT);

@@ -7,7 +7,7 @@ export function aborted(signal: AbortSignal | undefined): QuorateError {
   return new QuorateError("ABORTED", "aborted by the caller's signal", {}, signal?.reason);
 }
 
-/** A signal gets one listener for all waits, because Node warns of a leak at the eleventh. */
+/** One listener per signal, because Node warns of a leak above ten. */
 const waits = new WeakMap<AbortSignal, { readonly all: Set<() => void>; readonly listener: () => void }>();
 
 /** Calls `run` when the signal aborts, or at once if it already has. Returns a function that unregisters it. */
@@ -35,8 +35,7 @@ export function onAbort(signal: AbortSignal | undefined, run: () => void): () =>
 }
 
 /**
- * A generator queues `return` and `throw` behind a pending `next`, which may wait forever. In the generator that this function returns,
- * they abort the signal of `items` first. The pending `next` then reports that the iteration is done.
+ * Makes `return` and `throw` abort a pending `next`, which then reports the end. A plain generator would queue them behind it, possibly forever.
  */
 export function cancellable<T>(
   signal: AbortSignal | undefined,

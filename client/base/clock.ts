@@ -9,9 +9,9 @@ const immediate = (globalThis as { setImmediate?: (run: () => void) => unknown }
 /** About 24 days. A timer with a longer delay would run at once. */
 const DELAY_MS_MAX = 2 ** 31 - 1;
 
-/** Browsers have no `setImmediate`. A message to oneself arrives in the next task, without the 4 ms of `setTimeout`. */
+/** Browsers lack `setImmediate`. A `MessageChannel` avoids the 4 ms delay of `setTimeout`. */
 function messageTurns(): (run: () => void) => void {
-  // jsdom has no channels.
+  // jsdom has no `MessageChannel`.
   if (typeof MessageChannel === "undefined") return (run) => void setTimeout(run);
   const waiting: (() => void)[] = [];
   const channel = new MessageChannel();
@@ -30,7 +30,7 @@ export function systemClock(): Clock {
     wallMs: () => Date.now(),
     after(delayMs, run) {
       let cancelled = false;
-      // After a blocked event loop, timers fire before sockets are read, but an answer that has arrived must count.
+      // Defer by one turn: after a blocked event loop, timers fire before received answers are read.
       const timer = setTimeout(() => turnEnd(() => cancelled || run()), Math.min(delayMs, DELAY_MS_MAX));
       return {
         cancel() {
@@ -47,7 +47,7 @@ export function systemClock(): Clock {
 const BLOCKED_MS_MIN = 250;
 const GRACE_MS_MAX = 2_000;
 
-/** The grace period after a timer fired this late. Meanwhile the program could neither send requests nor read answers. */
+/** Extra time after a late timer, because the program could not send or receive meanwhile. */
 export function graceMs(lateMs: number): number {
   return lateMs < BLOCKED_MS_MIN ? 0 : Math.min(lateMs, GRACE_MS_MAX);
 }

@@ -8,7 +8,7 @@ export interface KeptLease {
   readonly seconds: number;
   /** When the lease counts as lost unless it is renewed, on the monotonic clock. */
   safeUntil: number;
-  /** True if granted below level 6, where another client can reuse the id after the lease ends, without renewals revealing it. */
+  /** True if granted below level 6, where another client can silently reuse the id once the lease ends. */
   readonly exposed?: boolean;
   readonly over: AbortController;
 }

@@ -14,13 +14,13 @@ export function guarded(listener: QuorumListener | undefined, fail: (error: unkn
   };
 }
 
-/** Shorter outages are not reported, because reconnects have many harmless causes. */
+/** Shorter outages are usually harmless reconnects, and are not reported. */
 const LOST_MS = 2_000;
 
 export class QuorumNews {
   readonly #listeners = new Set<{ readonly tell: QuorumListener; reached: boolean }>();
   #lackedMs = 0;
-  /** The reason for the missing quorum, once it has been missing for `LOST_MS`. */
+  /** Why there is no quorum; null until the outage has lasted `LOST_MS`. */
   #why: string | null = null;
 
   /** If the quorum is lost already, the listener is called at once. Returns the function that removes it. */

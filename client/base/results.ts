@@ -78,7 +78,7 @@ export function refusal(result: StoreResult): QuorateError {
   }
   if (result.type !== "refused") return unexpected(`"${result.type}" to another command`, NOT_THE_STORE);
   const { code } = result;
-  // The text is part of released levels, but a client cannot follow its advice.
+  // Released levels fix this text, but its advice works only for administrators.
   const message = result.message.replace("kv client list shows", "an administrator can see with kv client list");
   if (REFUSAL_CODES.has(code)) return new QuorateError(code as ErrorCode, message);
   return new QuorateError("REFUSED", `${message} (${code})`, { reason: code });
@@ -102,7 +102,7 @@ export function swapOf(result: StoreResult): Swap {
   return { swapped: result.type === "written", revision: BigInt(result.modRevision) };
 }
 
-/** The prefix of the refusal that replaces a result that did not fit in the reply. */
+/** The encoded prefix of the refusal for a result that did not fit in the reply. */
 const CROWDED_OUT = encodeResult({ type: "refused", code: "BUSY", message: "" }).slice(0, -1);
 
 /** Whether this result was dropped because earlier results of the same request filled the reply. */

@@ -3,8 +3,7 @@ import { hex, textOf } from "../../protocol/base/bytes.ts";
 import type { Retention } from "../../protocol/ordering/settings.ts";
 
 /**
- * A run of spaces could fill a row of the screen and indent the next, so only a single space stays, and only if no combining
- * mark follows it. The listed code points are symbols and letters that are drawn as blanks.
+ * Characters to escape: invisible ones, symbols drawn as blanks, and spaces that repeat (they could fake a new line) or precede a combining mark.
  */
 const HIDDEN =
   /["\\\p{C}\p{Default_Ignorable_Code_Point}\u2800\u303f\ufffc\u{13441}\u{13442}\u{1d159}]|(?! )\p{Z}| (?=[ \p{M}])|(?<= ) /gu;

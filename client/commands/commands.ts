@@ -17,9 +17,9 @@ import { withOutcome } from "../requests/failures.ts";
 import { revisionIn } from "../session/revision-floor.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 
-/** A write whose result does not fit in the reply is not executed. It is retried this many times, each time with fewer other commands. */
+/** Retries of a write that was not executed because its result would not fit in the reply. */
 const CROWDED_OUT_MAX = 8;
-/** How long a refusal is held back while the client resolves the outcome. A cluster with full disks cannot answer. */
+/** Timeout for resolving a refused write's outcome; a cluster with full disks cannot answer. */
 const OUTCOME_MS = 1_000;
 
 const isFuture = (result: StoreResult): boolean => result.type === "refused" && result.code === "FUTURE_REVISION";
@@ -58,7 +58,7 @@ export class Commands {
       result = await this.#ordered(made, bytes, { timeoutMs: leftMs, deadlineMs, signal });
     }
     const written = readResult(result);
-    // The write has a result, which a failed check must not turn into an unknown outcome.
+    // The write's result is known, so a failed rollback check must not hide it.
     if (this.service.floor.inDoubt) await this.#checkFloor(options, begunAt).catch(() => undefined);
     const error = this.#wentBack(written, floor);
     if (error) throw withOutcome(error, "executed");
@@ -108,7 +108,7 @@ export class Commands {
     const bytes = encodeStoreCommand(made);
     const begunAt = this.clock.monotonicMs();
     let result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
-    // Local reads rotate among the replicas, and the revision may come from an earlier page, served by a replica that is ahead.
+    // Try other replicas: the revision may come from an earlier page, served by one that is ahead.
     for (let asked = 1; consistency === "local" && isFuture(result) && asked < this.service.view.n; asked++) {
       result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
     }

@@ -20,7 +20,7 @@ export async function* versionsOf<T>(
   const { limit = Number.POSITIVE_INFINITY, before, keysOnly = false, stamps } = options;
   let left = countOf(limit, "limit");
   let below = before === undefined ? 0 : numberOf(before);
-  // No version is older than revision 1, and in the command 0 would mean "from the newest".
+  // No version precedes revision 1, and 0 would mean "from the newest" on the wire.
   if (before !== undefined && below <= 1) return;
   while (left > 0) {
     const size = Math.min(left, RANGE_ENTRIES_MAX);
@@ -71,9 +71,7 @@ export function getEntry<T>(
   });
 }
 
-/**
- * The reads share a request, so they normally see one revision. Otherwise the older ones are repeated at the newest.
- */
+/** The reads share a request, so they normally see one revision. Any older ones are repeated at the newest. */
 export async function getMany<T>(
   commands: Commands,
   scope: Scope<T>,

@@ -135,7 +135,7 @@ export function deletedRangeOf(result: StoreResult): StoreResultOf<"deletedRange
   return result;
 }
 
-/** One command deletes a limited number of keys, so this repeats until none is left. */
+/** Repeats, because one command deletes a limited number of keys. */
 export async function deletePrefix(
   commands: Commands,
   scope: Scope<unknown>,

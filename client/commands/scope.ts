@@ -69,13 +69,13 @@ export class Scope<T> {
     return { from: this.#from(start), to: prefixEndBytes(concat([this.prefix, start])) };
   }
 
-  /** The rest of a range from `key` on, or in reverse before it. `key` has no prefix. */
+  /** The rest of a range from `key` (without namespace prefix), or before it if `reverse`. */
   after({ from, to }: WireRange, key: Uint8Array, reverse: boolean): WireRange {
     const bound = concat([this.prefix, key]);
     return reverse ? { from, to: bound } : { from: bound, to };
   }
 
-  /** A namespace does not contain its bare prefix, because callers would see an empty key. */
+  /** Excludes the bare namespace prefix, which callers would see as an empty key. */
   #from(bound: Uint8Array): Uint8Array {
     if (this.prefix.length === 0) return bound;
     return concat([this.prefix, bound.length === 0 ? Uint8Array.of(0) : bound]);

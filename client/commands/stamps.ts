@@ -25,7 +25,7 @@ function stamped(read: Read): StoreCommand {
   return { type: "stamped", command: read };
 }
 
-/** The entries keep the fields of their stamps. */
+/** Converts a stamped result to the plain type, keeping the stamp fields. */
 function unwrapped(result: StoreResult): StoreResult {
   if (result.type === "stampedEntryAt") return { ...result, type: "entryAt" };
   if (result.type === "stampedPageAt") return { ...result, type: "pageAt" };
@@ -53,7 +53,7 @@ export function readStamped<R>(
     .then(decode, (error: unknown) => (isBelowLevel(error) ? plain() : Promise.reject(error)));
 }
 
-/** Adds `writer` and `timeMs` to an entry or a change if the caller has asked for them. `wire` is its wire form. */
+/** Copies `writer` and `timeMs` from `wire` if the caller asked for stamps. */
 export function withStamp<T extends object>(made: T, wire: object, { stamps }: StampOptions): T {
   if (!stamps) return made;
   const stamp = stampIn("writer" in wire ? (wire as WireStamp) : NO_STAMP);
@@ -109,7 +109,7 @@ export class WriterNames {
     const bytes = await this.#service.invokeUnordered(encodeStoreCommand(command), { timeoutMs, signal, crowdedOut });
     const result = atLevel(command, readResult(bytes));
     if (result.type !== "name") throw refusal(result);
-    // A local read trusts one replica, and names are shown in terminals and web pages.
+    // Validate the name: it is displayed, and a local read trusts one replica.
     return isName(result.name) ? result.name : null;
   }
 }

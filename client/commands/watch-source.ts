@@ -22,7 +22,7 @@ export class WatchSource {
   #after: number;
   #awaitsStamps: boolean;
 
-  /** `awaitsStamps`: `wanted` has stamps, and the cluster has none yet. */
+  /** `awaitsStamps`: stamps are wanted, but the cluster is still below level 6. */
   constructor(commands: Commands, wanted: Wanted, { after, awaitsStamps }: { after: number; awaitsStamps: boolean }) {
     this.#commands = commands;
     this.#wanted = wanted;
@@ -31,7 +31,6 @@ export class WatchSource {
     this.#subscription = commands.service.watch(awaitsStamps ? { ...wanted, stamps: false } : wanted, after);
   }
 
-  /** See `Feed.next`. */
   async next(): Promise<Proven> {
     const proven = await this.#subscription.feed.next();
     if (this.#awaitsStamps && proven.changes.length > 0 && (await this.#isRaised())) {
@@ -44,7 +43,7 @@ export class WatchSource {
     return proven;
   }
 
-  /** Makes `next` throw the error. The reader may never call it again, so the watch is cancelled at the replicas at once. */
+  /** Makes `next` throw the error, and cancels the watch at once, in case `next` is never called. */
   end(error: unknown): void {
     this.#ended.abort(error);
     this.#subscription.feed.fail(error, { atOnce: true });

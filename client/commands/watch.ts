@@ -16,7 +16,7 @@ import { readStamped, withStamp } from "./stamps.ts";
 import { hasStamps, WatchSource } from "./watch-source.ts";
 import type { Change, WatchOptions } from "./watch-types.ts";
 
-/** The number of previous entries read at once. It is small because each may be large. */
+/** Previous entries read at once; few, because each may be large. */
 const TOLD_AT_ONCE = 64;
 
 export async function* watch<T, O extends WatchOptions>(
@@ -59,13 +59,12 @@ export async function* watch<T, O extends WatchOptions>(
         for (const [index, change] of some.entries()) {
           if (signal?.aborted) throw aborted(signal);
           const entry = entries[index];
-          // One transaction has created and deleted this key, and the watch returns no puts. No revision ever had the
-          // key.
+          // The key was created and deleted in one transaction, and this watch skips puts.
           if (entry === null && change.version === 0) continue;
           yield told(toldOf(scope, change, options, entry));
         }
       }
-      // No other report may come, so the caller must learn now that the watch is past the last change.
+      // Report progress now, because no further report may come.
       if (progress && upTo > (changes.at(-1)?.revision ?? 0)) yield told(progressAt(upTo));
     }
   } catch (error) {
@@ -100,7 +99,7 @@ function before(fromRevision: bigint): number {
 
 const LINEARIZABLE = { consistency: "linearizable" } as const;
 
-/** Reads the revision with the watched range, so that it needs no right to other keys. */
+/** Reads the revision through the watched range, so that no other rights are needed. */
 function newest(
   commands: Commands,
   range: ReturnType<typeof rangeOf>,
@@ -128,8 +127,7 @@ function oldest(commands: Commands, signal: AbortSignal | undefined): Promise<nu
 }
 
 /**
- * From level 4 on, a transaction may put a key and then delete it. No revision has that entry, so it must come from the
- * put. Returns such puts by their deletions.
+ * Maps each deletion to a put of the same key in the same transaction (possible from level 4). That put is the previous entry, which no revision has.
  */
 function deletedPuts(changes: readonly WireChange[]): ReadonlyMap<WireChange, WireChange> {
   const puts = new Map<string, WireChange>();
@@ -158,7 +156,7 @@ function entriesBefore(
   );
 }
 
-/** Null if the transaction of this change has created the key. */
+/** Null if the change's transaction created the key. */
 async function entryBefore(
   commands: Commands,
   { key, revision, version }: WireChange,
@@ -184,7 +182,7 @@ function progressAt(upTo: number): object {
   return withJson({ type, revision: BigInt(upTo) }, () => ({ type, revision: `${upTo}` }));
 }
 
-/** `entry` is the one before the change: null if there was none, undefined if the caller did not ask. */
+/** `entry` is the previous entry: null if there was none, undefined if not requested. */
 function toldOf<T>(
   scope: Scope<T>,
   change: WireChange,

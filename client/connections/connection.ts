@@ -41,12 +41,12 @@ import { Uploads } from "./uploads.ts";
 import type { LinksVerdict } from "./view-follower.ts";
 
 const BACKOFF_MS_MIN = 100;
-/** Short, because an attempt costs little, and a client without a quorum has to wait for it. */
+/** Short, because attempts are cheap and calls wait for the quorum. */
 const BACKOFF_MS_MAX = 1_000;
 /** The backoff if the replica belongs to another cluster or refuses this identity. */
 const DEFINITE_BACKOFF_MS = 5_000;
 const LINKS_PAUSE_MS = 500;
-/** After a large frame, the first bytes of the next one may take this long to appear. */
+/** The allowed gap between large frames. */
 const FRAME_GAP_MS = 100;
 const ADDRESSES_PAUSE_MS = 5_000;
 
@@ -59,7 +59,7 @@ export interface ConnectionFault {
 
 const UNEXPECTED = "it sent an unexpected frame";
 const SILENT: ConnectionFault = { code: "TIMEOUT", message: "does not answer", definite: false };
-/** A gateway does not say whether the grant is missing, revoked or expired. */
+/** Gateways do not say whether the grant is missing, revoked or expired. */
 export const NO_GRANT: ConnectionFault = {
   code: "REFUSED",
   message: "this identity is not authorized as a client",
@@ -79,16 +79,14 @@ export interface ConnectionEvents {
   onCollected(position: number, reply: CollectedReply): void;
   onRequestState(position: number, state: RequestState): void;
   onNegotiated(): void;
-  /** The replica has sent a `collectorHint`. */
   onLeaderHint(): void;
-  /** Afterwards the replica may have another position in a newer view, or the connection may be closed. */
+  /** May move this connection to a newer view, or close it. */
   onLinks(links: Links): LinksVerdict;
   /** Null if the replica has no list. */
   onAddresses(list: Uint8Array | null): void;
   onFault(position: number, fault: ConnectionFault): void;
 }
 
-/** The member's position in a view, and the client's credentials for that view. */
 export interface ViewPosition {
   readonly position: number;
   readonly view: number;
@@ -102,7 +100,7 @@ export interface ConnectionOptions {
   readonly crypto: Crypto;
   readonly transport: Transport;
   readonly clock: Clock;
-  /** The member with the address to dial; by default the view's. */
+  /** Overrides the view's address of a member. */
   readonly reachedAt?: (member: Member) => Member;
   readonly events: ConnectionEvents;
 }
@@ -126,10 +124,10 @@ export class Connection {
   #clusterTimeMs: number | null = null;
   /** True if a different replica answers at the member's address. */
   #misplaced = false;
-  /** The newest view that the replica has named, without proof. */
+  /** The newest view that the replica claims, without proof. */
   #namedView = 0;
   collectorHint: CollectorHint | null = null;
-  /** True if a revocation closed a channel, and the replica has not accepted the client since. */
+  /** True from a revocation until the replica accepts the client again. */
   revoked = false;
   #linksAwaited = false;
   #linksAgainAt = 0;
@@ -138,7 +136,7 @@ export class Connection {
   #fault: ConnectionFault | null = null;
   #faults = 0;
   #attempts = 0;
-  /** The current channel's uploads; null unless it is ready. */
+  /** Null unless the connection is ready. */
   uploads: Uploads | null = null;
   #largeFrameAt = Number.NEGATIVE_INFINITY;
   #heartbeat: Heartbeat | null = null;
@@ -171,10 +169,7 @@ export class Connection {
     return this.#ready && this.#channel?.encrypted === true;
   }
 
-  /**
-   * The offset from the client's monotonic clock to the cluster's time, or null if the replica reported none. It is set
-   * at WELCOME, which proves that the HELLO came from this replica.
-   */
+  /** The offset from the monotonic clock to the cluster's time, or null if not reported. Set at WELCOME, which authenticates the HELLO. */
   get clusterTimeMs(): number | null {
     return this.#clusterTimeMs;
   }
@@ -185,7 +180,7 @@ export class Connection {
     return this.answers ? null : SILENT;
   }
 
-  /** How often the replica broke the protocol: with a malformed frame, a wrong MAC, or another cluster's id. */
+  /** Protocol violations: malformed frames, wrong MACs, or another cluster's id. */
   get faults(): number {
     return this.#faults;
   }
@@ -203,7 +198,7 @@ export class Connection {
     return this.#channel !== null && !this.#fault?.definite;
   }
 
-  /** Dials at once if the address list has an address other than the one that failed. */
+  /** Redials at once if the member's address has changed. */
   followAddress(): void {
     const { host, clientPort } = this.#options.reachedAt?.(this.member) ?? this.member;
     if (this.#ready || this.#closed || (host === this.dialled.host && clientPort === this.dialled.clientPort)) return;
@@ -211,7 +206,7 @@ export class Connection {
     this.open(this.#session);
   }
 
-  /** A revoked client may have been granted again: forgets the last refusal, and dials soon. */
+  /** Clears a revocation and redials soon, in case the client has a new grant. */
   recheckRevocation(): void {
     if (!this.revoked || this.#closed || !this.#fault?.definite) return;
     this.#fault = null;
@@ -220,7 +215,7 @@ export class Connection {
     this.#timer = this.#options.clock.after(BACKOFF_MS_MIN, () => this.#connect());
   }
 
-  /** False if the connection is not ready, or too many bytes are queued. The request is then sent again later. */
+  /** Returns false if the connection is not ready or its queue is full; the request is resent later. */
   send(frame: Uint8Array): boolean {
     const channel = this.#channel;
     if (!this.#ready || channel === null || channel.queuedBytes > CONNECTION_QUEUE_BYTES_MAX) return false;
@@ -234,7 +229,6 @@ export class Connection {
     return this.#heartbeat !== null && (this.#heartbeat.receiving || now - this.#largeFrameAt < FRAME_GAP_MS);
   }
 
-  /** @see Heartbeat.look */
   look(stepMs: number): void {
     if (this.#heartbeat?.look(stepMs) !== false) return;
     this.#attempts = 0;
@@ -248,8 +242,7 @@ export class Connection {
   }
 
   /**
-   * Authenticates a reply that came on this connection; on an encrypted one, the MAC need not be checked. Success
-   * resets the backoff, and failure closes the channel.
+   * Authenticates a reply from this connection (by MAC, unless it is encrypted). Success resets the backoff; failure closes the channel.
    */
   authenticates(reply: Reply): boolean {
     const proven = this.encrypted ? reply.replica === this.member.id : this.hasMade(reply);
@@ -308,8 +301,7 @@ export class Connection {
 
   #connect(): void {
     const { transport, clock, member, reachedAt } = this.#options;
-    // Attempts alternate between the list of addresses, which may be outdated, and the view. A wrong address does no
-    // harm, because the replica must prove its identity.
+    // Alternate between the address list, which may be stale, and the view. A wrong address is harmless, since replicas authenticate.
     this.dialled = this.#attempts % 2 === 0 && reachedAt ? reachedAt(member) : member;
     this.#greeted = false;
     this.#misplaced = false;

@@ -15,7 +15,7 @@ interface MemberKeys {
   readonly connect: MacKey;
 }
 
-/** A MAC for each member and, in signed mode, a signature. */
+/** A MAC for each member, and a signature in signed mode. */
 export interface RequestProof {
   readonly macs: string;
   readonly signature: Uint8Array | null;
@@ -29,10 +29,7 @@ export class Credentials {
   readonly #keys: readonly MemberKeys[];
   readonly #signSeed: Uint8Array;
   #signer: Signer | null = null;
-  /**
-   * True if the identity is an administrator, now or in a later view. With a signed AUTH, it can connect without being
-   * a client.
-   */
+  /** Administrators sign their AUTH, which lets them connect without being clients. */
   readonly #signsConnections: boolean;
   readonly #ids: { readonly cluster: Digest; readonly client: Digest };
 
@@ -52,7 +49,7 @@ export class Credentials {
     this.#signSeed = identity.signSeed;
     this.#keys = cluster.view.members.map((theirs) => {
       const shared = { cluster: cluster.id, mine: identity, theirs };
-      // One key agreement for all three keys: it costs more than everything else here.
+      // Key agreement is expensive, so do it once for all three keys.
       const secret = crypto.agree(identity.boxSecret, theirs.boxKey);
       const agreed = { ...crypto, agree: () => secret };
       return {
@@ -94,7 +91,6 @@ export class Credentials {
     return { macs, signature: signed ? this.#sign(statement) : null };
   }
 
-  /** Checks the MAC of the header. */
   verify(position: number, reply: Reply): boolean {
     return verifyReply(this.#crypto, (this.#keys[position] as MemberKeys).reply, this.#ids, reply);
   }

@@ -1,27 +1,25 @@
 /**
- * Detects a dead channel (protocol section 2, "Pings"). A quiet channel gets a ping. Without an answer the replica may
- * only be busy, so a second channel is opened as a test. The first one is dead if it stays silent although the second
- * one is answered.
- *
- * Time is counted in *looks*, the calls of `look`, so that the time in which this program was blocked does not count.
+ * Detects a dead channel (protocol section 2, "Pings"). A quiet channel is pinged. An unanswered ping may mean a busy replica, so a test
+ * channel is opened: if that one is answered while the first stays silent, the first is dead.
+ * Time is counted in calls of `look`, so time with a blocked event loop does not count.
  */
 
 import { CLIENT_SILENCE_MS_MAX, IDLE_CONNECTION_MS_MAX } from "../../protocol/base/limits.ts";
 import { encodeSignal, SLOW_BYTES } from "../../protocol/gateway/capabilities.ts";
 import type { Channel, ChannelEvents } from "../base/ports.ts";
 
-/** Even a busy channel gets a ping this often, so that the gateway sees traffic from a client that only receives. */
+/** Even a busy channel is pinged this often, so that the gateway does not drop a receive-only client as idle. */
 const PING_MS_MAX = IDLE_CONNECTION_MS_MAX / 6;
-/** After this silence the replica counts as absent, and a test channel without an answer is replaced. */
+/** After this silence, the replica counts as absent and an unanswered test channel is replaced. */
 const ABSENT_MS = 3_000;
-/** While a ping may be stuck behind large frames, only the gateway's notices can arrive. They come every 3 s. */
+/** The interval of the gateway's notices, the only sign of life while a ping is stuck behind large frames. */
 const NOTICES_MS = 3_000;
-/** The minimum bandwidth at which an announced frame arrives in time. */
+/** The minimum bandwidth assumed for an announced frame. */
 const BYTES_PER_MS_MIN = 4;
 const PINGS_MAX = 64;
 
 export class Heartbeat {
-  /** Whether the replica can serve, according to its last PONG. Null if its release does not report this. */
+  /** Whether the replica can serve, according to its last PONG. Null for older releases. */
   serves: boolean | null = null;
   readonly #channel: Channel;
   readonly #dial: (events: ChannelEvents) => Channel;
@@ -46,7 +44,7 @@ export class Heartbeat {
     return !this.#heard && this.#quietMs - this.#allowedMs > ABSENT_MS;
   }
 
-  /** Whether a frame is arriving and has not stalled as far as the channel can see. */
+  /** Whether a frame is arriving and has not stalled. */
   get receiving(): boolean {
     const { arrivingBytes = 0 } = this.#channel;
     const moves = this.#heard || this.#quietMs === 0 || arrivingBytes !== this.#arrivingBytes;
@@ -64,7 +62,7 @@ export class Heartbeat {
 
   onNotice(frameBytes: number): void {
     this.#announcedBytes = frameBytes;
-    // Otherwise a notice proves too little: the other direction may be dead.
+    // A notice counts only during a large transfer, because the other direction may be dead.
     this.#heard ||= frameBytes > 0 || this.#uploads;
   }
 
@@ -116,7 +114,7 @@ export class Heartbeat {
 
   #beginTest(sinceMs: number): void {
     this.stop();
-    // A refusal is an answer, too: a replica that is only busy does not refuse.
+    // A refused connection counts as an answer: a busy replica would not refuse.
     const answer = (): void => {
       test.answered = true;
     };

@@ -1,4 +1,4 @@
-/** Distinguishes a revoked key from an outage, for programs that show the state of their connection. */
+/** Distinguishes a revoked key from an outage. */
 import type { View } from "../../protocol/ordering/view.ts";
 import type { ReplicaState } from "./replicas.ts";
 

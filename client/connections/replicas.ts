@@ -16,7 +16,7 @@ import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN, NO_GR
 import type { Credentials } from "./credentials.ts";
 import { SlowLinkBudget } from "./slow-link-budget.ts";
 
-/** The client uses its own clock if that differs from the cluster's time by at most this much. */
+/** Clock offsets up to this size are not corrected. */
 const CLOCK_TOLERANCE_MS = 5_000;
 
 const NO_GRANT_TEXT =
@@ -24,7 +24,7 @@ const NO_GRANT_TEXT =
   "ask an administrator for rights: kv client grant";
 
 const SUSPECT_MS = 10_000;
-/** A dead connection is noticed within four looks (heartbeat.ts). The rest is for reconnecting. */
+/** Four heartbeat checks to detect a dead connection (heartbeat.ts), and two to reconnect. */
 const LOOKS_TO_REPLACE = 6;
 
 /** The state of one replica, as `Kv.replicas()` returns it. */
@@ -42,11 +42,11 @@ export interface ReplicaState {
   readonly fault: ConnectionFault | null;
 }
 
-/** What the session knows about the cluster when a call fails. */
+/** Connection status, for error messages. */
 export interface Reach {
-  /** How many replicas are connected. */
+  /** Connected replicas. */
   readonly have: number;
-  /** How many replicas form a quorum. */
+  /** The quorum size. */
   readonly need: number;
   /** One line about the replicas that are not connected, or "". */
   readonly missing: string;
@@ -82,7 +82,7 @@ export class Replicas {
     credentials: Credentials;
     transport: Transport;
     clock: Clock;
-    /** The member with the address to dial; by default the view's. */
+    /** Overrides the view's address of a member. */
     reachedAt?(member: Member): Member;
     crypto: Crypto;
     events: ReplicasEvents;
@@ -129,7 +129,7 @@ export class Replicas {
     if (this.#nextLook === null) this.#lookLater();
   }
 
-  /** From now on, a dead connection is replaced well within this time. */
+  /** Speeds up heartbeats so that a dead connection is replaced within `ms`. */
   noticeWithin(ms: number): void {
     const lookMs = Math.floor(ms / LOOKS_TO_REPLACE);
     if (lookMs >= this.#lookMs || this.#closed) return;
@@ -205,8 +205,8 @@ export class Replicas {
   }
 
   /**
-   * What to add to the client's clock to get the cluster's time, or 0 if the two are close (protocol section 3, "Client clocks"). The
-   * median of at least 2f+1 replicas' times is between those of correct replicas, so f faulty ones cannot skew it.
+   * The offset from the client's clock to the cluster's time, or 0 if it is small (protocol section 3, "Client clocks"). It is the median
+   * of at least 2f+1 reports, so f faulty replicas cannot skew it.
    */
   get clockCorrectionMs(): number {
     const told = this.#connections.map(({ clusterTimeMs }) => clusterTimeMs).filter((time) => time !== null);
@@ -261,7 +261,6 @@ export class Replicas {
     return fallback;
   }
 
-  /** How many connected replicas have no reply in `votes` yet. */
   unanswered(votes: { has(position: number): boolean }): number {
     let count = 0;
     for (let at = 0; at < this.#connections.length; at++) if (this.#connections[at]?.ready && !votes.has(at)) count++;
@@ -275,7 +274,7 @@ export class Replicas {
     return this.#slowLinkBudget.waitsFor(position, now);
   }
 
-  /** The fastest quorum's handshake time. A slow member counts only if the client had to wait for it anyway. */
+  /** The handshake time of the fastest quorum. */
   get handshakeMs(): number {
     const times = this.#connections.filter(({ ready }) => ready).map(({ handshakeMs }) => handshakeMs);
     return times.sort((a, b) => a - b)[this.#view.quorum - 1] ?? 0;
@@ -286,10 +285,7 @@ export class Replicas {
     this.#suspectUntil[position] = this.#clock.monotonicMs() + SUSPECT_MS;
   }
 
-  /**
-   * Without a quorum, only local reads are sent. So a write that is issued and times out in this state
-   * was certainly not sent.
-   */
+  /** Without a quorum only local reads are sent, so a write that times out meanwhile was certainly not sent. */
   get quorumReady(): boolean {
     return this.readyCount >= this.#view.quorum;
   }
@@ -336,7 +332,6 @@ export class Replicas {
     return this.#closed;
   }
 
-  /** Does nothing while a quorum is connected. */
   #askForAddresses(): void {
     if (!this.quorumReady) for (const connection of this.#connections) connection.askForAddresses();
   }
@@ -345,13 +340,13 @@ export class Replicas {
     for (const check of [...this.#waiters]) check();
   }
 
-  /** Stale addresses may lead anywhere, but one current member can still redirect to the others. A quorum of refusals is final. */
+  /** Whether a current member may still supply new addresses for the others. A quorum of refusals is final. */
   get #mayBeRedirected(): boolean {
     const connections = this.#connections;
     return connections.some(({ mayRedirect }) => mayRedirect) && connections.filter(refuses).length < this.#view.quorum;
   }
 
-  /** Why `need` replicas cannot be connected at the known addresses, or null. */
+  /** The error code if `need` replicas can never be connected at the known addresses; otherwise null. */
   #hopeless(need: number): ErrorCode | null {
     const definite = this.connections.flatMap(({ fault }) => (fault?.definite ? [fault] : []));
     if (this.#view.n - definite.length >= need) return null;
@@ -371,8 +366,7 @@ export class Replicas {
   }
 
   /**
-   * The error that fails all waiting calls. It needs more evidence than `refusal`: a lagging correct replica may refuse a newly granted
-   * client, and together with one faulty replica must not be able to end a watch.
+   * The error that fails all waiting calls. Unlike `refusal`, it needs a quorum, so that a lagging replica and a faulty one cannot end a watch.
    */
   get ending(): QuorateError | null {
     const { quorum } = this.#view;

@@ -1,16 +1,14 @@
 /**
- * Decides how long timers wait for a replica from which a large frame is arriving (protocol section 3, "Slow links"). The client cannot see
- * whether its own link is slow or the replica is sending slowly. But if its own link is slow, correct replicas are delayed too.
- *
- * Guarantee: a faulty replica can delay a session by `OWN_MS` at once and by 5% in the long run, plus `SHARED_TIMES` the delay of a correct
- * one.
+ * Limits how long timers wait for a replica that is sending a large frame (protocol section 3, "Slow links"). If the client's own link is
+ * slow, correct replicas are delayed too, which earns more time.
+ * Guarantee: a faulty replica can delay a session by `OWN_MS` at once and by 5% in the long run, plus `SHARED_TIMES` the delay of a correct one.
  */
 
-/** The largest value takes this long at the minimum bandwidth. */
+/** Transfer time of the largest value at the minimum bandwidth. */
 const OWN_MS = 3_200;
 const DECAY_MS = 20 * OWN_MS;
 const SHARED_TIMES = 4;
-/** An extended timer checks again after this time. */
+/** The step by which a timer is extended. */
 export const SLOW_LINK_STEP_MS = 100;
 
 export class SlowLinkBudget {
@@ -23,11 +21,11 @@ export class SlowLinkBudget {
   constructor({ n, weakQuorum }: { readonly n: number; readonly weakQuorum: number }) {
     this.#waitedMs = new Array<number>(n).fill(0);
     this.#paidUntil = new Array<number>(n).fill(0);
-    // Even without Byzantine faults, it is better to bypass a single slow site.
+    // At least two, so that a single slow site is bypassed in crash mode too.
     this.#witnesses = Math.min(n, Math.max(2, weakQuorum));
   }
 
-  /** Grants one more step, if the replica has not used up its time. Timers that wait together are charged once. */
+  /** Grants one more step if the replica has budget left. Concurrent timers are charged once. */
   waitsFor(position: number, now: number): boolean {
     const waitedMs = this.#waitedMs;
     const kept = Math.exp((this.#decayedAt - now) / DECAY_MS);

@@ -12,12 +12,12 @@ const FAST_BYTES_PER_MS = 10_000;
 const SLOW_BYTES_PER_MS = 2_500;
 /** Frames of up to this multiple of a fast upload are sent whole. */
 const WHOLE_TIMES = 8;
-/** Traffic shapers let a short burst through at full speed, so a link counts as fast only after this much in a row. */
+/** Traffic shapers allow short bursts, so a link counts as fast only after this many bytes. */
 const BURST_BYTES = 256 * 1024;
 const DOUBT_MS = 10_000;
-/** Longer than one retransmission timeout of TCP. */
+/** Longer than one TCP retransmission timeout. */
 const STALL_MS = 500;
-/** Far more frames than fit into the queue of a connection, so the gateway must be reading without acknowledging. */
+/** More unacknowledged frames than this means that the gateway is misbehaving. */
 const UNACKNOWLEDGED_MAX = 8_192;
 
 export class Uploads {
@@ -47,7 +47,7 @@ export class Uploads {
     this.#asked = true;
   }
 
-  /** False if no answer was due. */
+  /** Returns false if the frame is unsolicited. */
   onCapabilities(capable: boolean): boolean {
     if (!this.#asked || this.capable !== null) return false;
     this.capable = capable;
@@ -65,7 +65,7 @@ export class Uploads {
     if (this.#unacknowledged.length > UNACKNOWLEDGED_MAX) this.#channel.close();
   }
 
-  /** False if no acknowledgement was due. */
+  /** Returns false if the frame is unsolicited. */
   onAcknowledged(): boolean {
     const [upload] = this.#unacknowledged;
     if (!upload) return false;
@@ -86,7 +86,7 @@ export class Uploads {
     return now - this.#acknowledgedAt < STALL_MS;
   }
 
-  /** Called when a large request is late, because the link may have slowed down. */
+  /** Called when a large request is late. Returns to multipart uploads, in case the link has slowed. */
   doubt(now: number): void {
     this.#wholeBytesMax = PART_BYTES;
     this.#doubtUntil = now + DOUBT_MS;

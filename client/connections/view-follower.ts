@@ -37,7 +37,7 @@ export interface ViewStore {
   saveAddresses?(bytes: Uint8Array): void | Promise<void>;
 }
 
-/** `nothing`: the answer has nothing new, or came too late. `invalid`: the replica lied. */
+/** `nothing`: no new view. `invalid`: a link has no valid proof. */
 export type LinksVerdict = "advanced" | "nothing" | "invalid";
 
 /** Returns only the first view and no list if the store has nothing for this cluster. */
@@ -110,7 +110,7 @@ export class ViewFollower {
     return "advanced";
   }
 
-  /** False for an old list, or one that the client cannot verify yet. Neither is a fault. */
+  /** Returns false for an old or not yet verifiable list; neither is a fault. */
   takeAddresses(bytes: Uint8Array): boolean {
     const list = newestValidList(this.#crypto, this.known, bytes);
     if (list === null || !replaces(list, this.#list)) return false;

@@ -20,7 +20,6 @@ export function addressesBeside(clusterPath: string): string {
   return `${clusterPath}${ADDRESSES_SUFFIX}`;
 }
 
-/** Without the path `addresses`, no list of addresses is kept. */
 export function viewFile(path: string, addresses?: string): ViewStore {
   const views = { load: () => read(path), save: (bytes: Uint8Array) => replace(path, bytes) };
   if (addresses === undefined) return views;

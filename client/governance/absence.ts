@@ -30,7 +30,7 @@ import type { Finding } from "./description.ts";
 export const STOPS_CLUSTER = "STOPS_CLUSTER";
 
 const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
-/** A member does not vote for a moment after startup or a view change. */
+/** Members briefly stop voting after startup or a view change. */
 const SETTLE_MS = 1_000;
 
 export interface AbsenceSources {
@@ -42,7 +42,7 @@ export interface AbsenceSources {
 
 export type PlannedChange = Pick<Reconfiguration, "expected" | "change">;
 
-/** The reason for each member that cannot be counted on. */
+/** Why each absent member is unavailable. */
 type Absent = Map<ReplicaId, string>;
 
 /** Steps that cannot be decoded are left out; the review refuses them. */
@@ -53,7 +53,7 @@ export function reconfigurationsIn(steps: readonly Step[]): Reconfiguration[] {
   });
 }
 
-/** At most one warning. Every intermediate view counts, because it must order the next change. */
+/** Returns at most one warning. Intermediate views are checked too, since each must order the next change. */
 export async function absenceWarnings(sources: AbsenceSources, changes: readonly PlannedChange[]): Promise<Finding[]> {
   const now = reachedView(sources.known());
   const stages = stagesOf(sources.crypto, sources.known().chain.newest, changes);
@@ -86,7 +86,7 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
   return [{ code: "ABSENT_MEMBERS", text }];
 }
 
-/** A cluster whose quorum is smaller than n-f can serve with too few members for a leader change. */
+/** If the quorum is smaller than n-f, a cluster can be serving but unable to change its leader. */
 export async function leaderMoveWarnings(sources: AbsenceSources): Promise<Finding[]> {
   const view = reachedView(sources.known());
   if (view.quorum >= view.reachable) return [];
@@ -117,7 +117,7 @@ function stagesOf(crypto: Crypto, first: View, changes: readonly PlannedChange[]
   });
 }
 
-/** The member that must answer at a new address. One whose READY is still awaited will prove that itself. */
+/** The member that must be reachable at a new address. Not one that still has to send READY, which proves reachability. */
 function placedBy(change: Change, { now, view }: { now: View; view: View }): Member | undefined {
   if ("member" in change) return awaitsReady(change) ? undefined : change.member;
   if (change.type !== "setAddress") return undefined;
@@ -125,7 +125,7 @@ function placedBy(change: Change, { now, view }: { now: View; view: View }): Mem
   return before && sameAddress(before, change.address) ? undefined : memberOf(view, change.id);
 }
 
-/** A member that does not support the request, or refuses this key, has still answered. */
+/** An "unsupported" or "refused" answer still shows that the member is running. */
 function problemOf(answer: MemberAnswer): string | null {
   return answer.problem === null || ["unsupported", "refused"].includes(answer.cause) ? null : answer.problem;
 }
@@ -161,7 +161,7 @@ function absentText(view: View, absent: Absent): string {
     .join(", ");
 }
 
-/** `moved` are running members, at the addresses that they leave. */
+/** `moved` are the running members that change address, with their old addresses. */
 function stopText(view: View, absent: Absent, moved: readonly Member[]): string {
   const { n, f, quorum, reachable, administratorThreshold } = view;
   const running = n - absentIn(view, absent).length;

@@ -80,7 +80,7 @@ function returningNames(before: NamedView, after: NamedView): string[] {
     .map((party) => `the name ${party} was used before, so this party gets the keys that its former clients wrote`);
 }
 
-/** A party exists only while an administrator's key has its name, and the sender of the steps can omit a NAME. */
+/** A party exists only while an administrator key has its name, and whoever submits the steps can skip a NAME. */
 function unnamedSuccessors(before: NamedView, after: NamedView): string[] {
   const administering = ({ view, names }: NamedView) =>
     view.administrators.flatMap((key) => partyOfKey(names, hex(key)) ?? []);
@@ -110,7 +110,7 @@ function grantedParties(changes: readonly AccessChange[], { names }: NamedView):
   return [...new Set(all.flatMap((name) => (name ? [partyOf(name)] : [])))];
 }
 
-/** The sender of the steps can omit a NAME, so the GRANT alone must give the client its party. */
+/** The submitter can skip a NAME step, so the GRANT itself must assign the client's party. */
 function separableNames(changes: readonly AccessChange[], before: NamedView, after: NamedView): string[] {
   return changes.flatMap((change) => {
     if (change.type !== "grant") return [];

@@ -44,7 +44,7 @@ import type { WaitOptions } from "../session/session.ts";
 
 /** How long to wait for the other members once a quorum has answered. */
 const GRACE_MS = 250;
-/** After this time, a ballot that one member has not delivered is requested from another. */
+/** After this time, an undelivered ballot is requested from another member. */
 const HEDGE_MS = 1_000;
 /** Ballots not written back within this time are left to the next reader. */
 const POST_BACK_MS = 1_000;
@@ -64,12 +64,12 @@ export interface BallotBoxOptions {
   readonly crypto: Crypto;
   readonly clock: Clock;
   readonly members: Pick<MemberRequests, "ask">;
-  /** The newest view, with the addresses at which its members are reached. */
+  /** The newest view, with current addresses. */
   readonly view: () => View;
   readonly nowMs: () => number;
 }
 
-/** Why a member does not count. After a `passing` one, another attempt may succeed. */
+/** A member's failure. A `passing` one is transient. */
 interface Failure {
   readonly text: string;
   readonly kind: "passing" | "lasting" | "forbidden";
@@ -77,7 +77,7 @@ interface Failure {
 
 const FALSE_BALLOT: Failure = { text: "sent an invalid ballot", kind: "lasting" };
 
-/** One call of `read`. Ballots are named by `nameOf`. */
+/** The state of one `read`. Ballots are keyed by `nameOf`. */
 interface Reading {
   readonly timeoutMs: number;
   readonly ballots: Map<string, Ballot>;
@@ -85,14 +85,14 @@ interface Reading {
   readonly genuine: Set<string>;
   /** The ballots being fetched. Each promise resolves when another member should be asked. */
   readonly claims: Map<string, Promise<void>>;
-  /** What each member has, by slot. */
+  /** Each member's ballots, by slot. */
   readonly listed: Map<Member, Map<string, BallotHead>>;
   readonly ended: AbortController;
 }
 
 export class BallotBox {
   readonly #options: BallotBoxOptions;
-  /** The result of the last `read`, so that the next one fetches and verifies only what is new. */
+  /** The result of the last `read`, so that the next one fetches only new ballots. */
   #known: ReadonlyMap<string, Ballot> = new Map();
 
   constructor(options: BallotBoxOptions) {
@@ -100,7 +100,7 @@ export class BallotBox {
   }
 
   /**
-   * Ballots that are `carried` for others may exceed their quotas, or one administrator could fail the post for all.
+   * Quota errors are ignored for ballots `carried` for others, so that one administrator cannot fail the whole post.
    * @throws QuorateError QUORUM_UNAVAILABLE, NOT_PERMITTED, ABORTED
    */
   async post(ballots: readonly Ballot[], wait: WaitOptions, { carried = false } = {}): Promise<void> {
@@ -175,7 +175,7 @@ export class BallotBox {
     return { text: "request was cancelled", kind: "passing" };
   }
 
-  /** Omits keys that are not administrators in this view, because the member may be in another view. */
+  /** Ignores ballots of non-administrators, which a member in another view may list. */
   async #headsOf(member: Member, reading: Reading): Promise<BallotHead[] | Failure> {
     const body = await this.#ask(member, { path: HEADS_PATH, timeoutMs: reading.timeoutMs, bytesMax: HEADS_BYTES_MAX });
     if ("kind" in body) return body;
@@ -189,7 +189,7 @@ export class BallotBox {
     return heads.every((head) => this.#isGenuine(head, reading)) ? heads : FALSE_BALLOT;
   }
 
-  /** A correct member may have dropped a ballot since it listed it, or replaced it by an approval. */
+  /** A correct member may since have dropped a listed ballot, or replaced it with an approval. */
   async #fetch(member: Member, page: readonly BallotHead[], reading: Reading): Promise<Ballot[] | Failure> {
     const slots = page.map(slotOf);
     const request = { path: FETCH_PATH, body: encodeSlots(slots), timeoutMs: reading.timeoutMs };
@@ -200,7 +200,7 @@ export class BallotBox {
     if (!sent.every((ballot) => slots.includes(slotOf(ballot)) && this.#isGenuine(ballot, reading)))
       return FALSE_BALLOT;
     const listed = new Set(page.map(nameOf));
-    // Accepting larger ballots instead of the listed ones would bypass the quota. The next read finds a legitimate replacement.
+    // Accept only the listed ballots, or larger ones could bypass the quota. The next read finds any replacement.
     for (const ballot of sent) if (listed.has(nameOf(ballot))) reading.ballots.set(nameOf(ballot), ballot);
     return sent;
   }
@@ -228,7 +228,7 @@ export class BallotBox {
     return genuine.has(name);
   }
 
-  /** The ballots that a member with these heads would accept and keep. */
+  /** The ballots that a member lacks and would keep. */
   #lacking(has: ReadonlyMap<string, BallotHead>, ballots: readonly Ballot[]): Ballot[] {
     const nowMs = this.#options.nowMs();
     const added = new Map<string, Ballot>();
@@ -257,7 +257,7 @@ export class BallotBox {
     const unkept = receipts
       .filter((receipt) => !(carried && (receipt === "quota" || receipt === "busy")))
       .find((receipt) => receipt !== "kept" && receipt !== "approved");
-    // A member that is behind does not know a new administrator yet.
+    // A lagging member may not know a new administrator yet.
     const kind = unkept === "busy" || unkept === "stranger" ? "passing" : "lasting";
     return unkept === undefined ? null : { text: UNKEPT[unkept], kind };
   }
@@ -274,7 +274,7 @@ export class BallotBox {
     return { text: `returned status ${status}`, kind: status === 503 ? "passing" : "lasting" };
   }
 
-  /** Runs `task` for every member until a quorum has succeeded. Members close their ports for a moment in each new view. */
+  /** Runs `task` for every member until a quorum succeeds. Retries, because members briefly close their ports in a view change. */
   async #fromEnough(
     outcome: string,
     { timeoutMs, signal }: WaitOptions,

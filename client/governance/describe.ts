@@ -54,7 +54,6 @@ export function descriptionLines({ title, fields, notes }: Pick<Description, "ti
   return [title, ...values, ...notes.map((note) => `  note: ${note}`)];
 }
 
-/** The name with the first digits of its key, or these digits alone. */
 function whoIs(names: DescriptionContext["names"], key: Uint8Array | Digest): string {
   const digits = hex(key);
   return shownName(names.get(digits), digits);

@@ -25,7 +25,7 @@ export const OLDER_RELEASE = "OLDER_RELEASE";
 
 export interface Asking {
   readonly members: Pick<MemberRequests, "ask">;
-  /** Knows the views, and follows them if it can submit. */
+  /** With `submit`, the session can also follow newer views. */
   readonly session: Pick<Session, "known"> | Pick<Session, "known" | "submit">;
   readonly clock: Clock;
 }
@@ -93,7 +93,7 @@ class Poll<Q, P> {
     });
   }
 
-  /** A member's claim of a newer view is only a hint. If it is false, or the attempt fails, the view is unchanged. */
+  /** Tries to follow a member's claim of a newer view. A false claim changes nothing. */
   #follow(): void {
     const { session } = this.#asking;
     if (this.#following || !("submit" in session)) return;

@@ -41,7 +41,6 @@ const STATUS_BYTES_MAX = 64 * 1024;
 const levelSchema = z.object({ levelNewest: z.int() });
 
 export interface FinishParts extends Sources {
-  /** Resolves if the statement is executed. */
   readonly submit: (signed: SignedStatement, wait: WaitOptions) => Promise<unknown>;
 }
 
@@ -82,7 +81,7 @@ export class Finisher {
     return this.#parts.session.chain.newest;
   }
 
-  /** @throws QuorateError REFUSED if it never will be */
+  /** @throws QuorateError REFUSED if the proposal can never finish */
   #isDone(): boolean {
     const nowMs = this.#parts.session.clusterMs;
     const state = stateOf(this.#tally.proposal, { steps: this.#steps, approved: true, nowMs });
@@ -97,7 +96,7 @@ export class Finisher {
       await this.#send(index, signed);
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code === "ABORTED") throw error;
-      // The cluster may also refuse this key by now, if the step removed it. The first error is then more useful.
+      // This read fails if the step removed our key; keep the original error then.
       await this.#look().catch(() => undefined);
       if (this.#steps[index]?.state !== "waiting") return;
       throw new QuorateError(error.code, `${title}: ${error.message}`, error.detail, error);
@@ -132,7 +131,7 @@ export class Finisher {
     throw new QuorateError("REFUSED", message, { reason: "PENDING", have, need });
   }
 
-  /** Attaches the READY, if the change awaits one. */
+  /** Waits for the joining replica's READY and attaches it, if the change needs one. */
   async #completed(index: number, signed: SignedStatement): Promise<SignedStatement> {
     const { crypto, clock, known } = this.#parts;
     const { expected, change } = decodeReconfiguration(signed.body);
@@ -187,7 +186,7 @@ export class Finisher {
     throw new QuorateError("LEVEL_UNKNOWN", message, { level, replicas });
   }
 
-  /** The newest level that the member claims to know; 0 without an answer. */
+  /** The newest level that the member supports; 0 without an answer. */
   async #levelOf(member: Member): Promise<number> {
     const request = { path: "/status", timeoutMs: this.#wait.timeoutMs, bytesMax: STATUS_BYTES_MAX };
     const answer = await this.#parts.members.ask(member, request);
@@ -214,7 +213,7 @@ export class Finisher {
     }
   }
 
-  /** A step that was once seen as done stays done: below level 6 the cluster forgets it at the next step. */
+  /** Refreshes the steps. Done steps stay done, because below level 6 the cluster forgets them. */
   async #look(): Promise<void> {
     const [steps = []] = (await progressOf(this.#parts, [this.#tally.proposal], this.#wait)).steps;
     this.#steps = steps.map((step, index) => (this.#steps[index]?.state === "done" ? DONE : step));
@@ -229,7 +228,7 @@ export class Finisher {
   }
 }
 
-/** The member as it will be, if the change needs its READY. */
+/** The member after the change, if the change needs its READY. */
 function joinerOf(view: View, change: Change): Member | undefined {
   if ("member" in change) return change.member;
   if (change.type !== "rotateKey") return undefined;
@@ -237,7 +236,6 @@ function joinerOf(view: View, change: Change): Member | undefined {
   return member && { ...member, signKey: change.signKey, boxKey: change.boxKey };
 }
 
-/** The error for a proposal that is not open. */
 export function closed({ state, reason }: ReturnType<typeof stateOf>): QuorateError {
   const what = state === "expired" ? "can no longer be executed" : `is ${state}`;
   const message =

@@ -73,7 +73,7 @@ export class Governance implements AsyncDisposable {
     const { crypto, identity } = options;
     const { cluster } = session.chain.genesis;
     const requests = new MemberRequests({ ...options, cluster, clock });
-    // A call that is ending after `close` must not open a connection again.
+    // Calls that finish after `close` must not reconnect.
     const members: FinishParts["members"] = {
       ask: async (member, request) => (this.#closing.signal.aborted ? NOT_ASKED : await requests.ask(member, request)),
     };
@@ -325,7 +325,7 @@ export class Governance implements AsyncDisposable {
       return due ? await this.#finish(survey, tally, options) : info;
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
-      // The ballots may count in spite of the error, and a proposer has no other way to learn the id.
+      // The ballots may have been stored despite the error, so the proposer needs the id.
       throw new QuorateError(error.code, error.message, { ...error.detail, proposal: id }, error);
     }
   }
@@ -335,7 +335,7 @@ export class Governance implements AsyncDisposable {
     requireOpen(survey, tally);
     const steps = await new Finisher(this.#parts, tally, survey.stepsOf(tally), options).run();
     const changesView = tally.proposal.steps.some(({ type }) => type === "reconfigure");
-    // Learns the new view, and gives a new member the ballots. It fails if the proposal has removed this key.
+    // Learn the new view, and send the ballots to a new member. This fails if the proposal removed our key.
     const after = changesView ? await Survey.take(this.#parts, options).catch(() => survey) : survey;
     return after.infoOf(tally, { steps });
   }
@@ -348,7 +348,7 @@ export class Governance implements AsyncDisposable {
     });
   }
 
-  /** Gives `run` a signal that `close` aborts too. */
+  /** Runs `run` with a signal that `close` also aborts. */
   async #call<T>(
     { timeoutMs = this.#timeoutMs, signal }: CallOptions,
     run: (wait: WaitOptions) => Promise<T>,

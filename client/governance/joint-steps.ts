@@ -47,7 +47,7 @@ export function jointStep(change: JointChange, present?: Present | null): Step {
   const operations = operationsOf(change);
   const conditions = change.type === "write" ? (change.if ?? []).map((each) => comparisonOf(scope, each)) : [];
   const pinned = operations.map(rangeOf);
-  // A key's last writer owns it, so the keys under a new rule must stay as the approvers see them.
+  // A key's last writer becomes its owner, so the keys under a new rule must not change after approval.
   if (change.type === "rule" && change.kind === "owned" && !present?.rules.includes(latin1(boundOf(change.prefix))))
     pinned.push(rangeOfPrefix(latin1(boundOf(change.prefix))));
   const guarded = guardedBy(conditions);
@@ -87,7 +87,7 @@ function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointO
   });
 }
 
-/** A comparison that the keys are unchanged. For a range, it misses deletions. */
+/** A condition that the keys are unchanged. It does not detect deletions in a range. */
 function unchanged({ from, to }: KeyRange, modRevision: number): Comparison {
   const isKey = isOneKey({ from, to });
   const relation = RELATIONS.indexOf(isKey ? "=" : "<");

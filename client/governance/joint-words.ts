@@ -42,7 +42,7 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   };
 }
 
-/** A comparison has both operands, and an unused one is shown unless it is empty. */
+/** An unused operand is signed too, so it is shown unless empty. */
 function conditionField(comparison: Comparison): Field {
   const { number, bytes } = comparison;
   const target = TARGETS[comparison.target] ?? `field ${comparison.target}`;

@@ -40,7 +40,7 @@ export function loggedChange(context: Parameters<typeof describeStatement>[0], e
     timestampMs,
     number: statement.number,
     notAfterMs: statement.notAfterMs,
-    // Notes and faults are advice for approvers, about the current view.
+    // Notes and faults concern the current view, not past changes.
     description: { ...description, notes: [], fault: null },
     signers: signers.sort((a, b) => ((a.name ?? a.key) < (b.name ?? b.key) ? -1 : 1)),
     refusal: result.type === "refused" ? result.message : null,

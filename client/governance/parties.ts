@@ -39,7 +39,7 @@ export function sharesOf({ view, names }: NamedView): PartyShare[] {
   }));
 }
 
-/** Warns of parties that a change gives too much power, or even more. Existing concentrations are not reported. */
+/** Warns if a change gives a party too much power, or increases an existing excess. */
 export function concentrations(before: NamedView, after: NamedView): string[] {
   const shares = sharesOf(before);
   const { f } = after.view;
@@ -59,7 +59,7 @@ export function concentrations(before: NamedView, after: NamedView): string[] {
   });
 }
 
-/** With f = 0, one replica can begin a leader change that cannot end without it. A party that is removed may want that. */
+/** With f = 0, a single replica can stall a leader change forever. Warns if a departing replica would get that power. */
 export function unguardedRemovals(before: View, later: readonly View[]): string[] {
   const last = later.at(-1);
   if (!last || before.f === 0) return [];
@@ -72,7 +72,7 @@ export function unguardedRemovals(before: View, later: readonly View[]): string[
     );
 }
 
-/** The keys of replicas and administrators that have no name afterwards, unless they were there without one before. */
+/** Warns of replica and administrator keys that would newly lack a name. */
 export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
   const unnamed = ({ view, names }: NamedView): string[] =>
     [
@@ -85,7 +85,7 @@ export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
   return unnamed(after).filter((text) => !known.has(text));
 }
 
-/** The key file could have been swapped in transit. */
+/** Warns of new keys, whose file could have been swapped in transit. */
 export function newKeys(before: NamedView, after: NamedView): string[] {
   const keys = ({ view }: NamedView): string[] =>
     [...view.members.map(({ signKey }) => signKey), ...view.administrators].map(hex);
@@ -94,7 +94,7 @@ export function newKeys(before: NamedView, after: NamedView): string[] {
   return ["confirm the new keys with their owner, over a channel that the proposer does not control"];
 }
 
-/** f faulty administrators should not reach the threshold, but the others should. */
+/** Warns if f faulty administrators could make or block a change. */
 export function weakThreshold({ view: before }: NamedView, { view }: NamedView): string[] {
   const { f, administratorThreshold: threshold } = view;
   const keys = view.administrators.length;

@@ -1,4 +1,4 @@
-/** The title of a proposal that changes the parties. It claims a meaning only if no other party's keys or address change. */
+/** The title of a proposal that changes the parties. It is used only if no other party's keys or address change. */
 import { hex } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";

@@ -90,7 +90,7 @@ function place({ host, clientPort }: Pick<Member, "host" | "clientPort">): strin
   return hostPort(host, clientPort);
 }
 
-/** Names all three ports if the two addresses would otherwise look the same. */
+/** Shows all three ports if the addresses would otherwise look the same. */
 function moveText(from: Address, to: Address): string {
   const whole = (address: Address): string => `${place(address)},${address.peerPort},${address.adminPort}`;
   const text = place(from) === place(to) ? whole : place;

@@ -66,7 +66,7 @@ export function idOf({ from, to }: KeyRange): string {
   return JSON.stringify([from, to]);
 }
 
-/** The ids of the ranges that a comparison can protect from being silently overwritten. */
+/** The ids of the ranges that these conditions protect from being overwritten. */
 export function guardedBy(conditions: readonly Comparison[]): Set<string> {
   const pinning = conditions.filter(
     ({ relation, target }) => TARGETS[target] !== "lease" && ["=", "<"].includes(RELATIONS[relation] ?? ""),

@@ -65,7 +65,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
   if (step.type === "reconfigure") return viewChangeInfo(step, facts.chain);
   const level = step.type === "upgrade" ? decoded(() => decodeUpgrade(step.body)) : null;
   if (typeof level === "number" && level <= facts.level) return DONE;
-  // A client that was revoked in the meantime must not block the removal of its party.
+  // An already revoked client must not block the removal of its party.
   if (facts.rights && needsRights(step, outcome) && isInForce(step, facts.rights)) return DONE;
   switch (outcome.state) {
     case "open":
@@ -91,7 +91,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
 
 const LATER_CHANGE = "a later change came first, and below level 6 that voids all earlier ones";
 
-/** Another proposal may have made the same view. */
+/** Also done if another proposal produced the same view. */
 function viewChangeInfo({ body }: Step, chain: ViewChain): StepInfo {
   const signed = decoded(() => decodeReconfiguration(body));
   if (isRejection(signed)) return voided("it is not a membership change");
@@ -139,13 +139,12 @@ export function stateOf(
   return { state: done > 0 ? "partly-done" : approved ? "approved" : "pending", reason: null };
 }
 
-/** The first step in this state, or -1. An invitation is named only if no other step has the state. */
+/** The index of the first step in this state, preferring steps other than invitations; or -1. */
 export function firstOf({ steps }: Proposal, infos: readonly StepInfo[], state: StepInfo["state"]): number {
   const at = infos.findIndex((info, index) => info.state === state && steps[index]?.type !== "invite");
   return at >= 0 ? at : infos.findIndex((info) => info.state === state);
 }
 
-/** Whether the proposal's remaining steps can still be executed. */
 export function isOpen({ state }: Pick<ProposalInfo, "state">): boolean {
   return state === "pending" || state === "approved" || state === "partly-done";
 }

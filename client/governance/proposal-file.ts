@@ -38,7 +38,7 @@ const NAMES_MAX = 1_000;
 const LINE = /.{1,64}/g;
 const TYPE = /"type"\s*:\s*"proposal"/;
 
-/** Checks the count before the items, each of which could add a validation issue. */
+/** Checks the count first, so that a huge list cannot produce one validation issue per item. */
 const atMost = (count: number): z.ZodType =>
   z
     .unknown()
@@ -103,7 +103,7 @@ export function proposalFileText({ id, chain, ballots, names }: ProposalFile): s
   return `${JSON.stringify(file, null, 1)}\n`;
 }
 
-/** Whether the file claims to be a proposal file. It may still be damaged. */
+/** Checks only the type field; the file may still be damaged. */
 export function isProposalFile(bytes: Uint8Array): boolean {
   return TYPE.test(fileText(bytes));
 }

@@ -122,7 +122,7 @@ export class GovernanceReads {
     return this.#read(PRESENT_READ, question, options);
   }
 
-  /** A RECONFIGURE, INVITE or LIST is always open, because it uses up no number. */
+  /** RECONFIGURE, INVITE and LIST consume no statement number, so they are always "open". */
   async standing(statements: readonly Statement[] = [], options: CallOptions = {}): Promise<Standing> {
     const { crypto } = this.#options;
     const { cluster } = this.#chain.genesis;

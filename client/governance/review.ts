@@ -89,7 +89,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const dryRun = new DryRun(context);
   for (const step of proposal.steps) dryRun.take(step);
   const before = { view: chain.newest, names: context.names };
-  // Execution can stop after any step, so each intermediate view counts.
+  // Execution can stop after any step, so check every intermediate view.
   const stages = (dryRun.later.length > 0 ? dryRun.later : [dryRun.view]).map((view) => ({
     view,
     names: dryRun.names,
@@ -163,7 +163,6 @@ export function validityText({ number, notAfterMs }: Pick<Proposal, "number" | "
   return `made ${timeText(Math.floor(number / 1_000))} (number ${number}), valid until ${timeText(notAfterMs)}`;
 }
 
-/** The steps, what the parties hold afterwards, and the findings. */
 export function stepLines({ title, steps, parties, warnings, risks, refusals }: Review): string[] {
   const counted = (count: number, what: string): string => `${count} ${what}${count === 1 ? "" : "s"}`;
   const shares = new Map<string, string[]>();
@@ -177,7 +176,7 @@ export function stepLines({ title, steps, parties, warnings, risks, refusals }: 
     ...steps.flatMap((step, index) =>
       descriptionLines(step).map((line, at) => (at === 0 ? `step ${index + 1}: ${line}` : line)),
     ),
-    // Long steps can push others off the screen.
+    // Repeat the summary, because long steps can scroll others off the screen.
     ...(steps.length > 1 ? [`in short: ${title}`] : []),
     ...[...shares].map(
       ([share, names]) => `afterwards ${share}${names.length > 1 ? " each" : ""}: ${names.join(", ")}`,
@@ -272,7 +271,7 @@ const KINDS: Partial<Record<StatementType, string>> = {
   move: "leader move",
 };
 
-/** Names the first step that is not preparatory, and the kinds of the others, so that no step is hidden. */
+/** Names the main step and the kinds of all others, so that none is hidden. */
 function titleOf({ steps, given: names }: DryRun, ofParties: ReturnType<typeof partyTitle>): string {
   const upgrades = steps.every(({ type }) => type === "upgrade");
   const main = upgrades ? steps.at(-1) : (steps.find(({ type }) => type !== "invite" && type !== "name") ?? steps[0]);
@@ -283,7 +282,7 @@ function titleOf({ steps, given: names }: DryRun, ofParties: ReturnType<typeof p
   return `${(ofParties ?? main)?.title ?? "nothing"}${kinds.length > 0 ? `; also ${[...new Set(kinds)].join(", ")}` : ""}`;
 }
 
-/** A number far ahead would block its subject until then, and could undo changes that are made in the meantime. */
+/** A statement number far in the future would block other changes to its subject, and could undo them. */
 function timeRefusals({ number, notAfterMs }: Pick<Proposal, "number" | "notAfterMs">, nowMs: number): Finding[] {
   const madeMs = Math.floor(number / 1_000);
   if (madeMs > nowMs + PROPOSAL_AHEAD_MS_MAX) {
@@ -295,7 +294,7 @@ function timeRefusals({ number, notAfterMs }: Pick<Proposal, "number" | "notAfte
   return notAfterMs < nowMs ? [{ code: "EXPIRED", text: `it expired at ${timeText(notAfterMs)}` }] : [];
 }
 
-/** An invitation lets a replica read everything, whether or not it joins. So it must end when the join becomes void. */
+/** An invitation lets a replica read everything, so it must be tied to a join in the same proposal and view. */
 function invitationRefusals(proposal: Proposal): Finding[] {
   const joining = reconfigurationsIn(proposal.steps).flatMap(({ change, expected }) =>
     "member" in change ? [encodeInvitation(change.member, expected)] : [],

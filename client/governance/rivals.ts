@@ -24,7 +24,7 @@ interface Contest {
   readonly proposal: Proposal;
   readonly others: readonly PendingProposal[];
   readonly level: number | null;
-  /** The view before the proposal, and those that it creates. */
+  /** The view before the proposal; `later` has those that it creates. */
   readonly before: View;
   readonly later: readonly View[];
 }

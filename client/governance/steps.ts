@@ -169,7 +169,7 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
   }
 }
 
-/** The change as it is signed, still without its READY. */
+/** The change as signed, without the joining replica's READY. */
 export function changeOf(change: MembershipChange, view: View): Change {
   if (change.type === "administrators")
     return administratorsChange(change.keys, change.threshold ?? view.administratorThreshold);
@@ -182,7 +182,7 @@ function named(key: Uint8Array | string, name: string | undefined): Step[] {
   return name === undefined ? [] : [nameStep({ key: hex(key), name })];
 }
 
-/** A NAME step still follows, because only that voids earlier NAMEs of the client. */
+/** A NAME step must still follow, because only a NAME voids the client's earlier ones. */
 function namedGrant({ level }: StepContext, grant: Uint8Array, name: string | undefined): Step {
   return { type: "grant", body: name && level >= SINCE.partyAccess ? encodeNamedGrant(grant, name) : grant };
 }
@@ -227,7 +227,7 @@ interface PartyChange {
   readonly threshold: number | undefined;
 }
 
-/** The keys of a party that leaves keep their names, so that the record still shows who signed. */
+/** A departing party's keys keep their names, so that the audit log still shows who signed. */
 function partySteps(crypto: Crypto, context: StepContext, change: PartyChange): Step[] {
   const { view, names, clients } = context;
   const { leaves } = change;

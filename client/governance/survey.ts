@@ -70,7 +70,7 @@ export class Survey {
   }
 
   static async take(sources: Sources, wait: WaitOptions): Promise<Survey> {
-    // The names come first, because a quorum of equal answers also shows the current view.
+    // Read the names first, because that also brings the view up to date.
     const names = await sources.reads.names(wait);
     const ballots = await sources.box.read(wait);
     const tallies = sources.tallies.all(sources.session.chain.newest, ballots);
@@ -84,8 +84,8 @@ export class Survey {
   }
 
   /**
-   * Reads what these steps would replace, and which members are running. A client can keep its keys changing, so a review skips the read if
-   * it takes too long.
+   * Reads what these steps would replace, and which members are running. Unless `required`, the read is skipped if it is slow, since a
+   * client can keep changing the keys.
    */
   async look(steps: readonly Step[], wait: WaitOptions, { required = false } = {}): Promise<void> {
     const timeoutMs = required ? wait.timeoutMs : Math.min(wait.timeoutMs, LOOK_MS);
@@ -105,7 +105,7 @@ export class Survey {
     return this.#steps.get(id) ?? [];
   }
 
-  /** Without `rivals`, a review does not compare a proposal with all others, which is slow if there are many. */
+  /** `rivals: false` skips the slow comparison with all other proposals. */
   reviewContext({ rivals } = { rivals: true }): ReviewContext & { readonly level: number } {
     const { crypto, session, chartered } = this.#sources;
     const pending = (rivals ? this.tallies : [])
@@ -145,7 +145,7 @@ export class Survey {
       rejections: this.#voters(tally.rejections),
       needed: this.#sources.session.chain.newest.administratorThreshold,
       steps,
-      // Findings are advice for an approver, and are irrelevant once the proposal is closed.
+      // Findings matter only while the proposal is open.
       review: isOpen(state) ? review : { ...review, refusals: [], risks: [], warnings: [] },
     };
   }

@@ -40,8 +40,8 @@ export class Tallies {
   }
 
   /**
-   * Oldest first. The signatures on the steps are verified only for proposals with enough ballots to be executed, so a
-   * flood costs little. In the others, an administrator can only add a false approval of its own.
+   * Returns all proposals, oldest first. Step signatures are verified only once a proposal has enough ballots, so a flood is cheap. Until
+   * then, an administrator can fake only its own approval.
    */
   all(view: View, ballots: readonly Ballot[]): Tally[] {
     const byId = new Map<Digest, Ballot[]>();
@@ -55,7 +55,7 @@ export class Tallies {
       .sort((a, b) => a.proposal.number - b.proposal.number || (a.id < b.id ? -1 : 1));
   }
 
-  /** Tallies ballots with the same id. Every approval in the result signs every step. Null if there is no such approval. */
+  /** Tallies one proposal's ballots, counting only approvals that sign every step. Null if there are none. */
   verified(view: View, ballots: readonly Ballot[]): Tally | null {
     return this.#tally(view, ballots, (ballot) => this.isSound(ballot));
   }
@@ -102,8 +102,7 @@ export class Tallies {
   }
 
   /**
-   * A step with as many signatures as `view` needs, or null if there are too few. One signature of a former
-   * administrator would make the statement invalid.
+   * Attaches the signatures that `view` needs, or returns null if there are too few. Former administrators' signatures would invalidate the statement.
    */
   signed(view: View, { approvals }: Tally, step: { index: number; statement: Statement }): SignedStatement | null {
     const signatures = approvals

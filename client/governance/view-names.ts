@@ -1,4 +1,4 @@
-/** The names of the members and administrators, from a quorum of equal answers. Commands show them if they can. */
+/** Reads the names of the members and administrators from a quorum, for display. */
 
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -18,9 +18,8 @@ import { equalAnswer } from "./equal-answers.ts";
 const NAMES_MS = 2_000;
 
 /**
- * Names by signing key, in hex. Null if no quorum confirms them. No replica is asked unless a quorum has just
- * reported that it votes in this view at a level with names, so a cluster that cannot answer causes no wait. The
- * connections of those reports are still open.
+ * Names by signing key, in hex; null unless a quorum confirms them. Replicas are asked only if `reports` show a quorum that can answer, so
+ * a stalled cluster causes no wait. The reports' connections are reused.
  */
 export async function viewNames(
   network: Network,
@@ -41,7 +40,7 @@ export async function viewNames(
   try {
     const asking = { members: { ask }, session: { known }, clock: systemClock() };
     const names = await equalAnswer(asking, VIEW_NAMES_READ, {}, { timeoutMs });
-    // Crash mode does not protect against false answers, and names are printed to the terminal.
+    // Validate the names: they are printed, and crash mode does not prevent false answers.
     return new Map(names.flatMap(({ key, name }) => (isName(name) ? [[hex(key), name]] : [])));
   } catch (error) {
     if (error instanceof QuorateError) return null;

@@ -64,7 +64,7 @@ export abstract class PartyCalls {
     checkCall("offer", options);
     if (!isPartyName(party)) throw invalid(`${JSON.stringify(party)} is not the name of a party`);
     const offer = this.#offerKey(key);
-    // Without any rule the replicas would store an ordinary key, which a later rule would take for an offer.
+    // Without any rule, the offer would be stored as an ordinary key, and become valid once a rule is added.
     const { hasPolicy } = await this.whoami({ signal: options.signal, timeoutMs: options.timeoutMs });
     if (!hasPolicy) throw invalid("only a key under an owned rule can be offered, and this cluster has no rules");
     const command = { type: "put", key: offer, value: utf8(party), ifRevision: null } as const;

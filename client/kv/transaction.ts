@@ -214,7 +214,7 @@ export function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Compa
   }
 }
 
-/** The range of a single key ends before the next possible key. */
+/** A single key becomes the range [key, key + "\\0"). */
 function rangeOf<T>(scope: Scope<T>, { of, whole }: Condition<T>): WireRange {
   if (typeof of !== "string" && !isBytes(of)) return scope.range(of);
   const from = whole ? keyOf(of) : scope.key(of);

@@ -17,7 +17,7 @@ interface Store<T> {
   cas(key: Key, options: CasOptions<T>): Promise<Swap>;
 }
 
-/** The longest pause, as a multiple of the duration of an attempt. */
+/** The maximum backoff, as a multiple of an attempt's duration. */
 const PAUSE_TRIES_MAX = 64;
 
 export async function update<T>(
@@ -40,7 +40,7 @@ export async function update<T>(
     const value = await change(entry === null ? null : entry.value);
     const { swapped, revision } = await kv.cas(key, { ...call, expect: entry?.modRevision ?? "absent", value });
     if (swapped) return { value, revision };
-    // Jitter keeps conflicting clients from retrying at the same time.
+    // Jitter keeps conflicting clients from retrying together.
     const tryMs = clock.monotonicMs() - begunAt;
     const pauseMs = clock.random() * tryMs * Math.min(PAUSE_TRIES_MAX, 2 ** (lost + 1));
     await pause(clock, Math.min(pauseMs, endsAt - clock.monotonicMs()), signal);

@@ -1,6 +1,6 @@
 /**
- * Requests leases (docs/internals/store.md, "Ids of leases"). Below level 6, replicas count ids from 1, so others can
- * guess them and a restored cluster repeats them. The client revokes such a lease, and chooses random ids itself.
+ * Grants leases (docs/internals/store.md, "Ids of leases"). Below level 6, replicas assign sequential ids, which are guessable and repeat
+ * after a restore. The client revokes such a lease, and chooses a random id instead.
  */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { isCounted, randomReservedId } from "../../protocol/store/lease-ids.ts";

@@ -1,10 +1,8 @@
 /**
- * Renews a group of leases with one command. A lease's signal aborts before the cluster can end it: the client counts
- * from the sending of the last successful renewal, and leaves the last part of the TTL unused. The signal can be
- * late only if the client's clock runs much slower than the cluster's, or if a malicious leader ends a short lease early
- * (see `Kv.lease`).
- *
- * Groups are renewed at different times, so that a program's leases do not all end at the same moment.
+ * Renews a group of leases with one command. A lease's signal aborts before the lease can expire: the client counts the TTL from when it
+ * sent the last successful renewal, and keeps a safety margin. The signal is late only if the client's clock is much too slow, or a
+ * malicious leader ends a short lease early (see `Kv.lease`).
+ * Groups are staggered, so that a program's leases do not all expire at once.
  */
 
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
@@ -18,16 +16,16 @@ import type { Commands } from "../commands/commands.ts";
 
 /** Four replicas on two cores need about 0.2 s to end this many leases. */
 export const GROUP_LEASES_MAX = 5_000;
-/** The number of renewals within the group's shortest TTL. */
+/** Renewals per TTL. */
 const RENEWALS = 3;
 /** Staggers the groups: its multiples modulo 1 are spread evenly, for any number of groups. */
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
-/** After a failed renewal, the pause is this many times shorter. */
+/** A failed renewal is retried this many times sooner. */
 const SOONER = 4;
-/** A lease counts as lost this long before it expires, or with a third of its TTL left if that is less. This allows for a slow clock. */
+/** Safety margin for a slow clock: a lease counts as lost this long before it expires (at most a third of its TTL). */
 const UNUSED_SECONDS = 10;
 
-/** Each renewal checks the owners of this many exposed leases, round-robin. */
+/** Each renewal checks the owners of this many leases with reusable ids, round-robin. */
 const OWNERS_CHECKED_MAX = 64;
 
 /** How long after sending a renewal the client can rely on the lease. */
@@ -35,7 +33,7 @@ export function safeMsOf(seconds: number): number {
   return 1_000 * Math.max(seconds - UNUSED_SECONDS, (2 / 3) * seconds);
 }
 
-/** The time between a renewal and the loss of the lease if it fails. */
+/** The time that a renewal may take before the lease counts as lost. */
 export function renewalMsMaxOf(seconds: number): number {
   return safeMsOf(seconds) - (1_000 * seconds) / RENEWALS;
 }
@@ -108,7 +106,7 @@ export class LeaseGroup {
     this.#wakeAt = Number.POSITIVE_INFINITY;
   }
 
-  /** Lost leases come first, so that a program that was suspended learns of them before anything is sent. */
+  /** Ends lost leases first, so that a resumed program learns of them before sending anything. */
   #tick(): void {
     const now = this.#now;
     const lateMs = now - this.#wakeAt;
@@ -120,7 +118,7 @@ export class LeaseGroup {
     if (leases.length === 0) return;
     if (now >= this.#renewAt) {
       const periodMs = shortestPeriodMs(leases);
-      // Keeps the phase. Otherwise all groups would be renewed together after the program was suspended.
+      // Keep the phase, so that groups stay staggered after a suspension.
       this.#renewAt = now + periodMs - ((now - this.#renewAt) % periodMs);
       void this.#renew(leases, now);
     }
@@ -138,7 +136,7 @@ export class LeaseGroup {
 
   async #renew(leases: readonly KeptLease[], sentAt: number): Promise<void> {
     const command = () => ({ type: "keepLeases", ids: leases.map(({ id }) => fromHex(id)) }) as const;
-    // A later answer is useless: a lease would already count as lost.
+    // After this time, a lease already counts as lost.
     const timeoutMs = leases.reduce(
       (shortest, { seconds }) => Math.min(shortest, safeMsOf(seconds)),
       Number.POSITIVE_INFINITY,

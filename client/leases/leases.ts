@@ -45,7 +45,6 @@ export class Leases {
     return this.#keep(hex(granted.id), granted.seconds, sentAt);
   }
 
-  /** Starts renewing a lease, whose TTL began after `sentAt`. */
   #keep(id: LeaseId, seconds: number, sentAt: number): Lease {
     const safeUntil = sentAt + safeMsOf(seconds);
     const kept = { id, seconds, safeUntil, exposed: this.#granting.choosesIds, over: new AbortController() };
@@ -63,12 +62,12 @@ export class Leases {
       const command = () => ({ type: "keepLeases" as const, ids: [leaseIdOf(lease)] });
       const [seconds] = await this.#commands.repeat({ signal, timeoutMs: Number.POSITIVE_INFINITY }, command, keptOf);
       if (!seconds) return null;
-      // A slow renewal leaves too little guaranteed time, so it is repeated.
+      // Repeat a renewal that was so slow that little of the TTL is left.
       if (clock.monotonicMs() < sentAt + safeMsOf(seconds) / 2) return this.#keep(lease.id, seconds, sentAt);
     }
   }
 
-  /** Stops renewing a lease, and aborts its signal with this reason. */
+  /** Stops renewing a lease, and aborts its signal. */
   abandon({ id }: Lease, reason: QuorateError): void {
     for (const group of this.#groups) group.end(id, reason);
   }

@@ -23,11 +23,11 @@ import { waitUntilDeleted } from "./wait-until-deleted.ts";
 
 /** The default TTL. If the holder crashes, others wait this long. */
 const LOCK_SECONDS = 30;
-/** A lock that is released within this time needs no watch. */
+/** A held lock is watched only after this delay, so short holds cost no watch. */
 const UNWATCHED_MS = 200;
-/** How long `close` waits until the keys of waiters are deleted. */
+/** How long `close` waits for waiters' keys to be deleted. */
 const CLOSE_MS_MAX = 3_000;
-/** Right after an outage, a lease may be about to count as lost. A lock is not returned with less time left. */
+/** The minimum lease time left when a lock is returned; after an outage there may be less. */
 const TRUSTED_MS_MIN = 5_000;
 const LEAVE_AGAIN_MS = 1_000;
 const NO_TIMEOUT = Number.POSITIVE_INFINITY;
@@ -39,10 +39,10 @@ interface LockParts<T> {
 }
 
 interface LockRequest extends LockOptions {
-  /** The complete name of the lock in the store, with its slash. */
+  /** The lock's full key prefix, including the slash. */
   readonly prefix: Uint8Array;
   readonly value: Uint8Array;
-  /** False for a caller that gives up if another client is ahead. Its calls have the usual timeout. */
+  /** False for `tryLock`, whose requests have the usual timeout. */
   readonly waits: boolean;
 }
 
@@ -54,9 +54,7 @@ interface Waiter extends QueueEntry {
   requestId?: RequestId | undefined;
 }
 
-/**
- * How often each lease has waited for a lock. The count is part of the key, so that one lease can wait several times.
- */
+/** Counts each lease's lock attempts. The count is part of the key, so one lease can queue several times. */
 const placesOf = new WeakMap<Lease, number>();
 
 const connections = new WeakMap<Leases, Locks>();
@@ -113,7 +111,7 @@ class Locks {
   readonly #leases: Leases;
   readonly #queues = new Map<string, { readonly queue: Queue; users: number }>();
   readonly #closing = new AbortController();
-  /** The pending waits, and the background deletions of keys. */
+  /** Pending waits and background key deletions. */
   readonly #unfinished = new Set<Promise<unknown>>();
 
   constructor(commands: Commands, leases: Leases) {
@@ -138,7 +136,7 @@ class Locks {
     }
   }
 
-  /** Ends all waits. Returns null if there is nothing to wait for, and otherwise resolves when their keys are deleted. */
+  /** Aborts all waits, and resolves when their keys are deleted. Returns null if there is nothing to await. */
   close(): Promise<void> | null {
     this.#closing.abort();
     const { service, clock } = this.#commands;
@@ -161,7 +159,7 @@ class Locks {
 
   async #take(request: LockRequest, stop: AbortSignal): Promise<Holding | null> {
     const { prefix, waits } = request;
-    // Read first: otherwise the key of a failed `tryLock` could make the lock seem taken to another client.
+    // Read first, so that a failing `tryLock` does not make the lock look taken to others.
     const read = { signal: stop, consistency: "linearizable" } as const;
     if (!waits && (await readQueue(this.#commands, prefix, read)).length > 0) return null;
     for (;;) {
@@ -230,8 +228,7 @@ class Locks {
   }
 
   /**
-   * Like `#turn`, but also waits through an outage in which the lease could not be renewed. The lease clock stops during an
-   * outage, so the lease and the queue entry often still exist afterwards. Returns "expired" if they do not.
+   * Like `#turn`, but survives an outage: lease clocks stop meanwhile, so the lease and its key often still exist. Returns "expired" if not.
    */
   async #outlast(
     waiter: Waiter,
@@ -261,7 +258,7 @@ class Locks {
     }
   }
 
-  /** Returns a revision at which the caller had the lock. */
+  /** Returns a revision at which the caller held the lock. */
   async #turn(
     waiter: Waiter,
     queue: Queue,
@@ -333,7 +330,7 @@ class Locks {
     }
   }
 
-  /** Retries without a timeout. Otherwise the key could stay as long as the program renews the lease, and all other clients would wait. */
+  /** Retries without a timeout, because a leftover key would block other clients while its lease is renewed. */
   #leaveLater(waiter: Waiter): void {
     const leave = (): Promise<void> =>
       this.#leave(waiter, NO_TIMEOUT).catch(async (error: unknown) => {

@@ -1,7 +1,6 @@
 /**
- * The queue of a lock, as one connection sees it (docs/internals/store.md, "Locks and elections"). Only the first of
- * its callers reads the store, so thousands cost no more than one. New keys always join at the end, so one read shows
- * every key that can ever be ahead of the existing ones.
+ * One connection's view of a lock's queue (docs/internals/store.md, "Locks and elections"). Only its first waiter reads the store, so
+ * thousands cost no more than one. New keys join at the end, so one read shows every key that can ever be ahead.
  */
 import { hex, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -18,7 +17,7 @@ import { Scope } from "../commands/scope.ts";
 const WHOLE_PAGE = { limit: RANGE_ENTRIES_MAX, reverse: false, keysOnly: true } as const;
 /** A scope without a namespace, for full keys. */
 export const WHOLE = new Scope(bytes);
-/** Up to this many keys are read individually instead of reading the whole queue. */
+/** Up to this many keys are read one by one instead of as a range. */
 const FEW = 32;
 
 /** A key in the queue, which existed at `revision`. */
@@ -31,7 +30,7 @@ export interface Queued {
 export class Queue {
   readonly #commands: Commands;
   readonly #prefix: Uint8Array;
-  /** The createRevisions of this connection's callers, each with the function that wakes it. */
+  /** This connection's waiters: wake-up functions by createRevision. */
   readonly #own = new Map<number, (() => void) | null>();
   #known: readonly Queued[] = [];
 
@@ -40,7 +39,7 @@ export class Queue {
     this.#prefix = prefix;
   }
 
-  /** Resolves when no caller of this connection is ahead of this key. It counts as one of them until `leave`. @throws QuorateError ABORTED */
+  /** Registers a waiter until `leave`, and resolves when it is the first of this connection. @throws QuorateError ABORTED */
   async first(createRevision: number, signal: AbortSignal): Promise<void> {
     let forget = (): void => undefined;
     await new Promise<void>((resolve, reject) => {
@@ -83,7 +82,7 @@ export class Queue {
   }
 }
 
-/** Reads the keys at one revision, in the order in which their clients get the lock. */
+/** Reads the keys at one revision, in queue order. */
 export async function readQueue(commands: Commands, prefix: Uint8Array, options: ReadOptions): Promise<Queued[]> {
   const all: Queued[] = [];
   const to = prefixEndBytes(prefix);
@@ -106,8 +105,8 @@ export async function readQueue(commands: Commands, prefix: Uint8Array, options:
 }
 
 /**
- * After `name/`, the key of a holder or waiter has the id of its own lease. The SDK adds `-`
- * and a number. The etcd libraries write the id as a signed number without leading zeros. Other keys below `name/` do not count.
+ * Whether a key is a queue entry: `name/` plus its own lease's id. The SDK appends `-N`; etcd libraries write the id as a signed number
+ * without leading zeros.
  */
 function isPlace({ key, lease }: StoreEntry, prefix: Uint8Array): boolean {
   if (lease.length === 0) return false;

@@ -9,15 +9,15 @@ import { watch } from "../commands/watch.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import { WHOLE } from "./queue.ts";
 
-/** This many waits per connection use a watch. The others poll in step, so that they share requests. */
+/** This many waits per connection use a watch. The rest poll in step, and so share requests. */
 const WATCHES_MAX = WATCH_RANGES_MAX / 4;
 const READ_MS = 700;
 
 const watchesOf = new WeakMap<ServiceProxy, number>();
 
 /**
- * `key` is the complete key in the store, and exists at the revision `existedAt`.
- * @throws QuorateError ABORTED when the signal aborts, CLOSED, NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH
+ * `key` is the full key, which exists at revision `existedAt`.
+ * @throws QuorateError ABORTED, CLOSED, NOT_PERMITTED, REFUSED, CLUSTER_MISMATCH
  */
 export async function waitUntilDeleted(
   commands: Commands,

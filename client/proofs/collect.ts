@@ -23,17 +23,17 @@ import type { Poll, PollEvents, Polls, Surroundings } from "../requests/polls.ts
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import { declinedError, membersToBelieve, type Reason } from "./declines.ts";
 
-/** The pause before a member that was not ready is asked again. It doubles each time. */
+/** Initial backoff for a member that is not ready. */
 const RETRY_MS_MIN = 10;
 const RETRY_MS_MAX = 500;
-/** After this time all members are asked again, because a busy replica drops requests. It doubles too. */
+/** Initial backoff for asking all members again, since busy replicas drop requests. */
 const ROUND_MS_MIN = 1_000;
 const ROUND_MS_MAX = 8_000;
 
 export interface CollectOptions extends CallOptions {
-  /** How long to wait for the other connected members after a quorum has signed, so that a false note is found. 0 by default. */
+  /** How long to wait for the remaining members after a quorum has signed, to detect false notes. 0 by default. */
   readonly graceMs?: number | undefined;
-  /** Called once if a quorum is not ready. If it rejects, so does the collection: waiting would not help. */
+  /** Called once if a quorum is not ready. It rejects if waiting would not help, which fails the collection. */
   readonly explain?: (() => Promise<void>) | undefined;
 }
 
@@ -68,16 +68,15 @@ export async function collectNote(
   return await new Promise((resolve, reject) => new Collection(polls, question, given, { resolve, reject }).begin());
 }
 
-/** The state of one member in the collection. */
 interface MemberState {
   readonly member: Member;
   readonly position: number;
-  /** The member's last valid signature. It stays valid whatever the member sends later. */
+  /** The member's last valid signature; later failures do not clear it. */
   signed: { readonly text: string; readonly signature: Uint8Array; values: readonly Uint8Array[] | null } | null;
   /** The member's last answer. */
   said: Reason | "SIGNED" | "NOT_READY" | "INVALID" | null;
   oldest: number;
-  /** Whether the member was asked for the values in this round. */
+  /** In the current round. */
   askedForValues: boolean;
   waiting: boolean;
   retryMs: number;
@@ -96,15 +95,15 @@ class Collection implements PollEvents {
   readonly #caller: Caller;
   #view: View;
   #heard: readonly MemberState[] = [];
-  /** Values that match the quorum's text, cached so that they are hashed only once. */
+  /** Cached, so that the values are hashed only once. */
   #values: readonly Uint8Array[] | null = null;
-  /** Kept, because a faulty signer may sign another note while the collection waits for further members. */
+  /** Saved, because a faulty signer may switch to another note during the grace period. */
   #complete: Collected | null = null;
-  /** The position of the member that is asked for large values. */
+  /** The position of the member that sends large values. */
   #replier = 0;
   #round: Scheduled | null = null;
   #timeout: Scheduled | null = null;
-  /** Set while a complete result waits for further members. */
+  /** Runs while a complete result waits for the remaining members. */
   #grace: Scheduled | null = null;
   #forgetSignal = (): void => undefined;
   #explained = false;
@@ -228,7 +227,7 @@ class Collection implements PollEvents {
       if (said === "NOT_READY") {
         if (alike.length >= view.quorum) this.#explain();
       } else if (alike.length >= membersToBelieve(said, view)) {
-        // One of the W highest is a correct replica's.
+        // Take the W-th highest value, which faulty replicas cannot inflate.
         const oldest = alike.map((heard) => heard.oldest).sort((a, b) => b - a)[view.weakQuorum - 1];
         this.failed(declinedError(said, oldest));
         return;
@@ -246,7 +245,7 @@ class Collection implements PollEvents {
     return most;
   }
 
-  /** A replier that stays silent is replaced by the next round. */
+  /** A silent replier is replaced in the next round. */
   #askForValues(signers: readonly MemberState[]): void {
     const { connections } = this.#around.replicas;
     if (this.#heard[this.#replier]?.waiting) return;

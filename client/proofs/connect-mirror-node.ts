@@ -1,4 +1,4 @@
-/** `connectMirror` for Node, whose own cryptography is much faster than the portable one. */
+/** `connectMirror` with Node's native cryptography, which is much faster. */
 import { hasSlowName } from "../../files/dial-options.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { Mirror } from "./mirror.ts";

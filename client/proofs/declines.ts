@@ -9,10 +9,10 @@ import { levelTooLow } from "../base/results.ts";
 /** LEVEL_TOO_LOW: the replica does not know `sign`. */
 export type Reason = Decline | "LEVEL_TOO_LOW";
 
-/** A correct replica gives these reasons only while it lags or its clock is wrong, and must not fail a call together with f faulty ones. */
+/** Transient reasons: a correct replica may give them while it lags or its clock is wrong, so they need a quorum. */
 const PASSING: ReadonlySet<Reason> = new Set(["NOT_PERMITTED", "LEVEL_TOO_LOW", "TIME_AHEAD"]);
 
-/** A permanent reason needs enough members that the rest cannot form a quorum. That is more than f, so one of them is correct. */
+/** A permanent reason counts once the remaining members cannot form a quorum; a correct member has then given it. */
 export function membersToBelieve(reason: Reason, { n, quorum }: View): number {
   return PASSING.has(reason) ? quorum : n - quorum + 1;
 }

@@ -6,7 +6,7 @@ import type { Clock } from "../base/ports.ts";
 import { quoted } from "../base/text.ts";
 
 export const ANSWER_BYTES_MAX = 8 * 1024 * 1024;
-/** The status of a mirror's answer about keys outside its prefix. Proxies do not use it themselves. */
+/** The HTTP status for keys outside a mirror's prefix. Proxies do not generate it. */
 export const NOT_MIRRORED_STATUS = 422;
 const SHOWN_BYTES_MAX = 200;
 
@@ -40,7 +40,7 @@ export async function download(url: string, { clock, timeoutMs, signal }: Downlo
   }
 }
 
-/** Stops as soon as it has more than `bytesMax`. */
+/** Stops reading once `bytesMax` is exceeded. */
 async function bodyOf({ body }: Response, bytesMax: number): Promise<Uint8Array> {
   const reader = body?.getReader();
   let bytes: Uint8Array = new Uint8Array(0);
@@ -48,7 +48,7 @@ async function bodyOf({ body }: Response, bytesMax: number): Promise<Uint8Array>
   while (reader) {
     const { value } = (await reader.read()) as { value?: Uint8Array };
     if (value === undefined) break;
-    // One buffer that doubles, because a list of chunks of one byte would need a hundred times their size.
+    // Grow one buffer, because a list of tiny chunks could take 100 times their size.
     if (length + value.length > bytes.length) bytes = concat([bytes, new Uint8Array(bytes.length + value.length)]);
     bytes.set(value, length);
     length += value.length;

@@ -24,7 +24,7 @@ export interface Signer {
   readonly replica: number;
   /** The signing key, in hex. */
   readonly signKey: string;
-  /** Whether the newest view has this key. If not, the signer may be anyone who obtained the old key. */
+  /** Whether the newest view has this key. A retired key may have leaked. */
   readonly current: boolean;
 }
 
@@ -61,7 +61,7 @@ export interface Judgement {
   readonly verdicts: readonly Verdict[];
   /** Contradictions between receipts, including those with too few signatures. */
   readonly contradictions: readonly Contradicted[];
-  /** The text of a file that shows `contradictions` to others, or null. */
+  /** The text of an evidence file for `contradictions`, or null. */
   readonly evidence: string | null;
 }
 
@@ -92,7 +92,6 @@ export function judgeFiles(trust: Trust, files: readonly (string | Uint8Array)[]
   return { verdicts, contradictions, evidence: evidenceOf(trust, involved) };
 }
 
-/** The first line of a file chooses its checker. */
 function verdictOn(trust: Trust, text: string, onNote: (note: Omit<SeenNote, "file">) => void): Verdict {
   const firstLine = text.slice(0, text.indexOf("\n"));
   switch (firstLine) {

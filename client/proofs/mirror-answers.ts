@@ -16,7 +16,7 @@ import { chainWith, type OpenedNote, openNote, type Trust } from "../../protocol
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import { quotedBytes } from "../base/text.ts";
 
-/** Mirrors and caches serve a few different heads at a time. */
+/** Mirrors and caches serve only a few heads at a time. */
 const HEADS_KEPT = 8;
 
 export interface Accepted extends ProvenPage {
@@ -50,7 +50,7 @@ export class MirrorAnswers {
     return this.#trust.chain;
   }
 
-  /** Processes the response of `/views`. A shorter chain changes nothing. @throws QuorateError RECEIPT_INVALID */
+  /** Processes the response of `/views`. A shorter chain is ignored. @throws QuorateError RECEIPT_INVALID */
   learn(views: Uint8Array): void {
     const links = linksOfChain(views);
     if (isRejection(links)) throw refusal("LINK", "its list of view links is malformed");

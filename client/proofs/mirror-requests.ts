@@ -10,7 +10,7 @@ import type { MirrorPageOptions } from "./mirror-types.ts";
 export interface MirrorRequest {
   readonly range: KeyRange;
   readonly limit: number;
-  /** Relative to the URL of a mirror. Identical queries have equal targets, so that caches can answer them. */
+  /** Relative to a mirror's URL. Equal queries have equal targets, so that they can be cached. */
   readonly target: string;
 }
 
@@ -18,7 +18,7 @@ export function invalid(message: string): QuorateError {
   return new QuorateError("INVALID_ARGUMENT", message);
 }
 
-/** An ignored option, such as a misspelt `minRevision`, would weaken a read silently. */
+/** Rejects unknown options: a misspelt `minRevision` would silently weaken a read. */
 export function refuseOthers(options: object): void {
   const [name] = Object.keys(options);
   if (name !== undefined) throw invalid(`a reader of mirrors has no option ${quoted(name)} here`);

@@ -145,7 +145,7 @@ export class Mirror<T = string> {
     }
   }
 
-  /** Each request to an unresolvable host would leave a DNS lookup in the queue that the other mirrors need too (decision 100). */
+  /** Tries unresolvable hosts last, because their DNS lookups block those of other mirrors (decision 100). */
   async *#slowNamesLast(urls: readonly string[]): AsyncGenerator<string> {
     const slow: string[] = [];
     for (const url of urls) {
@@ -155,9 +155,7 @@ export class Mirror<T = string> {
     yield* slow;
   }
 
-  /**
-   * Returns null after a fault. A stale answer may come from a cache, so the request is repeated with `min`. Mirrors forbid caching an answer below `min`.
-   */
+  /** Returns null on failure. A stale answer may come from a cache, so the request is retried with `min`, which bypasses it. */
   async #ask(
     url: string,
     read: { request: MirrorRequest; minRevision: number; limits: DownloadLimits; faults: Map<string, QuorateError> },

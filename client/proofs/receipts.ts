@@ -1,6 +1,6 @@
 /**
- * `Kv.receipt`: turns its options into a question, and the collected signatures into a receipt (protocol section 12, "Signing
- * notes"). It orders one request, `now`, and none if the caller names a revision.
+ * `Kv.receipt`: collects the replicas' signatures into a receipt (protocol section 12, "Signing notes"). It orders one `now` request,
+ * unless the caller specifies a revision.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -23,7 +23,7 @@ import { type Collected, collectNote } from "./collect.ts";
 import { declinedError } from "./declines.ts";
 import type { Receipt, ReceiptOptions } from "./receipt-types.ts";
 
-/** The revision that `now` returned may be compacted before the replicas sign. The client then retries with a later one. */
+/** The revision may be compacted before the replicas sign; the client then retries with a later one. */
 const ATTEMPTS_MAX = 3;
 
 export async function takeReceipt(
@@ -64,7 +64,7 @@ function now(commands: Commands, options: CallOptions): Promise<{ revision: numb
   return commands.repeat(options, () => ({ type: "now" }) as const, momentOf);
 }
 
-/** One replica cannot tell a revision that it lacks from one that does not exist. A quorum can, and also detects another service. */
+/** A single replica cannot tell whether it lags or the revision does not exist, so ask a quorum. This also detects another service. */
 async function requireReached(commands: Commands, revision: number, options: CallOptions): Promise<void> {
   const asked = { consistency: "linearizable", ...options } as const;
   const state = await commands.read(asked, () => ({ type: "history" }) as const, historyStateOf);
@@ -97,7 +97,7 @@ function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
   );
 }
 
-/** Such bounds would mean all keys, and put the whole store into a text that is meant for others. */
+/** `{ key }` used as bounds would select all keys, and leak the whole store into the receipt. */
 function lacksItsKey(one: Key | Bounds): boolean {
   if (typeof one !== "object" || one === null || !("key" in one)) return false;
   const { prefix, from, to } = one as Bounds;

@@ -1,4 +1,4 @@
-/** What a verifier trusts: the cluster file, and the views that it has saved. */
+/** A verifier's trust anchors: the cluster file and the saved views. */
 import { isBytes } from "../../protocol/base/bytes.ts";
 import { isRejection, QuorateError } from "../../protocol/base/errors.ts";
 import { jsonExcess } from "../../protocol/base/json-limits.ts";
@@ -17,7 +17,7 @@ export interface VerifyOptions {
 
 /** @throws QuorateError CONFIG_INVALID */
 export function trustOf(crypto: Crypto, { cluster, views, ...others }: VerifyOptions): Trust {
-  // A misspelt `views` would let old keys count again.
+  // Ignoring a misspelt `views` would make retired keys valid again.
   const [unknown] = Object.keys(others);
   if (unknown !== undefined) {
     throw new QuorateError("CONFIG_INVALID", `there is no option "${unknown}"; the options are cluster and views`);
@@ -26,7 +26,7 @@ export function trustOf(crypto: Crypto, { cluster, views, ...others }: VerifyOpt
   if (!parsed.success) throw new QuorateError("CONFIG_INVALID", `cluster: ${firstIssue(parsed.error)}`);
   const { genesis, view } = clusterOf(crypto, parsed.data);
   if (views === undefined || views === null) return { crypto, genesis, chain: ViewChain.of(view) };
-  // A damaged file is not ignored: without the later views, old keys would count again.
+  // Ignoring a damaged file would make retired keys valid again.
   const chain = isBytes(views) ? decodeChain(crypto, view, views) : null;
   if (chain === null || isRejection(chain)) {
     throw new QuorateError("CONFIG_INVALID", "views: must be the unchanged bytes of this cluster's cluster.json.views");

@@ -1,4 +1,4 @@
-/** Formats a file's verdict for `kv verify` and the console. Keys and values are quoted, so none can pass for a line of its own. */
+/** Formats a file's verdict for `kv verify` and the console. Keys and values are quoted, so they cannot forge output lines. */
 
 import { latin1, prefixEnd } from "../../protocol/base/bytes.ts";
 import { assertNever } from "../../protocol/base/errors.ts";
@@ -10,7 +10,6 @@ import type { ReceiptEntry, ReceiptPut, ReceiptRange, VerifiedReceipt } from "./
 /** Names by signing key or client id, in hex. */
 export type Names = ReadonlyMap<string, string>;
 
-/** A label, and the lines next to it. */
 export type Row = readonly [label: string, ...lines: string[]];
 
 export interface Block {

@@ -101,7 +101,7 @@ export function verifiedReceipt(trust: Trust, saved: string | Uint8Array): Verif
 export function receiptOf(crypto: Crypto, checked: CheckedNote, parts: ReceiptParts): VerifiedReceipt {
   const { note, signers, chain, current } = withQuorum(crypto, checked);
   const { ranges, entries: noted, values } = statementOf(crypto, note, parts);
-  // A value appears once in the file, however many entries have it, so they share its text too.
+  // Decode each value once; several entries may share it.
   const decoded = new Map([...values].map(([hash, bytes]) => [hash, { bytes, text: textOf(bytes) }]));
   const entries = noted.map((entry) => receiptEntry(entry, decoded));
   return {

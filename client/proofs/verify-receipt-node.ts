@@ -1,4 +1,4 @@
-/** `verifyReceipt` for Node, whose own cryptography is much faster than the portable one. */
+/** `verifyReceipt` with Node's native cryptography, which is much faster. */
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { trustOf, type VerifyOptions } from "./trust.ts";
 import { type VerifiedReceipt, verifiedReceipt } from "./verified-receipt.ts";

@@ -43,7 +43,7 @@ export type Route =
   /** Sent to all replicas after a narrower route failed. */
   | { readonly type: "fallback" }
   | { readonly type: "leader"; readonly position: number }
-  /** An unordered read, sent to all but the `spared` members: Q of them, or W if it is `weak`. */
+  /** An unordered read, sent to all but the `spared` members: to a quorum, or a weak quorum if `weak`. */
   | { readonly type: "quorum"; readonly spared: readonly number[]; readonly weak?: true }
   /** A local read, which goes to `InFlight.replier`. */
   | { readonly type: "one" };
@@ -64,7 +64,7 @@ export interface ReplicaReply {
 
 export interface Call {
   readonly command: Uint8Array;
-  /** The lane in use now. `asked` is the one that the caller chose. */
+  /** The current lane; `asked` is the caller's choice. */
   lane: Lane;
   readonly asked: Lane;
   /** The deadline in milliseconds since 1970; 0 means none. */
@@ -75,7 +75,7 @@ export interface Call {
   readonly ownMs: number;
   readonly settle: (result: Uint8Array) => void;
   readonly reject: (error: unknown) => void;
-  /** Recognizes a read's result for which the reply had no room. The read is then sent again. */
+  /** Recognizes a result that did not fit in the reply. The read is then resent. */
   readonly crowdedOut: ((result: Uint8Array) => boolean) | null;
   /** True if the caller guarantees that the result never changes, so one correct replica is enough. */
   readonly immutable: boolean;
@@ -91,7 +91,7 @@ export interface Call {
 
 /** A request's delivery state on one channel. */
 export interface Delivery {
-  /** "sent", or the gateway's last answer. Null before either. */
+  /** "sent", or the gateway's last report. Initially null. */
   body: BodyState | "sent" | null;
   /** Set while a REPEAT is unanswered. */
   asked: "probe" | "repeat" | null;
@@ -102,7 +102,7 @@ export interface Delivery {
  * 1. `bytes` and `digest` never change: a retry sends the same request again.
  * 2. `open` counts the calls that are not done.
  * 3. An `abandoned` request is a write that no caller waits for. It is not sent again.
- * 4. Its outcome is still needed, so `ackedBelow` cannot rise above the sequence of an abandoned request.
+ * 4. `ackedBelow` cannot pass an abandoned request, whose outcome is still needed.
  */
 export interface InFlight {
   readonly lane: Lane;
@@ -114,7 +114,7 @@ export interface InFlight {
   readonly calls: readonly Call[];
   /** Callers of `outcome()` that ask about this request. */
   readonly waiters: Call[];
-  /** The votes of the members of the view for which `proof` authenticates the request. */
+  /** Votes from the view for which `proof` was made. */
   votes: Votes;
   readonly sentAt: number;
   proof: RequestProof;
@@ -126,14 +126,14 @@ export interface InFlight {
   route: Route;
   attempts: number;
   resendAt: number;
-  /** The size of earlier requests and large results, which extends the time allowed to the replicas. */
+  /** Bytes of earlier requests and large results; they extend the wait. */
   otherBytes: number;
-  /** When the replicas could start on the request. Infinity from a BUSY until the resend. Progress on a slow link resets it. */
+  /** When the replicas could start on the request; Infinity between BUSY and the resend. Progress on a slow link resets it. */
   heldSince: number;
   timeoutAt: number;
   open: number;
   abandoned: boolean;
-  /** The RESOLVE that was sent for this request and has no answer yet. */
+  /** The pending RESOLVE for this request. */
   resolver: Call | null;
 }
 
@@ -189,13 +189,13 @@ export class Calls {
       index: 0,
       forget: null,
     };
-    // The session refuses a call whose signal has aborted already.
+    // The session itself rejects a call whose signal is already aborted.
     if (signal && !signal.aborted) call.forget = onAbort(signal, () => this.#onAbort(call, signal));
     this.#pending++;
     return call;
   }
 
-  /** Marks the call as done without settling its promise. Returns false if the call was already done. */
+  /** Marks the call as done without settling it. Returns false if it was already done. */
   detach(call: Call): boolean {
     if (call.done) return false;
     call.done = true;

@@ -1,9 +1,8 @@
 /**
- * Congestion control of a session (protocol section 3, "Bytes in flight"). Commands that exceed a window wait in the client, where they
- * cost nothing.
- * - The window of requests is halved by BUSY, and grows by one for each window of answers. BUSY also starts a pause, with exponential backoff.
- * - The window of bytes follows the latency, to avoid BUSY, after which large requests would go to all replicas and make them
- *   even slower. It never falls below `BYTES_MIN`, so it never delays a client that sends little.
+ * Congestion control of a session (protocol section 3, "Bytes in flight"). Commands beyond a window wait in the client.
+ * - The request window halves on BUSY, and grows by one per window of answers. BUSY also starts a pause, with exponential backoff.
+ * - The byte window follows the latency. This avoids BUSY, which would send large requests to all replicas and slow them further. It never
+ *   falls below `BYTES_MIN`, so light traffic is not delayed.
  */
 import type { Clock } from "../base/ports.ts";
 import type { Latency } from "./latency.ts";
@@ -17,9 +16,9 @@ const KIB = 1_024;
 const BYTES_MIN = 256 * KIB;
 export const IN_FLIGHT_BYTES_MAX = 16 * KIB * KIB;
 const REQUEST_BYTES_MAX = KIB * KIB;
-/** An answer is slow if it takes this much longer than the quickest recent one. */
+/** An answer is slow if it takes this much longer than the fastest recent one. */
 const QUEUED_MS_MAX = 250;
-/** Any answer that takes longer is slow too. Replicas answer BUSY after one second. */
+/** Any answer above this latency is slow. Replicas answer BUSY after one second. */
 const SLOW_MS = 750;
 
 export class Congestion {
@@ -35,17 +34,17 @@ export class Congestion {
     this.#latency = latency;
   }
 
-  /** The window of requests. Not always a whole number. */
+  /** The request window; may be fractional. */
   get requests(): number {
     return this.#requests;
   }
 
-  /** No further write is sent while at least this many bytes are in flight. */
+  /** The byte window for writes. */
   get bytes(): number {
     return this.#bytes;
   }
 
-  /** The size limit of one request. Two requests fit into the window, so one can travel while the other is ordered. */
+  /** The size limit of a request: half the window, so that one can be sent while another is ordered. */
   get requestBytes(): number {
     return Math.min(REQUEST_BYTES_MAX, this.#bytes / 2);
   }
@@ -56,8 +55,8 @@ export class Congestion {
   }
 
   /**
-   * Called when an ordered request of `bytes` is answered; `inFlight` still includes it. Slow answers halve the window within one round
-   * trip. Fast ones grow it by half, as long as the client uses the window.
+   * Adjusts the byte window after an ordered request of `bytes`, which `inFlight` still includes. Per round trip, slow answers halve the
+   * window, and fast ones grow it by half if it is in use.
    */
   carried({ latencyMs, bytes, inFlight }: { latencyMs: number; bytes: number; inFlight: number }): void {
     const slow = latencyMs > Math.min(this.#latency.quickestMs + QUEUED_MS_MAX, SLOW_MS);

@@ -12,12 +12,12 @@ function requestIdOf(call: Call): RequestId | null {
   return entry === null ? null : { session: entry.session, sequence: entry.sequence, index };
 }
 
-/** The outcome of a write that was sent is unknown. */
+/** The request id if the call is a write that was sent; otherwise null. */
 function sentWrite(call: Call): RequestId | null {
   return call.lane === "write" ? requestIdOf(call) : null;
 }
 
-/** `blockedMs`: how long this program was blocked during the call. */
+/** `blockedMs`: how long the event loop was blocked during the call. */
 export function timedOut(call: Call, reach: Reach, blockedMs = 0): QuorateError {
   const { have, need, missing } = reach;
   const timedOut = blockedMs > 0 ? `timed out after ${blockedText(blockedMs)}` : "timed out";
@@ -57,7 +57,7 @@ export function asExecuted(error: unknown): unknown {
 
 const UNKNOWN = "whether the write was executed before is unknown";
 
-/** `ending` is the reason why no replica will answer this client again. */
+/** `ending` is the error that permanently ended the connection. */
 export function cutOff(call: Call, ending: QuorateError): QuorateError {
   const requestId = sentWrite(call);
   if (requestId === null) return ending;

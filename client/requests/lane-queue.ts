@@ -5,15 +5,12 @@ import type { Call, Lane } from "./call.ts";
 import type { Timeouts } from "./timeouts.ts";
 
 const HEADER_BYTES = 256;
-/** The result of a put or a cas, with its length prefix. */
+/** Size of a put or cas result, with its length prefix. */
 const WRITTEN_BYTES_MAX = 48;
 const BUNDLE_COMMANDS_MAX = 1_024;
 const READ_BUNDLE_BYTES_TARGET = 1024 * 1024;
 const SMALL_RESULT_BYTES = 1_024;
-/**
- * One command, such as a put while only deletes are accepted, can cause a whole request to be refused. So after a refusal, this
- * many commands each get their own request.
- */
+/** One bad command can get a whole request refused. So after a refusal, this many commands are sent one per request. */
 const ALONE = 1_000;
 
 assert(BUNDLE_COMMANDS_MAX <= REQUEST_COMMANDS_MAX, "a bundle fits a request");
@@ -28,7 +25,7 @@ export class LaneQueue {
   #head = 0;
   #bytes = 0;
   #timeoutAt = Number.POSITIVE_INFINITY;
-  /** The estimated size of a command's result. */
+  /** The estimated size of one result. */
   #resultBytes: number;
   #alone = 0;
 
@@ -57,8 +54,8 @@ export class LaneQueue {
   }
 
   /**
-   * Updates the estimate, which grows at once and shrinks slowly. It keeps the results of a request near 1 MiB for reads,
-   * and for writes below `CACHED_REPLY_BYTES_MAX`, above which replicas do not keep them for a resend.
+   * Updates the estimate, which grows at once and shrinks slowly. It keeps a request's results near 1 MiB for reads, and within the
+   * replicas' reply cache for writes.
    */
   observe(resultBytes: number): void {
     this.#resultBytes = Math.max(resultBytes, this.#resultBytes * 0.9);

@@ -1,12 +1,10 @@
 /**
- * Estimates response latency (protocol section 3, "Retries"). Resends, the choice of routes and the congestion window read this estimate.
- *
- * Invariant: only a *sample* raises `usualMs`. That is a request that was sent to all replicas from the start. So a replica that is asked
- * alone cannot make the client wait longer for it.
+ * Estimates response latency for resends, routing and congestion control (protocol section 3, "Retries").
+ * Invariant: only a *sample*, a request sent to all replicas from the start, raises `usualMs`. So a single replica cannot inflate the client's waits.
  */
 import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 
-/** The latency of a request that was sent again is not known exactly. It counts as at most this. */
+/** Caps the latency recorded for a resent request, which is ambiguous. */
 const RESENT_MS_MAX = 400;
 /** The minimum latency decays over about this many answers, because the network may have become slower. */
 const QUICKEST_KEPT = 1_024;
@@ -31,30 +29,28 @@ export class Latency {
     return this.#usualMs;
   }
 
-  /** The quickest recent answer on any route: the latency without queueing. */
+  /** The lowest recent latency on any route, taken as the latency without queueing. */
   get quickestMs(): number {
     return this.#quickestMs;
   }
 
-  /** How long to wait for an answer. */
   waitMs(leastMs: number): number {
     return Math.max(leastMs, 3 * this.#usualMs);
   }
 
-  /** Counts an answer on any route towards `quickestMs`. */
   heard(latencyMs: number): void {
     const quickestMs = Math.min(this.#quickestMs, latencyMs);
     this.#quickestMs = quickestMs + (latencyMs - quickestMs) / QUICKEST_KEPT;
   }
 
-  /** A `resent` sample must count, too. Otherwise the client could not learn that all answers take long, and would send everything twice. */
+  /** Resent samples count too; otherwise a client of a slow cluster would keep sending everything twice. */
   sampled(latencyMs: number, resent = false): void {
     const counted = resent ? Math.min(latencyMs, RESENT_MS_MAX) : latencyMs;
     if (resent && counted < this.#usualMs) return;
     this.#usualMs = this.#usualMs === 0 ? counted : this.#usualMs + (counted - this.#usualMs) * this.#gain;
   }
 
-  /** An answer that is not a sample can only lower the estimate, and only if it was much quicker. */
+  /** A non-sample can only lower the estimate, and only if it was much faster. */
   undercut(latencyMs: number): void {
     if (2 * latencyMs < this.#usualMs) this.sampled(2 * latencyMs);
   }

@@ -1,17 +1,14 @@
 /**
- * The shortcut for ordered requests: only the leader gets them, and it returns the collected replies of a quorum (protocol section 3, "Collected replies"; decision 065 says why the credit of read-route.ts is not enough here).
- *
+ * The shortcut for ordered requests: they go only to the leader, which returns a quorum's replies (protocol section 3, "Collected replies";
+ * decision 065 compares it with read-route.ts).
  * Guarantees:
- * 1. A member is asked alone only if it says that it leads, and W members name its regency or a later one. So a correct member knows that
- *    this regency has begun.
- * 2. After several faults or confirmed delays the member is *distrusted*: all requests go to all replicas for a while, with exponential
- *    backoff (rules 8 and 9).
- * 3. Some requests are always samples. So the other replicas can notice a leader that does not order, and the client can compare the
- *    leader's speed with theirs.
- * 4. The client accepts that the whole cluster is slow only after the other replicas have seen enough of its requests to replace a slow
- *    leader (rule 10).
- * 5. A *bulk* request is a sample only after a late answer, and its latency is not judged: a sample would cost n uploads, and the replicas allow
- *    a leader more time for its bytes than the client's timer does.
+ * 1. A member is asked alone only if it claims to lead, and W members (so a correct one) report its regency or a later one.
+ * 2. After several faults or confirmed delays the leader is *distrusted*: requests go to all replicas for a while, with exponential backoff
+ *    (rules 8 and 9).
+ * 3. Some requests are always samples, sent to all replicas. They let followers notice a leader that does not order, and give the client a baseline.
+ * 4. The client accepts that the whole cluster is slow only after the followers have seen enough requests to replace a slow leader (rule 10).
+ * 5. A *bulk* request is a sample only after a late answer, and its latency is not judged: a sample costs n uploads, and replicas allow a
+ *    leader more transfer time than the client does.
  */
 
 import { PART_BYTES } from "../../protocol/gateway/large-requests.ts";
@@ -24,19 +21,19 @@ import { credibleMaximum } from "./quorum.ts";
 /** The maximum number of requests, and the maximum time, between two samples. */
 const SAMPLED = 255;
 const SAMPLE_MS = 4_000;
-/** Extends `SAMPLE_MS` for a large request, which would cost all replicas much work. */
+/** Extends `SAMPLE_MS` for large requests, which are expensive as samples. */
 const SAMPLE_MS_PER_KIB = 10;
-/** Extends `SAMPLE_MS` in a slow cluster by this many latencies. Otherwise a large part of the requests would be samples. */
+/** Extends `SAMPLE_MS` by this many latencies, so that samples stay rare in a slow cluster. */
 const SAMPLE_LATENCIES = 32;
-/** A larger request goes to the leader even against its advice. At 100 Mbit/s, three more copies of this size take 16 ms. */
+/** A larger request goes only to the leader, even if its hint says `direct`. At 100 Mbit/s, three more copies take 16 ms. */
 const DIRECT_BYTES_MAX = 64 * 1024;
 const DISTRUST_MS_MIN = 10_000;
 const DISTRUST_MS_MAX = 600_000;
-/** An answer of the leader may take twice as long as a sample, plus this. Any further time is its *delay*. */
+/** The leader may take twice as long as a sample, plus this margin. Any excess is its *delay*. */
 const SLOWER_MS = 5;
-/** When the recent delays add up to this, the next request is a sample. */
+/** When recent delays add up to this, the next request goes to all replicas for comparison. */
 const DELAY_MS_MAX = 100;
-/** The leader is distrusted when this many samples have confirmed its delays, and fast answers have not made up for them. */
+/** The shortcut is suspended after this many samples confirm that the leader is slow. */
 const CONFIRMATIONS_MAX = 4;
 const FAULTS_MAX = 4;
 /** Each good answer reduces the fault count by this much. */
@@ -47,29 +44,28 @@ const SLOW_TIMES = 3;
 /** The replicas need this many proposals to detect that a leader is slow (protocol section 5, "Slow leader"). */
 const SLOW_SAMPLES_MAX = 8;
 
-/** The client's statistics for one leader. */
 class LeaderStats {
   faults = 0;
   lastSampleMs = 0;
-  /** The answers that no sample has judged yet: their number, the sum of their latencies, and how many of them were late. */
+  /** Answers since the last sample: their count, total latency, and how many were late. */
   answers = 0;
   answersMs = 0;
   late = 0;
-  /** The delays that samples have confirmed, less the time that quick answers have saved since; and the number of these samples. */
+  /** The delay confirmed by samples, minus time saved by fast answers; and the number of those samples. */
   confirmedMs = 0;
   confirmations = 0;
-  /** The slow samples in a row, and when the last of them was answered. */
+  /** Consecutive slow samples, and when the last was answered. */
   slowSamples = 0;
   slowSampleAt = Number.NEGATIVE_INFINITY;
-  /** The latency of a slow cluster whose replicas have seen the slow samples and have kept their leader. Otherwise 0. */
+  /** The latency accepted as normal because the replicas kept their leader despite slow samples; otherwise 0. */
   acceptedMs = 0;
 
-  /** The sum of the delays of the unjudged answers, if a sample takes `sampleMs`. Negative if they were quick. */
+  /** Total delay of the recent answers, relative to a sample of `sampleMs`. Negative if they were fast. */
   delayMs(sampleMs: number): number {
     return this.answersMs - this.answers * (2 * sampleMs + SLOWER_MS);
   }
 
-  /** Records the unjudged answers with this delay. Returns whether the leader is too slow. */
+  /** Adds the delay of the recent answers to the total. Returns whether the leader is too slow. */
   judge(delayMs: number): boolean {
     this.answers = 0;
     this.answersMs = 0;
@@ -92,7 +88,7 @@ export class LeaderRoute {
   #position = -1;
   #sinceSample = 0;
   #sampledAt = Number.NEGATIVE_INFINITY;
-  /** The member that collects replies, or did so last. */
+  /** The current or last leader that collected replies. */
   #member: ReplicaId = -1;
   #stats = new LeaderStats();
 
@@ -111,7 +107,7 @@ export class LeaderRoute {
     const position = this.#find();
     if (position === this.#position) return false;
     this.#position = position;
-    // A leader that only stopped collecting for a moment keeps its record.
+    // A leader that briefly stopped collecting keeps its statistics.
     const member = this.#replicas.connections[position]?.member.id ?? this.#member;
     if (member !== this.#member) this.#stats = new LeaderStats();
     this.#member = member;
@@ -156,12 +152,12 @@ export class LeaderRoute {
     return SAMPLE;
   }
 
-  /** The latency of a sample. A slow past sample, for example during a leader change, must not excuse the leader for long. */
+  /** The baseline latency. Capped, so that an old slow sample (say, during a leader change) does not hide a slow leader. */
   get #sampleMs(): number {
     return Math.min(this.#latency.usualMs, 2 * this.#stats.lastSampleMs);
   }
 
-  /** A delay is left for the next sample to judge. */
+  /** A positive delay is judged only by the next sample. */
   answered(latencyMs: number, bytes: number): void {
     const stats = this.#stats;
     stats.faults = Math.max(0, stats.faults - FAULTS_PER_ANSWER);
@@ -172,7 +168,7 @@ export class LeaderRoute {
     if (delayMs <= 0 && stats.late === 0) stats.judge(delayMs);
   }
 
-  /** The recent answers are compared with this sample too, so a rising load does not make the leader seem slower than the others. */
+  /** Recent answers are also compared with this sample, so that rising load is not blamed on the leader. */
   sampled(latencyMs: number, bytes: number, now: number): void {
     const stats = this.#stats;
     stats.lastSampleMs = latencyMs;
@@ -182,7 +178,7 @@ export class LeaderRoute {
     if (stats.judge(delayMs)) this.#distrusted(this.#member, now);
   }
 
-  /** After a slow sample all requests are samples, until one of them is not slow, or until the replicas have seen enough of them. */
+  /** After a slow sample, all requests go to all replicas until one is fast or `SLOW_SAMPLES_MAX` is reached. */
   #countIfSlow(latencyMs: number, bytes: number, now: number): void {
     const stats = this.#stats;
     if (latencyMs <= Math.max(SLOW_MS + bytes / 1_024, SLOW_TIMES * stats.acceptedMs)) {
@@ -195,13 +191,13 @@ export class LeaderRoute {
     stats.slowSampleAt = now;
     if (++stats.slowSamples < SLOW_SAMPLES_MAX) return;
     stats.slowSamples = 0;
-    // The average lags behind the new latency, but it keeps one very slow sample from being accepted.
+    // Bounded by the moving average, so that one outlier is not accepted as normal.
     stats.acceptedMs = Math.min(latencyMs, 2 * this.#latency.usualMs);
   }
 
   /**
-   * One fault has no consequence, because a correct leader on a busy machine is sometimes late. But `lostMs` counts as the latency of an
-   * answer, so a leader that is often late counts as slow. A `late` answer is forgiven if the next sample shows that the cluster is slow.
+   * A single fault is tolerated, since correct leaders are sometimes late. But `lostMs` counts as latency, so frequent lateness counts as
+   * slowness. A `late` fault is dropped if the next sample is slow too.
    */
   failed(position: number, { lostMs, late }: { lostMs: number; late: boolean }, now: number): void {
     const stats = this.#stats;
@@ -218,7 +214,7 @@ export class LeaderRoute {
     this.#stats.forgetDelays();
     const last = this.#distrust.get(member);
     if (last && now < last.untilMs) return;
-    // The backoff resets once ten times the last pause's length has passed.
+    // The backoff resets after ten times the last pause.
     const again = last !== undefined && now < last.untilMs + 10 * last.pauseMs;
     const pauseMs = again ? Math.min(DISTRUST_MS_MAX, 2 * last.pauseMs) : DISTRUST_MS_MIN;
     this.#distrust.set(member, { untilMs: now + pauseMs, pauseMs });

@@ -17,7 +17,7 @@ import type { LoneRequest, Sender } from "./sender.ts";
 /** Members are given by their positions in the view. */
 export interface PollEvents {
   answered(position: number, reply: Reply): void;
-  /** Anything sent to this member earlier is lost. */
+  /** Earlier requests to this member are lost. */
   connected(position: number): void;
   disconnected(position: number): void;
   /** Positions now refer to the new view, and earlier requests will not be answered. */
@@ -26,7 +26,7 @@ export interface PollEvents {
 }
 
 export interface Poll {
-  /** Does nothing without a connection. The member at `replier` sends large parts of its answer, too. */
+  /** Does nothing without a connection. Only the member at `replier` sends the full answer. */
   ask(position: number, replier: number): void;
   close(): void;
 }
@@ -36,7 +36,7 @@ interface Open {
   readonly events: PollEvents;
   request: (LoneRequest & { readonly session: number }) | null;
   signed: boolean;
-  /** By position: the request last sent to the member, and how many replies it may still send. */
+  /** By position: the last request sent, and the number of replies outstanding. */
   readonly owed: Map<number, { readonly digest: Digest; replies: number }>;
 }
 
@@ -106,10 +106,10 @@ export class Polls {
       const connection = connections[position];
       if (owed.replies === 0 || !connection?.authenticates(reply)) return true;
       owed.replies--;
-      // One member alone can demand a signature here, because it costs little and only this poll is affected.
+      // A single member may demand a signature here: it is cheap, and affects only this poll.
       if (reply.status === "MUST_SIGN" && !poll.signed) Object.assign(poll, { signed: true, request: null });
       if (reply.view > view.id) connection.onNamedView(reply.view);
-      // A member that is still in an earlier view is asked again like one that is not ready.
+      // A reply from another view is treated as NOT_READY, which causes a retry.
       poll.events.answered(position, reply.view === view.id ? reply : { ...reply, status: "NOT_READY" });
       return true;
     }

@@ -15,7 +15,7 @@ export class Votes {
     for (let position = 0; position < n; position++) this.#replies.push(undefined);
   }
 
-  /** A vote for the same result keeps the bytes that came with the earlier one. */
+  /** A repeated vote for the same result keeps the earlier reply's bytes. */
   add(position: number, reply: Reply): void {
     const earlier = this.#replies[position];
     if (earlier === undefined) this.#voters++;
@@ -87,7 +87,7 @@ export class Votes {
     return this.#replies[position];
   }
 
-  /** Whether an OK result can still get `need` votes from `pending` more members. */
+  /** Whether an OK result can still reach `need` votes if `pending` more members answer. */
   okPossible(need: number, pending: number): boolean {
     if (pending >= need) return true;
     for (const reply of this.#replies) {

@@ -1,16 +1,14 @@
 /**
- * The shortcut for unordered reads (protocol section 3, "Unordered requests"). Answers beyond a quorum are usually wasted work. So a client
- * that reads often asks only the replicas that answered its last sample first. For a result that never changes, it asks W of them.
- *
- * Guarantee: whatever these replicas do, reads take on average at most one and a half times as long as samples, or half a millisecond
- * longer.
+ * The shortcut for unordered reads (protocol section 3, "Unordered requests"). Answers beyond a quorum are usually wasted, so a client that
+ * reads often asks only the fastest quorum of its last sample (a read sent to all replicas). For an immutable result it asks W of them.
+ * Guarantee: whatever these replicas do, reads take on average at most 1.5 times as long as samples, or 0.5 ms longer.
  */
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import { type Call, type InFlight, type Route, SAMPLE } from "./call.ts";
 import { Latency } from "./latency.ts";
 
-/** This many reads are samples when a session begins, and after a timeout. */
+/** Number of reads sent to all replicas at session start and after a timeout. */
 const FIRST_READS = 16;
 /** The maximum number of reads, and the maximum time, between two samples. */
 const SAMPLED = 31;
@@ -20,14 +18,14 @@ const ALL_WAIT_MS_MIN = 100;
 /** Until a read is answered, the handshake times estimate the latency. */
 const FIRST_WAIT_HANDSHAKES = 2;
 const WAIT_MS_MAX = 1_000;
-/** A caller with a shorter timeout has no time for a second attempt, so its read goes to all replicas. */
+/** A read with a shorter timeout has no time for a retry, so it goes to all replicas. */
 const HURRY_MS = 1_000;
 
 export class ReadRoute {
   readonly #replicas: Replicas;
-  /** Reads are much quicker than ordered requests, and few of them are samples. So they have their own estimate, with a higher gain. */
+  /** Reads are faster than ordered requests and rarely sampled, so they have their own estimate, with a higher gain. */
   readonly #latency = new Latency(1 / 4);
-  /** The members of `#view` that answered the last sample first. */
+  /** Routes to the members of `#view` that answered the last sample first. */
   #quorum = SAMPLE;
   #weakQuorum = SAMPLE;
   #view: View | null = null;
@@ -41,7 +39,7 @@ export class ReadRoute {
     this.#replicas = replicas;
   }
 
-  /** After this time, a read to a quorum goes to all replicas, and a read to all replicas is ordered. */
+  /** After this time, a read sent to a quorum is sent to all replicas; one sent to all is ordered. */
   waitMs({ type }: Route): number {
     const leastMs = type === "quorum" ? QUORUM_WAIT_MS_MIN : ALL_WAIT_MS_MIN;
     const firstMs = this.#latency.usualMs === 0 ? FIRST_WAIT_HANDSHAKES * this.#replicas.handshakeMs : 0;
@@ -64,15 +62,15 @@ export class ReadRoute {
     this.#creditMs = Math.min(this.waitMs(SAMPLE), this.#creditMs + Math.max(1, usualMs) / 2);
   }
 
-  /** After a failure, reads are samples until one of them succeeds. */
+  /** After a failure, reads go to all replicas until one succeeds. */
   failed(lostMs: number): void {
     this.#creditMs -= lostMs;
     this.#view = null;
   }
 
   /**
-   * A read to all replicas is about to be ordered. If not even a quorum has answered, correct replicas are slow. Ordered reads would give
-   * them more work, so the client waits longer from now on, and measures again.
+   * Called when a read sent to all replicas times out. Without a quorum of replies the cluster is slow, and ordered reads would add load,
+   * so raise the wait and sample again.
    */
   timedOut({ votes, sentAt }: InFlight, now: number): void {
     if (votes.voters >= this.#replicas.view.quorum) return;
@@ -85,7 +83,7 @@ export class ReadRoute {
     this.#latency.sampled(now - sentAt);
     this.#sinceSample = 0;
     this.#sampledMs = now;
-    // More voters than a quorum mean that one of them gave another answer.
+    // More voters than a quorum means that the answers differed.
     this.#view = votes.voters === view.quorum ? view : null;
     const positions = view.members.map((_, position) => position);
     const spared = positions.filter((position) => !votes.has(position));

@@ -30,7 +30,7 @@ export class Replies {
     this.#requests = options.requests;
   }
 
-  /** A reply to a finished request is dropped before its MAC costs any work. */
+  /** Replies to finished requests are dropped before the MAC check. */
   receive(position: number, reply: Reply): void {
     const { view, connections } = this.#options.replicas;
     const connection = connections[position];
@@ -46,7 +46,7 @@ export class Replies {
     if (reply.view > view.id) connection.onNamedView(reply.view);
     if (reply.view !== view.id) return;
     this.#tellObservers(entry, reply);
-    // The leader has refused the request. The others may accept it; if the whole cluster is busy, W replicas will say so.
+    // The leader refused the request, but the other replicas may accept it.
     if (wasAskedAlone(entry, position) && reply.position === 0) {
       this.#fallBack(entry);
       return;
@@ -78,7 +78,7 @@ export class Replies {
     else if (wasAskedAlone(entry, position)) this.#fallBack(entry);
   }
 
-  /** The replies on a shortcut cannot give the result, so all replicas get the request at once. */
+  /** The shortcut cannot produce a result, so send the request to all replicas. */
   #fallBack(entry: InFlight): void {
     const { clock, router, sender } = this.#options;
     const now = clock.monotonicMs();
@@ -127,7 +127,7 @@ export class Replies {
     }
   }
 
-  /** If an `onReply` throws, its call ends as if it had been aborted. */
+  /** An `onReply` that throws aborts its call. */
   #tellObservers({ calls }: InFlight, reply: Reply): void {
     if (!calls.some(isObserved)) return;
     const said = heardIn(this.#options.crypto, reply);
@@ -152,7 +152,7 @@ export class Replies {
         requests.issueAgain(entry);
         return;
       case "elsewhere":
-        // Waits for the next tick. Otherwise the client would spin if no replica can answer.
+        // Wait for the next tick, to avoid spinning if no replica can answer.
         entry.resendAt = now;
         return;
       case "gone":
@@ -169,7 +169,7 @@ export class Replies {
         const errorOf = (call: Call) => refusedBy(call, verdict.reason);
         if (verdict.reason === "SESSION_AHEAD") opening.refusedAsAhead();
         requests.queues[entry.lane].refused();
-        // A replica that did not refuse may have executed the write, so its outcome stays open.
+        // A replica that did not refuse may have executed the write, so its outcome is unknown.
         if (entry.lane === "write") this.#giveUpAll(entry, errorOf);
         else this.#fail(entry, errorOf, { type: "unknown" });
         return;
@@ -192,8 +192,7 @@ export class Replies {
   #end(entry: InFlight, status: EndStatus): void {
     const { clock, opening } = this.#options;
     if (status === "WINDOW_FULL" || status === "SEQUENCE_CONFLICT") opening.mustEnd = true;
-    // The deadline has not passed on the local clock, so the correction is wrong. In a new session the replicas report
-    // their time again.
+    // The deadline has not passed locally, so the clock correction is wrong. A new session measures it again.
     if (status === "DEADLINE" && (entry.calls[0]?.deadlineMs ?? 0) > clock.wallMs()) opening.mustEnd = true;
     const again = entry.lane !== "write" && status !== "DEADLINE" && status !== "CANCELLED";
     if (again) this.#requests.issueAgain(entry);
@@ -212,10 +211,7 @@ export class Replies {
     for (const call of entry.calls) if (!call.done) this.#requests.giveUp(call, errorOf(call));
   }
 
-  /**
-   * A quorum agrees on a digest, but the bytes are missing. The replier gets a little more time before all replicas are
-   * asked for them.
-   */
+  /** A quorum agrees on a digest, but the full result is missing. Waits briefly for the replier, then asks all replicas. */
   #hurry(entry: InFlight, now: number): void {
     const { replicas, router, sender } = this.#options;
     if (entry.attempts > 1 || entry.everybody) return;
@@ -240,7 +236,6 @@ function isObserved(call: Call): boolean {
   return call.onReply !== null && !call.done;
 }
 
-/** The reply to each command of the request, by its index. */
 function heardIn(crypto: Crypto, reply: Reply): (index: number) => ReplicaReply {
   const { replica, status, resultDigest } = reply;
   const digest = hex(bytesOf(resultDigest));

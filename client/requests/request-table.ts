@@ -1,12 +1,8 @@
 /**
- * The unfinished requests of one session (protocol section 3). Each ordered request says with `ackedBelow` that all
- * lower sequences are finished. Invariants:
- * 1. The ordered table is sorted by sequence, so `ackedBelow` is never higher than the first sequence in it.
- * 2. The sequence of every write and ordered read is below its own `ackedBelow` + SESSION_WINDOW. Replicas move the
- *    window before they check a request, so it is inside.
- *
- * Unordered requests are never executed in the session, so they have their own sequences and no slot in the
- * window.
+ * The unfinished requests of one session (protocol section 3). An ordered request's `ackedBelow` declares all lower sequence numbers finished. Invariants:
+ * 1. The ordered table is sorted by sequence number, so `ackedBelow` never exceeds its first entry.
+ * 2. Every write and ordered read has a sequence number below its `ackedBelow` + SESSION_WINDOW, so replicas accept it.
+ * Unordered requests are numbered separately and take no slot in the window.
  */
 
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
@@ -19,12 +15,12 @@ export class RequestTable {
   readonly unordered = new Map<number, InFlight>();
   #nextOrdered = 1;
   #nextUnordered = 1;
-  /** The lowest unfinished sequence, or the next sequence when all requests are finished. */
+  /** The lowest unfinished sequence number, or the next one if all are finished. */
   #lowest = 1;
   #live = 0;
   #liveBytes = 0;
 
-  /** The number of writes and ordered reads for which callers wait. */
+  /** The number of writes and ordered reads with waiting callers. */
   get live(): number {
     return this.#live;
   }
@@ -37,7 +33,7 @@ export class RequestTable {
     return this.#nextOrdered;
   }
 
-  /** How much of the window the unfinished requests occupy, from 0 to SESSION_WINDOW. */
+  /** From 0 to SESSION_WINDOW. */
   get windowUsed(): number {
     return this.#nextOrdered - this.#lowest;
   }
@@ -83,7 +79,7 @@ export class RequestTable {
     return true;
   }
 
-  /** Called when no caller waits. The request stays until its outcome is known, because a caller may still ask for it. */
+  /** Called when the last caller stops waiting. The request is kept so that its outcome can still be resolved. */
   abandon(entry: InFlight): void {
     this.#count(entry, -1);
     entry.abandoned = true;
@@ -94,7 +90,7 @@ export class RequestTable {
     yield* this.unordered.values();
   }
 
-  /** Resets the tables for a new session. Returns the requests that were in the tables. */
+  /** Clears the tables for a new session, and returns their requests. */
   reset(): InFlight[] {
     const entries = [...this.all()];
     this.ordered.clear();
@@ -118,7 +114,7 @@ const OUTCOMES_MAX = 1_024;
 
 const nameOf = ({ session, sequence }: ResolveTarget): string => `${session}.${sequence}`;
 
-/** The newest outcomes of finished requests whose callers stopped waiting, for `outcome()`. */
+/** Recent outcomes of requests whose callers stopped waiting, for `outcome()`. */
 export class Outcomes {
   readonly #byName = new Map<string, Resolution>();
 

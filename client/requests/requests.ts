@@ -1,15 +1,15 @@
 /**
  * The life cycle of a session's requests (protocol section 3): bundles the commands of one turn of the event loop, sends them
  * within the windows (congestion.ts) along their routes (router.ts), and handles resends, timeouts and unknown
- * outcomes. replies.ts ends them.
+ * outcomes. replies.ts completes them.
  *
  * Invariants:
- * 1. A sequence is never used for two requests.
- * 2. A write is sent under a second sequence only if replicas have reported that the first one is never executed
+ * 1. Sequence numbers are never reused.
+ * 2. A write gets a new sequence number only if replicas report that the old one will never execute
  *    (unexecuted.ts).
  * 3. `ackedBelow` never exceeds the lowest unfinished sequence. A request whose outcome is unknown counts as
  *    unfinished.
- * 4. The sequence of every write and ordered read is inside the session's window. If the window is full, further
+ * 4. Every write and ordered read is inside the session's window. If the window is full, further
  *    commands wait.
  * 5. All votes on a request come from members of one view, for which the request was authenticated. In a new view the
  *    votes count from zero, for the same bytes and the same sequence.
@@ -38,7 +38,7 @@ import { Timeouts } from "./timeouts.ts";
 import { Unexecuted } from "./unexecuted.ts";
 
 const TICK_MS = 50;
-/** How long the client waits for further expiry reports before it calls the outcome of its writes unknown. */
+/** How long to wait for more expiry reports before declaring the outcome of writes unknown. */
 const REPORTS_MS_MAX = 1_000;
 /** Each local read has its own request, so that a large result cannot delay the others. */
 const LOCAL_IN_FLIGHT_MAX = 256;
@@ -75,7 +75,7 @@ export class Requests {
   readonly #slowLinks: SlowLinks;
   readonly #table = new RequestTable();
   readonly #outcomes = new Outcomes();
-  /** When a quorum first said that this session has expired. */
+  /** When a quorum first reported this session as expired. */
   #expiredAt: number | null = null;
   #flushAskedAt: number | null = null;
   #armedAt = 0;
@@ -96,7 +96,7 @@ export class Requests {
   }
 
   enqueue(call: Call): void {
-    // Only for the first call of a queue; otherwise a stream of calls would keep the refusals from accumulating.
+    // Only when the queue was empty; rechecking on every call would keep resetting the refusals.
     if (this.queues[call.lane].empty)
       for (const connection of this.#replicas.connections) connection.recheckRevocation();
     this.queues[call.lane].push(call);
@@ -149,7 +149,7 @@ export class Requests {
     }
   }
 
-  /** Only writes wait for the byte window, so that a client can still read while its large writes wait. */
+  /** Only writes wait for the byte window, so large writes do not block reads. */
   get #writeRoom(): boolean {
     return this.#orderedRoom && this.#table.liveBytes < this.#congestion.bytes;
   }
@@ -178,7 +178,7 @@ export class Requests {
     return true;
   }
 
-  /** The requests and large results that the replicas must handle for this session before a new request. */
+  /** Bytes of this session's requests and large results that are ahead of a new request. */
   #otherBytes(lane: Lane): number {
     if (lane === "local") return 0;
     return (isUnordered(lane) ? 0 : this.#table.liveBytes) + this.queues[lane].largeResultBytes(this.#calls.pending);
@@ -197,8 +197,8 @@ export class Requests {
   }
 
   /**
-   * Rejects the unsent commands if the replicas that accept this client cannot form a quorum. Sent commands,
-   * and calls without a timeout such as those of locks, end only if no answer can ever come.
+   * Rejects unsent commands if too few replicas accept this client. Sent commands and calls without a timeout are rejected only if the
+   * refusal is permanent.
    */
   #turnedAway(): void {
     const { ending } = this.#replicas;
@@ -215,19 +215,19 @@ export class Requests {
     }
   }
 
-  /** The numbers for an unordered request outside the table. */
+  /** Session and sequence number for a request outside the table. */
   nextAlone(): { session: number; sequence: number } {
     return { session: this.#opening.number, sequence: this.#table.nextUnordered().sequence };
   }
 
-  /** The reply is not verified yet. */
+  /** Finds the request for a reply that is not yet authenticated. */
   answeredBy(reply: Reply): InFlight | undefined {
     if (reply.session !== this.#opening.number) return undefined;
     const entry = this.#table.find(reply);
     return entry?.digest === reply.requestDigest ? entry : undefined;
   }
 
-  /** Removes a request whose outcome is final, so that `ackedBelow` can rise. It does not answer the callers. */
+  /** Removes a request whose outcome is final, so that `ackedBelow` can rise. Does not settle its calls. */
   conclude(entry: InFlight, resolution: Resolution): void {
     if (!this.#table.remove(entry)) return;
     this.#scheduleFlush();
@@ -251,10 +251,7 @@ export class Requests {
     this.queues[call.lane].push(call);
   }
 
-  /**
-   * After BUSY, a read is sent unordered again. Ordering it would cost the busy replicas more, and is impossible while
-   * too many disks are full.
-   */
+  /** After BUSY, a read is retried unordered: ordering costs the replicas more, and fails while too many disks are full. */
   postpone(entry: InFlight): void {
     this.#table.remove(entry);
     for (const call of entry.calls) {
@@ -268,7 +265,7 @@ export class Requests {
   /** Rejects one call. The request continues if other callers wait for it. */
   giveUp(call: Call, error: unknown): void {
     const { entry } = call;
-    // One of W replicas is correct.
+    // A weak quorum includes a correct replica.
     const executed = entry?.lane === "write" && entry.votes.countStatus("OK") >= this.#replicas.view.weakQuorum;
     this.#calls.reject(call, executed ? asExecuted(error) : error);
     if (!entry || entry.open > 0 || entry.abandoned) return;
@@ -286,7 +283,7 @@ export class Requests {
     return this.#outcomes.get(target);
   }
 
-  /** If callers still wait for `target`, its result is the answer. Otherwise a RESOLVE is sent. */
+  /** Sends a RESOLVE, unless callers still await `target`, whose result then settles `call`. */
   enqueueResolve(target: ResolveTarget, call: Call): void {
     const entry = target.session === this.#opening.number ? this.#table.ordered.get(target.sequence) : undefined;
     if (entry?.lane !== "write") {
@@ -312,10 +309,7 @@ export class Requests {
     this.enqueue(entry.resolver);
   }
 
-  /**
-   * A RESOLVE has failed. The write is kept so that callers can ask again, unless the window narrows: then its outcome
-   * stays unknown.
-   */
+  /** Handles a failed RESOLVE. The write is kept for another attempt, unless the window is filling up. */
   #unresolved(entry: InFlight, error: unknown): void {
     if (this.#windowNarrows) {
       this.conclude(entry, { type: "unknown" });
@@ -334,7 +328,7 @@ export class Requests {
     if (resolver && this.#calls.detach(resolver) && resolver.entry) this.#table.remove(resolver.entry);
   }
 
-  /** Requests with an unknown outcome must now be resolved or given up. */
+  /** Whether requests with an unknown outcome must now be resolved or dropped. */
   get #windowNarrows(): boolean {
     return this.#opening.mustEnd || this.#table.windowUsed >= SESSION_WINDOW / 2;
   }
@@ -346,7 +340,7 @@ export class Requests {
     if (this.#opening.mustEnd && this.#table.ordered.size === 0) this.#newSession(0);
   }
 
-  /** Called when a quorum reports that the session has expired. A faulty member may leave a write undecided until the others report. */
+  /** Called when a quorum reports the session as expired. Waits briefly for more reports, which may prove writes unexecuted. */
   expired(watermark: number): void {
     const now = this.#clock.monotonicMs();
     this.#expiredAt ??= now;
@@ -356,7 +350,7 @@ export class Requests {
     if (!waits) this.#newSession(watermark);
   }
 
-  /** The outcome of writes that may have been executed becomes unknown. All other commands are sent again. */
+  /** Writes that may have been executed fail with an unknown outcome. All other commands are resent. */
   #newSession(watermark: number): void {
     const entries = this.#table.reset();
     this.#opening.begin(watermark, this.#replicas.clockCorrectionMs);
@@ -420,7 +414,7 @@ export class Requests {
     this.#scheduleFlush();
   }
 
-  /** Ordered requests keep their sequences. Unordered ones are issued again. */
+  /** Ordered requests keep their sequence numbers. Unordered ones are reissued. */
   viewChanged(): void {
     const now = this.#clock.monotonicMs();
     this.#router.leader.refresh();
@@ -438,8 +432,8 @@ export class Requests {
   }
 
   /**
-   * Tells the replicas that the session has ended, so that it does not displace a live one. The answer is not awaited. If a caller
-   * may not know the outcome of a write, the session stays, because another program may ask for it.
+   * Ends the session at the replicas, without waiting, so that it does not displace a live one. Skipped if a write's outcome may be
+   * unknown, because another program may query it.
    */
   endSession(): void {
     const isSettled = this.#table.ordered.size === 0 && this.#outcomes.empty;
@@ -460,8 +454,8 @@ export class Requests {
   }
 
   /**
-   * Sets the timer; needed whenever a resend moves earlier. Ticks come every `TICK_MS`, but if all callers wait for one
-   * request, only at its resend or timeout. So a process with many sessions does not spend its time on timers.
+   * Sets the timer; call it whenever a resend moves earlier. It ticks every `TICK_MS`, but with a single pending request it fires only at
+   * the resend or timeout, which saves CPU with many sessions.
    */
   arm(now: number): void {
     const { pending } = this.#calls;
@@ -485,7 +479,7 @@ export class Requests {
     this.#tickAt = Number.POSITIVE_INFINITY;
   }
 
-  /** Handles timeouts and resends. It runs only while a caller waits. */
+  /** Handles timeouts and resends while calls are pending. */
   readonly #tick = (): void => {
     const now = this.#clock.monotonicMs();
     this.timeouts.late(this.#armedAt, now, now - this.#tickAt);

@@ -1,11 +1,10 @@
 /**
- * Chooses which replicas receive a request (`Route`) and how long the client waits for them, and learns from each answer and failure (protocol section 3).
- * A route can cost time, but cannot make a result wrong: each needs Q equal answers, or W if the result never changes.
- *
+ * Chooses which replicas receive a request (`Route`) and how long to wait for them (protocol section 3). A bad route costs time but never
+ * correctness: a result needs Q equal answers, or W if it is immutable.
  * Invariants:
  * 1. A request that fails on a shortcut (`leader` or `quorum`) goes to all replicas, and never takes a shortcut again.
- * 2. Shortcuts are measured against samples, which no single replica can delay undetected. leader-route.ts and read-route.ts bound what a faulty
- *    replica can cost on each.
+ * 2. Shortcuts are measured against samples, which no single replica can delay undetected. leader-route.ts and read-route.ts bound the
+ *    delay that a faulty replica can cause.
  */
 import type { Clock } from "../base/ports.ts";
 import type { Replicas } from "../connections/replicas.ts";
@@ -19,12 +18,12 @@ const RESEND_MS_MAX = 5_000;
 /** How long a local read waits before it goes to another replica. */
 const LOCAL_MS = 250;
 const BYTES_MISSING_MS_MIN = 50;
-/** Replicas need time to copy, hash and write bytes. */
+/** Assumed rate at which replicas process bytes. */
 const BYTES_PER_MS = 1_024;
-/** Caps the extra bytes that extend a request's wait, so that a faulty replica cannot cause a long one. */
+/** Caps the bytes that extend a request's wait, so that a faulty replica cannot inflate it. */
 export const OTHER_BYTES_MAX = 1024 * 1024;
 
-/** The extra time allowed for bytes other than the request's own: at most about a second. */
+/** Extra wait for the bytes queued ahead of a request; at most about a second. */
 export function allowanceMs(bytes: number): number {
   return Math.floor(Math.min(bytes, OTHER_BYTES_MAX) / BYTES_PER_MS);
 }
@@ -41,7 +40,7 @@ export class Router {
     this.#reads = new ReadRoute(replicas);
   }
 
-  /** `provable` means that the followers can check the request when it comes in a proposal: it is not signed, and they know the keys. */
+  /** `provable`: followers can authenticate the request inside a proposal, because it uses MACs and they know the keys. */
   choose(request: { lane: Lane; calls: readonly Call[]; bytes: number; provable: boolean }, now: number): Route {
     const { lane, calls, bytes, provable } = request;
     if (lane === "local") return ONE;
@@ -78,7 +77,6 @@ export class Router {
     }
   }
 
-  /** Called when a route fails: its replies were `bad` or `late`, or the callers have `givenUp`. */
   failed(entry: InFlight, why: "bad" | "late" | "givenUp", now: number): void {
     const { route, lane, sentAt } = entry;
     if (route.type === "leader")

@@ -33,7 +33,7 @@ export type LoneRequest = Pick<InFlight, "sequence" | "bytes" | "digest" | "proo
 export class Sender {
   /** True if the cluster, the caller or a weak quorum requires signatures. */
   signed: boolean;
-  /** True once the replicas know the client's public keys, because a quorum has executed an ordered request of this session. */
+  /** True once a quorum has executed an ordered request of this session, and so knows the client's public keys. */
   keysKnown = false;
   #cluster: Cluster;
   readonly #crypto: Crypto;
@@ -62,7 +62,7 @@ export class Sender {
     this.#credentials = credentials;
   }
 
-  /** Prepares a request for a new view: the same bytes with a new proof, and no votes. */
+  /** Prepares a request for a new view: reauthenticates it and discards its votes. */
   renew(entry: InFlight): void {
     entry.votes = new Votes(this.#cluster.view.n);
     entry.proof = this.#credentials.prove(entry.digest, this.signed);
@@ -145,7 +145,7 @@ export class Sender {
     this.#replicas.connections[position]?.send(frame);
   }
 
-  /** Sends a read that went only to a quorum to the remaining members. */
+  /** Extends a quorum read to the remaining members. */
   askSpared(entry: InFlight, spared: readonly number[], now: number): void {
     entry.route = FALLBACK;
     entry.resendAt = now + this.#router.waitMs(entry, entry.attempts);
@@ -204,18 +204,18 @@ export class Sender {
     return deliveries.get(uploads);
   }
 
-  /** True if the replica has sent a large result already, or gets a REPEAT instead of the request. */
+  /** Whether the request body can be skipped: the replica has already sent a large result, or gets a REPEAT. */
   #sparesBody(entry: InFlight, position: number): boolean {
     const vote = entry.votes.at(position);
     if (vote?.status === "OK" && vote.result.length > LARGE_RESULT_BYTES && entry.lane === "write") return true;
     const { body, asked } = this.#deliveryOf(entry, position) ?? {};
     if (asked) return true;
-    // Asking first costs a round trip, which is not worth it for a short request that the replica never received.
+    // A short request that was never delivered is not worth the round trip of a REPEAT.
     if (body === "missing" || (body === null && entry.bytes.length <= PART_BYTES)) return false;
     return this.#ask(entry, position, "repeat");
   }
 
-  /** False if the request cannot be repeated by digest there. */
+  /** Sends a REPEAT. Returns false if the request or the replica does not support it. */
   #ask(entry: InFlight, position: number, how: "probe" | "repeat"): boolean {
     const connection = this.#replicas.connections[position];
     const delivery = this.#deliveryOf(entry, position);
@@ -234,7 +234,7 @@ export class Sender {
     }
   }
 
-  /** Unsolicited states are ignored, so a gateway cannot cause more uploads than the client's own retries. */
+  /** Unsolicited states are ignored, so a gateway cannot trigger extra uploads. */
   onRequestState(entry: InFlight, position: number, body: BodyState): void {
     const delivery = this.#deliveryOf(entry, position);
     if (!delivery?.asked) return;

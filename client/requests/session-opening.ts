@@ -8,11 +8,10 @@ import type { Clock } from "../base/ports.ts";
 
 const LOW = 1_024;
 /**
- * The random distance from the watermark (67 s). Without it, two processes with one identity and slow clocks could
- * choose the same number, and mistake each other's requests for their own.
+ * Range of the random offset from the watermark (67 s). It keeps two processes with one identity and slow clocks from choosing the same session number.
  */
 const ABOVE_FLOOR = 2 ** 26;
-/** Numbers keep rising as long as they stay within 20 min ahead of the clock. */
+/** Session numbers are monotonic unless they get 20 min ahead of the clock. */
 const AHEAD_MAX = 20 * 60_000_000;
 
 /** Creates the session numbers of a process. Only simulators need their own, which they pass to every connection. */
@@ -29,10 +28,7 @@ export class SessionNumbers {
     return this.#last;
   }
 
-  /**
-   * @internal The next number follows the clock, even if it is lower than the last. A cluster that has `maxClients`
-   * clients accepts only numbers that are a short time ahead.
-   */
+  /** @internal Lets the next number fall back to the clock. A cluster at `maxClients` rejects numbers that are far ahead. */
   refusedAsAhead(): void {
     this.#last = 0;
   }
@@ -42,7 +38,7 @@ export class SessionNumbers {
 const OFF_MS_MAX = 40 * 60_000;
 
 export class SessionOpening {
-  /** If true, a new session begins as soon as all requests of this one are finished. */
+  /** If true, a new session begins once all requests have finished. */
   mustEnd = false;
   readonly #clock: Clock;
   readonly #numbers: SessionNumbers;
@@ -59,10 +55,7 @@ export class SessionOpening {
     return this.#number;
   }
 
-  /**
-   * `watermark` is 0 unless the old session has expired. A number above it is valid however much it differs from the
-   * clock.
-   */
+  /** `watermark` is 0 unless the old session expired. Any number above it is valid, regardless of the clock. */
   begin(watermark: number, clockCorrectionMs: number): void {
     this.#number = this.#numbers.next(this.#clock, watermark, clockCorrectionMs);
     this.#placed = watermark > 0;
@@ -70,8 +63,8 @@ export class SessionOpening {
   }
 
   /**
-   * Whether a wrong clock has put the number far from the cluster's time, where replicas may refuse it or treat it as expired. Checked only
-   * once per session, before anything is sent.
+   * Whether a wrong clock has put the session number so far from the cluster's time that replicas may reject it. Checked once per session,
+   * before the first request.
    */
   isMisplaced(cluster: { readonly clockCorrectionMs: number }): boolean {
     if (this.#placed) return false;

@@ -3,19 +3,19 @@
  *
  * Invariants:
  * 1. Without evidence of progress, no timer waits longer than one round trip to the followers.
- * 2. Evidence that the leader can fake counts only as long as the request's bytes need at the minimum bandwidth.
- * 3. A call with a timeout of its own keeps a part of it for another route.
+ * 2. Evidence that the leader can fake counts only for the request's transfer time at minimum bandwidth.
+ * 3. A call with its own timeout reserves part of it for another route.
  */
 import { PART_BYTES } from "../../protocol/gateway/large-requests.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import { type InFlight, isUnordered } from "./call.ts";
 import { slowestMs } from "./latency.ts";
 
-/** Allows for the requests of other clients that the leader proposes first. */
+/** Allowance for other clients' requests that the leader proposes first. */
 const BACKLOG_BYTES = 256 * 1024;
 const DOWNLOAD_MS_MAX = 60_000;
 const OWN_TIMEOUT_SHARE = 3 / 4;
-/** A session's first writes of more than this wait for the gateways' capabilities and hints, which can save n-1 uploads. */
+/** A session's first writes above this size wait for the gateways' capabilities and leader hints, which can save n-1 uploads. */
 const NEGOTIATED_BYTES_MIN = 256 * 1024;
 const NEGOTIATION_MS = 50;
 const NEGOTIATION_HANDSHAKES = 4;
@@ -28,7 +28,7 @@ export class SlowLinks {
     this.#replicas = replicas;
   }
 
-  /** Whether writes of this size must wait. */
+  /** Whether writes of this size must wait for negotiation. */
   negotiates(bytes: number, now: number): boolean {
     if (bytes <= NEGOTIATED_BYTES_MIN) return false;
     const replicas = this.#replicas;
@@ -56,17 +56,19 @@ export class SlowLinks {
     return connections.filter(({ uploads }) => uploads?.progresses(now)).length >= view.weakQuorum;
   }
 
-  /** Whether a large frame, which may be the reply or delay it, is arriving from a replica that has not answered. */
+  /** Whether a large frame, possibly the reply, is arriving from a replica that has not answered. */
   downloads(entry: InFlight, now: number): boolean {
     const { lane, votes, bytes, sentAt } = entry;
     const cheapToRepeat = !isUnordered(lane) && lane !== "read" && bytes.length <= PART_BYTES;
     if ((cheapToRepeat && votes.countStatus("OK") === 0) || now - sentAt >= DOWNLOAD_MS_MAX) return false;
     const replicas = this.#replicas;
-    // Every replica is charged, because each is evidence of a slow link.
+    // `filter`, not `some`: `waitsFor` must charge the wait to every replica.
     return replicas.connections.filter((_, at) => isAwaited(entry, at) && replicas.waitsFor(at, now)).length > 0;
   }
 
-  /** Whether only the leader has this large request, and W followers have not yet denied that its proposals are arriving. */
+  /**
+   * Whether a large request sent only to the leader may be reaching the followers in a proposal: W of them have not reported it missing.
+   */
   mayBeProposed(entry: InFlight, now: number): boolean {
     const { route, bytes, deliveries, sentAt } = entry;
     if (route.type !== "leader" || bytes.length <= PART_BYTES || now - sentAt >= this.#allowedMs(entry)) return false;

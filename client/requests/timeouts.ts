@@ -1,7 +1,6 @@
 /**
- * Decides when a call times out. A call's own `timeoutMs` is exact. The connection's does not count the time in which
- * the cluster answers earlier calls, so a burst of any size can finish; it still ends a call if the cluster answers
- * nothing for that long. No call times out right after this program was blocked.
+ * Decides when a call times out. A call's own `timeoutMs` is exact. The connection's default excludes time spent on earlier calls, so a
+ * burst of any size can finish, but still expires if the cluster answers nothing. No call times out right after the event loop was blocked.
  */
 import { graceMs } from "../base/clock.ts";
 import { type Call, type InFlight, isUnordered } from "./call.ts";
@@ -12,12 +11,11 @@ export class Timeouts {
   /** Timeouts count from the last answer of the same kind, or from `begin`. */
   #ordered = Number.NEGATIVE_INFINITY;
   #unordered = Number.NEGATIVE_INFINITY;
-  /** The oldest unfinished ordered request. */
   #oldest: InFlight | undefined;
   #oldestSince = Number.NEGATIVE_INFINITY;
   #blocked = { from: 0, graceUntil: Number.NEGATIVE_INFINITY, lateMs: 0 };
 
-  /** Called when the only unfinished ordered request is sent. Earlier time in which the caller blocked the event loop does not count. */
+  /** Restarts the timeout when an ordered request is sent and no other is pending. */
   begin(now: number): void {
     this.#ordered = now;
   }
@@ -38,13 +36,13 @@ export class Timeouts {
     else this.#ordered = now;
   }
 
-  /** Records progress of the request or its reply over a slow link, which counts like an answer. */
+  /** Progress over a slow link extends timeouts like an answer. */
   progressed(entry: InFlight, now: number): void {
     entry.heldSince = Math.max(entry.heldSince, now);
     this.served(entry, now);
   }
 
-  /** `ordered` is sorted by sequence. */
+  /** Tracks the oldest pending request. `ordered` is sorted by sequence number. */
   look(ordered: Iterable<InFlight>, now: number): void {
     let oldest: InFlight | undefined;
     for (const entry of ordered) {
@@ -63,11 +61,11 @@ export class Timeouts {
     return end > this.#blocked.from ? Math.max(end, this.#blocked.graceUntil) : end;
   }
 
-  /** Answers to other requests give a call more time, unless its own request is the oldest without an answer. */
+  /** Answers to other requests extend a call's timeout, unless its request is the oldest pending one. */
   #countedFrom(entry: InFlight | null, lane: Call["lane"]): number {
     const served = isUnordered(lane) ? this.#unordered : this.#ordered;
     if (entry === null) return served;
-    // An unordered request does not wait for earlier ones, so later answers give it no time.
+    // Unordered requests do not queue behind others, so later answers do not extend their timeout.
     if (isUnordered(lane)) return Math.min(served, entry.heldSince);
     return entry === this.#oldest ? Math.min(served, Math.max(this.#oldestSince, entry.heldSince)) : served;
   }

@@ -1,20 +1,18 @@
 /**
- * Tracks which writes of an expired session were never executed, so that the client may send them again in a new session (protocol
- * section 3, "Expired sessions"). Silence proves nothing; only the reports of replicas count (protocol/gateway/client-frames.ts).
- *
- * A report *clears* a write if the write was first sent after the report's connection was open, and has a higher sequence than any that the
- * replica executed since then. Invariant: a write that W members have cleared is never executed. One of them is correct: it would have seen
- * an execution up to the expiry, and nothing is executed in an expired session.
+ * Tracks which writes of an expired session were never executed, and so can be resent in a new session (protocol section 3, "Expired
+ * sessions"). Only the replicas' reports count (protocol/gateway/client-frames.ts).
+ * A report *clears* a write (shows it unexecuted) if the write was first sent after that connection opened, and its sequence number is
+ * above all that the replica executed since. Invariant: a write cleared by W members is never executed. One of them is correct and saw
+ * every execution before the expiry, and an expired session executes nothing.
  */
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
 export class Unexecuted {
-  /** For each connected member that has not reported yet: the first sequence that its report could clear. */
+  /** Per member that has not reported yet: the lowest sequence number that its report can cover. */
   readonly #awaited = new Map<ReplicaId, number>();
-  /** For each member that has reported: the first sequence that it has cleared. */
+  /** Per member: the sequence number from which it reports writes as unexecuted. */
   readonly #cleared = new Map<ReplicaId, number>();
 
-  /** Forgets everything, for another session or another view. */
   reset(): void {
     this.#awaited.clear();
     this.#cleared.clear();
@@ -30,12 +28,12 @@ export class Unexecuted {
     if (first !== undefined && !this.#cleared.has(member)) this.#cleared.set(member, Math.max(first, executedUpTo + 1));
   }
 
-  /** Called when no report will come on this connection: it is lost, or a replica of an earlier release has answered without one. */
+  /** Stops waiting for a report: the connection is lost, or the replica's release sends none. */
   giveUp(member: ReplicaId): void {
     this.#awaited.delete(member);
   }
 
-  /** "open" means that the reports of further members may still clear the write. */
+  /** "cleared": never executed. "open": further reports may still show that. */
   verdict(sequence: number, { weakQuorum }: Pick<View, "weakQuorum">): "cleared" | "open" | "unknown" {
     const covering = (firsts: ReadonlyMap<ReplicaId, number>): ReplicaId[] =>
       [...firsts].flatMap(([member, first]) => (first <= sequence ? [member] : []));

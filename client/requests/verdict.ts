@@ -1,6 +1,6 @@
 /**
- * Decides from the votes the outcome of a request (protocol section 3). It needs a quorum of equal votes, except for a local
- * read and a result that never changes. Advice (BUSY, MUST_SIGN) needs a weak quorum, so that one correct replica gives it.
+ * Decides a request's outcome from its votes (protocol section 3). That needs a quorum of equal votes, except for local reads and immutable
+ * results. Advice (BUSY, MUST_SIGN) needs a weak quorum, which includes a correct replica.
  */
 import { textOf } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection } from "../../protocol/base/errors.ts";
@@ -37,7 +37,7 @@ const MUST_SIGN: Verdict = { type: "mustSign" };
 const REORDER: Verdict = { type: "reorder" };
 const ELSEWHERE: Verdict = { type: "elsewhere" };
 
-/** These votes are removed at a resend, because the replicas give their advice again. */
+/** Transient statuses, whose votes are discarded on a resend. */
 export const ADVICE: ReadonlySet<ReplyStatus> = new Set([
   "BUSY",
   "MUST_SIGN",
@@ -83,7 +83,7 @@ export function judgeOrdered(judge: Judge, reply: Reply): Verdict {
   }
 }
 
-/** `reply` is already among the votes, `pending` members may still answer, and `need` equal results are an answer. */
+/** `reply` is already among the votes. `pending` members may still answer; `need` equal results suffice. */
 export function judgeUnordered(judge: Judge, reply: Reply, pending: number, need = judge.view.quorum): Verdict {
   const { view, votes } = judge;
   if (reply.status === "OK" && votes.count("OK", reply.resultDigest) >= need) {

@@ -5,7 +5,7 @@ import { encodeCommand } from "../../protocol/store/commands.ts";
 import type { Session } from "./session.ts";
 
 /**
- * Sends an ordered read, which only a quorum of the current view can answer. A refusal is just as good.
+ * Sends an ordered read, which only a quorum of the current view can answer. A refusal also counts.
  * @throws QuorateError: the errors of `Session.submit`
  */
 export async function followToNewest(session: Pick<Session, "submit">, timeoutMs: number): Promise<void> {

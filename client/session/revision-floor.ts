@@ -16,7 +16,7 @@ interface CallOptions {
 }
 
 export interface RevisionFloorOptions {
-  /** A linearizable read. */
+  /** Must be linearizable. */
   read(command: Uint8Array, options: CallOptions): Promise<Uint8Array>;
   onBroken(error: QuorateError): void;
 }
@@ -52,7 +52,7 @@ export class RevisionFloor {
   }
 
   /**
-   * A quorum that was rolled back includes `weakQuorum` correct members, which have lost their connections. Faulty ones alone cause no check.
+   * Checks for a rollback once a weak quorum has reconnected. A rollback always disconnects that many members, and faulty ones alone cannot.
    */
   connected(member: ReplicaId, weakQuorum: number): void {
     if (this.#known.has(member)) this.#reconnected.add(member);
@@ -65,7 +65,7 @@ export class RevisionFloor {
     if (!isChecking) this.#checkUntilClear().catch(() => undefined);
   }
 
-  /** Does not wait for the next call, because other clients may soon raise the revision above the floor. */
+  /** Checks immediately, before other clients' writes raise the revision above the floor and hide a rollback. */
   async #checkUntilClear(): Promise<void> {
     while (this.inDoubt && !this.#error) await this.check({ timeoutMs: Number.POSITIVE_INFINITY });
   }
@@ -78,7 +78,7 @@ export class RevisionFloor {
     this.#doubtsCleared = Math.max(this.#doubtsCleared, doubts);
   }
 
-  /** Checks a linearizable result. `floor` is `revision` from before its call. */
+  /** Checks a linearizable result. `floor` is the value of `revision` before the call. */
   compare(result: StoreResult, floor: number): void {
     if (result.type === "written") this.#require(result.modRevision - 1, floor);
     else if (result.type === "deleted") this.#require(result.revision - 1, floor);
@@ -94,7 +94,7 @@ export class RevisionFloor {
   }
 }
 
-/** A revision that the store had reached when it gave this result. */
+/** A lower bound on the store's revision when it produced this result. */
 export function revisionIn(result: StoreResult): number {
   if ("revision" in result) return result.revision;
   return "modRevision" in result ? result.modRevision : 0;

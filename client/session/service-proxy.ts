@@ -204,7 +204,7 @@ export class ServiceProxy implements AsyncDisposable {
     return { type: "replied", status, bytes };
   }
 
-  /** @internal A lease is lost if its renewal takes longer than `ms`. */
+  /** @internal Replaces dead connections within `ms`, as lease renewals require. */
   noticeWithin(ms: number): void {
     this.#session.noticeWithin(ms);
   }
@@ -296,7 +296,7 @@ export class ServiceProxy implements AsyncDisposable {
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       const { outcome, requestId } = error.detail as { outcome?: string; requestId?: RequestId };
-      // The result of a call that ended early may still come.
+      // The call ended early, but its result may still arrive.
       if (outcome === "executed" && error.code === "UNKNOWN_OUTCOME" && error.detail.have === undefined)
         return { type: "executed" };
       if (requestId) return this.outcome(requestId, options);

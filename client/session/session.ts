@@ -47,7 +47,7 @@ export interface SessionOptions {
   readonly clock: Clock;
   readonly numbers: SessionNumbers;
   readonly signed: boolean;
-  /** Whether the identity is an administrator. `chain` may not show this, because the key may belong to a later view. */
+  /** Whether the identity is an administrator, possibly in a view that is not in `chain` yet. */
   readonly administers?: boolean;
 }
 
@@ -61,7 +61,6 @@ export interface SubmitOptions extends CallOptions {
 }
 
 export class Session {
-  /** A hash of the public keys. */
   readonly client: Digest;
   readonly floor: RevisionFloor = new RevisionFloor({
     read: (command, options) => this.submit(command, { ...options, lane: "query" }),
@@ -179,7 +178,6 @@ export class Session {
     return this.#replicas.whenQuorumReady(options);
   }
 
-  /** The commands of one turn of the event loop share a request. */
   submit(command: Uint8Array, options: SubmitOptions): Promise<Uint8Array> {
     return new Promise((settle, reject) => {
       const call = this.#newCall(command, options, { settle, reject });
@@ -203,8 +201,8 @@ export class Session {
   }
 
   /**
-   * Resolves a request's outcome, even from an earlier session. Cancels it permanently if it was not executed, unless callers in
-   * this session still wait for it: then it waits for the result.
+   * Determines a request's outcome, even from an earlier session. An unexecuted request is cancelled permanently, unless a caller in this
+   * session still awaits its result.
    */
   resolve(target: ResolveTarget, options: WaitOptions): Promise<Resolution> {
     return new Promise((resolve, reject) => {

@@ -20,7 +20,7 @@ import {
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelEvents, Transport } from "../base/ports.ts";
 
-/** Replaces a frame that was tampered with. It is malformed, so the connection counts a fault and closes the channel. */
+/** Replaces a tampered frame. It is malformed, so the connection counts a fault and closes the channel. */
 const BROKEN = EMPTY;
 
 export function encrypting(transport: Transport, crypto: Crypto): Transport {
@@ -35,7 +35,7 @@ class EncryptedChannel implements Channel {
   #prologue: Uint8Array | null = null;
   #handshake: NoiseHandshake | null = null;
   #cipher: FrameCipher | null = null;
-  /** Frames that wait for the end of the handshake. */
+  /** Frames queued until the handshake completes. */
   readonly #waiting: Uint8Array[] = [];
 
   constructor(options: { transport: Transport; crypto: Crypto; member: Member; events: ChannelEvents }) {

@@ -9,7 +9,7 @@ import { encrypting } from "./encryption.ts";
 import { failedChannel } from "./failed-channel.ts";
 import { gatewayUrl } from "./gateway-url.ts";
 
-/** The project is compiled without the types of browsers. */
+/** The project is compiled without DOM types. */
 interface BrowserSocket {
   binaryType: string;
   readonly readyState: number;
@@ -73,7 +73,7 @@ export function browserTransport({ secure = false, url: urlOf }: Addresses = {})
       socket.addEventListener("message", ({ data }) => {
         if (!closed && typeof data !== "string") events.onFrame(new Uint8Array(data as ArrayBuffer));
       });
-      // "close" follows. Without a listener, a WebSocket of the package ws would throw.
+      // A "close" event follows. Without this listener, the `ws` package would throw.
       socket.addEventListener("error", () => undefined);
       socket.addEventListener("close", ({ code = 0, reason = "" }) => {
         report(code, reason);

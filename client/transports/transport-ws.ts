@@ -1,6 +1,6 @@
 /**
- * The `Transport` for Node: one WebSocket of the package `ws` per replica, and one frame per binary message (protocol section 2).
- * Whatever a server sends, a channel keeps a bounded number of bytes, and it reports its end exactly once.
+ * The `Transport` for Node: one `ws` WebSocket per replica, and one frame per binary message (protocol section 2).
+ * Whatever a server sends, a channel keeps a bounded number of bytes, and reports its closure exactly once.
  */
 import type { Socket } from "node:net";
 import { WebSocket } from "ws";
@@ -44,11 +44,11 @@ export function webSockets(scheme: "ws" | "wss"): Transport {
 
 class WebSocketChannel implements Channel {
   readonly #socket: WebSocket;
-  /** The connection below the WebSocket. Null until the server has accepted the upgrade. */
+  /** The underlying socket. Null until the server accepts the upgrade. */
   #stream: Socket | null = null;
-  /** The bytes that `#stream` had read when the last message or control frame was complete. */
+  /** `#stream.bytesRead` at the end of the last complete message or control frame. */
   #completeBytes = 0;
-  /** Why the channel ends, unless the server said so in a close frame. */
+  /** The close reason, if it did not come from a close frame. */
   #failure: string | null = null;
 
   constructor(url: string, events: ChannelEvents) {

@@ -1,4 +1,4 @@
-/** Decides when a watch is over, and with which error (docs/internals/store.md, "Watches"). */
+/** Decides when a watch ends, and with which error (docs/internals/store.md, "Watches"). */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -8,12 +8,10 @@ import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { levelTooLow, refusal, unexpected } from "../base/results.ts";
 
 /**
- * `ends` has the result with which each member ended the stream, or null.
- * - "Compacted" counts if the other members cannot form a quorum. Then a correct member reports it, and removed changes never
- *   come back.
- * - A refusal needs a quorum, because a lagging correct member may not know the client's new rights yet.
- * - BUSY ends only a `shared` stream: the replicas may have room for half of its watches. A single watch asks again
- *   later.
+ * `ends` holds each member's final result, or null.
+ * - "Compacted" counts once the other members cannot form a quorum: a correct member has then reported it, and compaction is permanent.
+ * - A refusal needs a quorum, because a lagging member may not know the client's new rights yet.
+ * - BUSY ends only a `shared` stream, which is then split. A single watch retries later.
  */
 export function endOfWatch(view: View, ends: readonly (StoreResult | null)[], shared = false): QuorateError | null {
   const counts = new Map<string, number>();
@@ -35,7 +33,7 @@ function errorOf(end: StoreResult): QuorateError {
   return end.message === NO_COMMAND.message ? levelTooLow(SINCE.store) : refusal(end);
 }
 
-/** `oldest` is the oldest revision that can be read, or null if the client does not know it. */
+/** `oldest` is the oldest readable revision, or null if unknown. */
 export function compacted(oldest: number | null): QuorateError {
   const kept =
     oldest === null

@@ -42,7 +42,7 @@ export class Feed {
     this.#wake?.();
   }
 
-  /** Waits for new changes or progress, and returns all of it. @throws the error of `fail` */
+  /** Waits for changes or progress, and empties the feed. @throws the error of `fail` */
   async next(): Promise<Proven> {
     while (this.#upTo === null) {
       if (this.#end !== null) throw this.#end.error;

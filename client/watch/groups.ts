@@ -11,18 +11,16 @@ export interface Watch {
   readonly feed: Feed;
   /** The watch has all changes up to this revision. */
   after: number;
-  /** At most this many watches may share the stream of this watch. */
+  /** The maximum number of watches that may share this watch's stream. */
   groupMax: number;
 }
 
-/**
- * How far `after` may differ within a new group. The stream begins at the lowest, so it repeats changes for the others.
- */
+/** The maximum spread of `after` within a new group, whose stream starts at the lowest value. */
 const DISTANCE_MAX = 1_000;
 /** The maximum total size of the keys in one stream's request. */
 const KEY_BYTES_MAX = 64 * 1024;
 
-/** The watches of a group want the same kinds of changes, and begin at nearly the same revision. */
+/** Groups watches that want the same kinds of changes and start at nearby revisions. */
 export function groupsOf(watches: Iterable<Watch>): Watch[][] {
   const groups: Watch[][] = [];
   let group: Watch[] = [];

@@ -23,22 +23,22 @@ import { credibleMaximum } from "../requests/quorum.ts";
 
 /** The maximum size of unconfirmed changes. All changes of one revision must fit, with `CHANGE_BYTES` each. */
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
-/** How many of a member's reports may be ahead of the sender. */
+/** The maximum number of reports by which a member may be ahead of the sender. */
 const WAITING_MAX = 4_096;
 /** Members often confirm the same interval, so digests are cached. */
 const DIGESTS_MAX = 32;
-/** The approximate memory that a change needs, without key and value. */
+/** Approximate memory per change, excluding key and value. */
 const CHANGE_BYTES = 128;
 const STAMP_HELD_BYTES = 96;
 
 /** Covers the revisions after the member's last report, up to `upTo`. */
 export interface Report {
   readonly upTo: number;
-  /** SHA-256 of the result with all these changes. */
+  /** SHA-256 of the encoded changes in this interval. */
   readonly digest: Digest;
 }
 
-/** The sender's report. The client has computed its digest from the bytes that it received. */
+/** The sender's report. The client computes its digest from the received bytes. */
 export interface Supply extends Report {
   readonly after: number;
   readonly changes: readonly WireChange[];
@@ -46,8 +46,7 @@ export interface Supply extends Report {
 
 interface Member {
   /**
-   * Only the reports of a member that is `asked` count. One that `contradicts` has reported other changes than the
-   * sender. One that is `absent` was not asked, or does not answer.
+   * Reports count only in state `asked`. `contradicts`: the member's changes differ from the sender's. `absent`: not asked, or unresponsive.
    */
   state: "absent" | "asked" | "contradicts";
   confirmed: number;
@@ -55,7 +54,6 @@ interface Member {
   readonly waiting: Report[];
 }
 
-/** All changes up to `upTo`. */
 export interface Proven {
   readonly upTo: number;
   readonly changes: readonly WireChange[];
@@ -74,7 +72,7 @@ export class Proof {
   readonly #view: View;
   readonly #stamps: boolean;
   readonly #members: readonly Member[];
-  /** The sender's changes, in order, until all members have confirmed them. */
+  /** The sender's changes, kept in order until all members confirm them. */
   readonly #changes: WireChange[] = [];
   #bytes = 0;
   /** The sender has sent all changes up to this revision. */
@@ -94,12 +92,11 @@ export class Proof {
     this.#members = view.members.map(() => ({ state: "absent", confirmed: after, waiting: [] }));
   }
 
-  /** A member that is asked now reports from this revision on. */
+  /** New requests to members start after this revision. */
   get proven(): number {
     return this.#proven;
   }
 
-  /** If the sender is correct, it has sent all changes up to this revision. */
   get sent(): number {
     return this.#sent;
   }
@@ -108,12 +105,12 @@ export class Proof {
     return this.#members.some(({ confirmed, waiting }) => confirmed > this.#proven || waiting.length > 0);
   }
 
-  /** Records that the member was asked for the changes after `proven`. Its answers to earlier requests do not count. */
+  /** Records a request for the changes after `proven`. Answers to earlier requests no longer count. */
   asked(position: number): void {
     this.#restart(position, "asked");
   }
 
-  /** No changes are kept for the member until it is asked again. */
+  /** Stops retaining changes for the member until it is asked again. */
   lost(position: number): void {
     this.#restart(position, "absent");
   }
@@ -135,7 +132,7 @@ export class Proof {
     const member = this.#members[position];
     if (member?.state !== "asked") return;
     const last = member.waiting.at(-1)?.upTo ?? member.confirmed;
-    // A member that has nothing new may repeat its last revision.
+    // A member without new changes may repeat its last revision.
     if (report.upTo === last) return;
     if (report.upTo < last || member.waiting.length >= WAITING_MAX) {
       contradict(member);
@@ -156,7 +153,7 @@ export class Proof {
     const { after, upTo, digest, changes } = supply;
     const [first] = changes;
     if (first !== undefined) this.#add(changes, first.revision);
-    // The sender's digest then covers exactly these changes, so it need not be computed again.
+    // The sender's digest covers exactly this interval, so cache it.
     if (after === this.#sent) this.#keepDigest(nameOf(after, upTo), digest);
     this.#sent = Math.max(this.#sent, upTo);
     this.report(position, supply);
@@ -180,8 +177,7 @@ export class Proof {
       this.#bytes += bytesOf(change);
     }
     this.#digests.clear();
-    // A member that has confirmed "no change from 5 to 9" contradicts a change at 7. Its confirmation then counts up to
-    // 6.
+    // A member that confirmed "no change from 5 to 9" contradicts a change at 7, so its confirmation is cut back to 6.
     for (const member of this.#members) {
       if (member.confirmed < from) continue;
       contradict(member);
@@ -234,8 +230,7 @@ export class Proof {
   }
 
   /**
-   * The revision up to which W members, and so a correct one, know changes that the sender has not sent. 0 if none are
-   * missing, Infinity if the sender's are wrong.
+   * The revision up to which a weak quorum reports changes that the sender has not sent. 0 if none are missing, Infinity if the sender is wrong.
    */
   get missing(): number {
     const claims = this.#members.map(({ state, waiting }) =>
@@ -245,8 +240,8 @@ export class Proof {
   }
 
   /**
-   * Above the limit, stops keeping changes for the members that are `behind`; they must be asked again. `room` is false
-   * if that is not enough, because the sender is too far ahead.
+   * Above the size limit, stops retaining changes for the members in `behind`, which must be asked again. `room` is false if the sender is
+   * still too far ahead.
    */
   makeRoom(): { readonly room: boolean; readonly behind: readonly number[] } {
     const behind: number[] = [];
@@ -259,7 +254,7 @@ export class Proof {
     return { room: this.#bytes <= HELD_BYTES_MAX, behind };
   }
 
-  /** Drops the changes that were returned, and that all asked members have confirmed. */
+  /** Drops changes that were returned and that all asked members have confirmed. */
   #forget(): void {
     let needed = this.#taken;
     for (const { state, confirmed } of this.#members) if (state === "asked") needed = Math.min(needed, confirmed);

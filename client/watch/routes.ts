@@ -1,6 +1,6 @@
 /**
- * Finds the watches that want a key. The bounds of all ranges divide the keys into *sections*. A watch wants a whole
- * section or nothing of it, so the search runs once for each section.
+ * Finds the watches that match a key. The bounds of all ranges divide the key space into *sections*. All keys in a section match the same
+ * watches, so results are cached per section.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
@@ -37,7 +37,7 @@ export class Routes<T extends { readonly wanted: Wanted }> {
     return owners;
   }
 
-  /** -1 for a key below the first section, which no watch wants. */
+  /** Returns -1 for a key below the first section. */
   #sectionOf(key: string): number {
     let low = 0;
     let high = this.#begins.length;

@@ -12,13 +12,13 @@ import { bytesOf, type Proven } from "./proof.ts";
 import { Routes } from "./routes.ts";
 import { Stream, type StreamOptions, type Wanted } from "./stream.ts";
 
-/** Each watch learns its progress at least this often, even if all changes are for others. */
+/** Each watch gets a progress update at least this often, even if no change matches it. */
 const PROGRESS_MS = 10_000;
 /** Streams with this many answers per second should be merged. */
 const BUSY_PER_SECOND = 5;
-/** Above this, the cost is mostly transport, which sharing does not save. */
+/** Above this rate, transfer dominates the cost, and merging streams does not help. */
 const BYTES_PER_SECOND_MAX = 1024 * 1024;
-/** After this many changes for ended watches, the stream should be restarted. */
+/** The stream is restarted after this many changes for closed watches. */
 const UNWANTED_MAX = 64;
 
 export interface SharedStreamOptions
@@ -76,12 +76,11 @@ export class SharedStream {
     return this.#watches.size * 2 <= this.#options.watches.length || this.#unwanted > UNWANTED_MAX;
   }
 
-  /** Whether some watches have ended, but the replicas still serve them. */
   get isPartlyUnused(): boolean {
     return this.#watches.size < this.#options.watches.length;
   }
 
-  /** Whether there were many answers with few bytes since the last call, `seconds` ago. */
+  /** Whether the stream had many small answers since the last call, `seconds` ago. */
   wasBusy(seconds: number): boolean {
     const busy = this.#answers >= BUSY_PER_SECOND * seconds && this.#bytes <= BYTES_PER_SECOND_MAX * seconds;
     this.#answers = 0;

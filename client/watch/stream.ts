@@ -30,8 +30,7 @@ import { endOfWatch } from "./ending.ts";
 import { Proof, type Proven } from "./proof.ts";
 
 /**
- * How long the sender may take to send changes that a correct replica knows. It doubles with each failure, because the connections may
- * be slow.
+ * How long the sender may take to send changes that a correct replica has reported. Doubles with each failure, in case the network is slow.
  */
 const LATE_MS = 200;
 const LATE_MS_MAX = 120_000;
@@ -44,16 +43,15 @@ const PAUSE_MS_MAX = 1_000;
 const UNANSWERED_MS = 500;
 /** The longest pause after NOT_READY. */
 const NOT_READY_MS_MAX = 2_000;
-/** A replica reports at least every 10 s. After this silence it has forgotten the request. */
+/** Replicas report at least every 10 s, so one that is silent this long has lost the request. */
 const SILENCE_MS_MAX = 25_000;
 
-/** The watched keys, and which kinds of changes the watches want. */
+/** The watched keys and kinds of changes. */
 export type Wanted = Omit<StoreCommandOf<"watch">, "type" | "after"> & { readonly stamps?: boolean };
 
 /** Sends requests to single replicas. */
 export interface Post {
   build(command: StoreCommand): LoneRequest;
-  /** Answers are routed to `stream`. */
   send(request: LoneRequest, to: { position: number; sender: number; stream: Stream | null }): void;
   /** Ignores all further answers to this request. */
   forget(position: number, digest: Digest): void;
@@ -72,7 +70,7 @@ export interface StreamOptions {
   readonly shared: boolean;
   /** This callback may close the stream. */
   onProven(proven: Proven): void;
-  /** The replicas have ended the stream. Nothing follows. */
+  /** Called last, when the replicas have ended the stream. */
   onEnded(error: QuorateError): void;
 }
 
@@ -88,10 +86,10 @@ interface Asked {
 export class Stream {
   readonly #options: StreamOptions;
   #after: number;
-  /** Null while no replica is asked. */
+  /** Null between rounds. */
   #proof: Proof | null = null;
   #asked: Asked[] = [];
-  /** The ids of the members of this view that have reported. */
+  /** Ids of the members that have reported in this view. */
   readonly #answered = new Set<number>();
   #sender = -1;
   #over = false;
@@ -115,7 +113,9 @@ export class Stream {
     return this.#after;
   }
 
-  /** A revision that the cluster is known to have reached. `after` alone may be in the future, but then no correct member answers. */
+  /**
+   * A revision that the cluster is known to have reached. `after` could be a future revision, so it counts only once a quorum has answered.
+   */
   get reached(): number {
     return this.#answered.size >= this.#options.replicas.view.quorum ? this.#after : 0;
   }
@@ -170,8 +170,7 @@ export class Stream {
     const digest = reply.resultDigest;
     if (position === this.#sender && result !== null) proof.supply(position, { ...result, digest });
     else proof.report(position, { upTo: reply.position, digest });
-    // A member that contradicts the sender is soon asked again: the sender may have been wrong, or the member may be
-    // repaired.
+    // A member that contradicts the sender is asked again soon, because either of them may be wrong.
     if (!proof.contradicts(position)) {
       asked.attempts = 0;
       asked.end = null;
@@ -194,7 +193,7 @@ export class Stream {
     return this.#options.clock.monotonicMs();
   }
 
-  /** Null without bytes that match the digest. Only the sender may send a large result. */
+  /** Null unless the reply has bytes that match its digest. Only the sender may send a large result. */
   #resultOf(position: number, { body, result, resultDigest }: Reply): StoreResult | null {
     if (body !== "full" || (position !== this.#sender && result.length > LARGE_RESULT_BYTES)) return null;
     if (this.#options.crypto.sha256(result) !== resultDigest) return null;
@@ -238,10 +237,7 @@ export class Stream {
     return Math.min(LATE_MS_MAX, LATE_MS * 2 ** Math.floor(this.#late));
   }
 
-  /**
-   * After advice the replica is asked again later. A refusal ends the stream at this replica, and so does BUSY for a
-   * shared stream.
-   */
+  /** REFUSED ends the stream at this replica, as does BUSY for a shared stream. Other statuses cause a retry. */
   #declined(position: number, reply: Reply): void {
     if (reply.status === "MUST_SIGN") this.#options.post.sign();
     if (reply.status === "REFUSED") {
@@ -281,8 +277,8 @@ export class Stream {
   }
 
   /**
-   * Whether a replica has ended the stream, and too few others answer or confirm. For example, the history has lost changes
-   * that some replicas sent before. Asked again for the same changes, all correct replicas give the same answer.
+   * Whether one replica has ended the stream and too few others make progress, for example after a compaction. Restarting the round makes
+   * all correct replicas answer alike.
    */
   #lacksQuorum(proof: Proof): boolean {
     const { view, connections } = this.#options.replicas;
@@ -301,7 +297,7 @@ export class Stream {
     else this.#schedule();
   }
 
-  /** Ignores all answers of this replica until it gets another request. */
+  /** Ignores this replica's answers until it is asked again. */
   #drop(position: number): void {
     const asked = this.#asked[position] as Asked;
     if (asked.request) this.#options.post.forget(position, asked.request.digest);
@@ -347,7 +343,6 @@ export class Stream {
     post.send(asked.request, { position, sender: this.#sender, stream: this });
   }
 
-  /** Ends the stream at the replicas. */
   #stop(): void {
     const requests = new Map<LoneRequest, number[]>();
     for (const [position, { request }] of this.#asked.entries()) {
@@ -385,7 +380,7 @@ export class Stream {
     this.#timer = { at, scheduled: clock.after(Math.max(0, at - this.#now), this.#look) };
   }
 
-  /** Asking again would make a replica repeat what it is still delivering. */
+  /** Postpones retries on slow links, where a replica would resend data that is still in transit. */
   #allowForSlowLinks(now: number): void {
     const { replicas } = this.#options;
     const later = now + SLOW_LINK_STEP_MS;
@@ -403,7 +398,7 @@ export class Stream {
       return;
     }
     if (this.#proof === null) {
-      // The timer of a pause may fire a little early.
+      // Timers may fire slightly early.
       this.#schedule();
       return;
     }
@@ -416,7 +411,7 @@ export class Stream {
     for (const [position, { againAt }] of this.#asked.entries()) {
       if (now < againAt || !this.#options.replicas.connections[position]?.ready) continue;
       if (position === this.#sender) {
-        // If changes are missing, the sender may only be slow. So the next sender gets more time.
+        // The sender may just be slow, so give the next one more time.
         if (this.#due > 0) this.#late++;
         this.#replaceSender();
         return;

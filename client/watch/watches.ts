@@ -21,7 +21,7 @@ import type { Post, Stream, Wanted } from "./stream.ts";
 
 /** How often busy streams are merged. */
 const LOOK_MS = 1_000;
-/** After this time `groupMax` doubles, because the replicas may have room again. */
+/** Interval at which `groupMax` doubles, since the replicas may have capacity again. */
 const GROW_MS = 60_000;
 
 export interface WatchesOptions {
@@ -30,7 +30,7 @@ export interface WatchesOptions {
   readonly replicas: Replicas;
   readonly sender: Sender;
   readonly requests: Requests;
-  /** Without the floor, a watch on a rolled-back cluster would wait for its revision, and miss earlier changes. */
+  /** Detects a rollback of the cluster, after which a watch would silently miss changes. */
   readonly floor: { readonly error: QuorateError | null; raise(revision: number): void };
 }
 
@@ -43,13 +43,13 @@ export class Watches implements Post {
   readonly #options: WatchesOptions;
   readonly #watches = new Map<Watch, SharedStream | null>();
   readonly #streams = new Set<SharedStream>();
-  /** The watches that get a stream at the end of this turn of the event loop. */
+  /** Watches to assign to streams at the end of this event loop turn. */
   readonly #joining = new Set<Watch>();
   #lookedAt = 0;
   #grownAt = 0;
   /** Streams, keyed by member position and request digest. */
   readonly #waiting = new Map<string, Stream>();
-  /** One replica alone can demand signatures here, because they cost little and only watches are affected. */
+  /** A single replica may demand signatures here: they are cheap, and affect only watches. */
   #signed = false;
 
   constructor(options: WatchesOptions) {
@@ -75,7 +75,7 @@ export class Watches implements Post {
     return { feed, close };
   }
 
-  /** Does nothing if the watch is over or has a stream. */
+  /** Does nothing if the watch is closed or has a stream. */
   #join(watch: Watch): void {
     if (this.#watches.get(watch) !== null) return;
     if (this.#joining.size === 0) this.#options.clock.turnEnd(this.#arrange);
@@ -108,7 +108,7 @@ export class Watches implements Post {
     if (stream.isWasteful) this.#release(stream);
   }
 
-  /** Ends this stream. Its watches get other streams. */
+  /** Closes the stream and reassigns its watches. */
   #release(stream: SharedStream): void {
     this.#streams.delete(stream);
     stream.stream.close();
@@ -137,7 +137,7 @@ export class Watches implements Post {
     for (const stream of busy) this.#release(stream);
   }
 
-  /** The reason may concern only one watch of a shared stream. So its group is halved until that watch is alone. */
+  /** The error may concern only one watch of a shared stream, so halve the group until that watch is alone. */
   readonly #ended = (stream: SharedStream, error: QuorateError): void => {
     const watches = stream.present();
     this.#release(stream);
@@ -147,14 +147,13 @@ export class Watches implements Post {
     }
     const unused = [...this.#streams].filter((other) => other.isPartlyUnused);
     if (error.code === "REFUSED" && unused.length > 0) {
-      // The replicas still count the ranges of watches that have ended. Without these ranges there may be room for this watch.
+      // Closed watches still count toward the replicas' limit. Releasing them may make room for this one.
       for (const other of unused) this.#release(other);
       return;
     }
     for (const watch of watches) this.#fail(watch, error);
   };
 
-  /** The reader gets the error after the delivered changes. */
   #fail(watch: Watch, error: unknown): void {
     this.#leave(watch);
     this.#watches.delete(watch);
