@@ -35,7 +35,6 @@ export function putConditions(options: PutOptions): { ifRevision?: bigint; ifAbs
   return options.ifAbsent ? { ifAbsent: true } : {};
 }
 
-/** A false condition makes the SDK throw CONFLICT, which is exit code 4. */
 export function putCommand(io: Io): Command {
   return withJointOptions(new Command("put"))
     .description("write a value")

@@ -72,7 +72,7 @@ function parseAfter(text: string): bigint {
   throw new InvalidArgumentError("A revision must be a non-negative integer.");
 }
 
-/** All keys must be requested explicitly, or an unset variable would put the whole store into a file meant for others. */
+/** Selecting all keys must be explicit, or an unset variable would leak the whole store. */
 function keysOf(key: string | undefined, options: ReceiptCommandOptions): ReceiptOptions {
   const hasBounds = (options.prefix ?? options.from ?? options.to) !== undefined;
   if (key !== undefined && hasBounds) throw usageError("KEY cannot be used together with --prefix, --from or --to");

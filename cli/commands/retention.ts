@@ -101,7 +101,7 @@ function setCommand(io: Io): Command {
     });
 }
 
-/** Reads the current limits. An administrator need not be a client, so matching status reports of a quorum also count. */
+/** Reads the current limits. Without a client key, uses a quorum's matching status reports. */
 async function limitsInForce(
   globals: Globals,
   io: Io,

@@ -115,7 +115,7 @@ function showCommand(io: Io): Command {
     });
 }
 
-/** `kv view show` reads only to learn the current view, which a quorum's refusal also reveals. */
+/** The read only serves to learn the current view, so a refusal is fine. */
 function unlessRefused(error: unknown): void {
   const refused = error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED");
   if (!refused) throw error;

@@ -103,7 +103,7 @@ export function watchCommand(io: Io, end: (code: number) => void): Command {
 /** @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE; CommandExit (usage) */
 function wantedOf(key: string | undefined, options: WatchCommandOptions): Wanted {
   const { prefix, fromRevision } = options;
-  // With an empty variable, `--prefix $P -- COMMAND` gives the option `--` as its value.
+  // If `$P` is empty, `--prefix $P -- COMMAND` takes `--` as the prefix.
   if (prefix === "--") throw usageError("--prefix has no value; put quotes around a variable that may be empty");
   if (key !== undefined && prefix !== undefined) throw usageError("--prefix cannot be used together with KEY");
   if (key !== undefined) return { key: keyArgument(key, options), fromRevision };

@@ -23,8 +23,8 @@ export interface ArrivalOptions {
 }
 
 /**
- * The revision is raised to a multiple of this, at least half a step above etcd's. That also exceeds what etcd reaches after the copy, and
- * makes a repeated import a no-op.
+ * The revision is raised to a multiple of this, at least half a step above etcd's. That leaves room for later etcd writes, and makes a
+ * repeated raise a no-op.
  */
 const REVISION_STEP = 1_000_000_000;
 const READS_IN_FLIGHT_MAX = 64;

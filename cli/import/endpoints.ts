@@ -60,7 +60,7 @@ export class Endpoints implements EtcdSource {
       } catch (error) {
         const failure = explained(error, endpoint.url);
         if (!(failure instanceof CommandExit)) throw failure;
-        // Concurrent calls fail together.
+        // A concurrent call has already dropped this endpoint.
         if (this.#left[0] !== endpoint) continue;
         this.#left.shift();
         this.#failures.push(failure);

@@ -156,7 +156,7 @@ async function* objectRecords(
   try {
     if (objects.pendingBytes === 0) return JSON.parse(`[${objects.around.replace(/(?<=[}\]])\s*(?=[{[])/g, ",")}]`);
   } catch {
-    // The error below is more helpful.
+    // Fall through to a clearer error.
   }
   throw new LineError("the file is truncated, or is not JSON outside of its records");
 }
@@ -223,7 +223,7 @@ function hasOnlyRecords(list: unknown): boolean {
   return Array.isArray(list) && list.every((each) => each === 0);
 }
 
-/** Counts the keys that the file omits. A response whose count equals the previous one's remainder is its next page. */
+/** Counts the keys missing from the file. A response that continues the previous one counts as its next page. */
 function missingIn(answers: readonly EtcdAnswer[]): number {
   let [missing, lacking] = [0, 0];
   for (const { count = 0, kvs, more } of answers) {
@@ -259,7 +259,7 @@ async function* consulRecords(file: ImportFile, { note }: FileEvents): AsyncGene
   let flagged = 0;
   const lists = yield* objectRecords(file, new JsonObjects(1), (fields) => {
     const { key, flags, value, ...others } = fields;
-    // Without this test, the text values of some other list would be read as base64.
+    // Otherwise the text values of another format would be decoded as base64.
     if (flags === undefined)
       throw new LineError(`flags is missing, so this list is not from consul kv export; ${listAdvice(fields)}`);
     if (typeof flags !== "number") throw new LineError("flags is not a number; write 0 if the key has none");

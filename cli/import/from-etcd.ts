@@ -114,7 +114,7 @@ async function* recordsOf(begun: Begun): AsyncGenerator<RecordGroup> {
       }
       requireFit(record);
       const queue = queueOf(entry);
-      // These records wait for the last page. Without a copy, each would keep its whole page in memory.
+      // Copy the bytes: these records are held until the end, and would keep whole pages in memory.
       if (queue)
         queued.push({
           ...record,

@@ -149,7 +149,7 @@ class PutWindow {
     }
   }
 
-  /** False means that it never will be executed. Each request is resolved once, however many puts it carried. */
+  /** Returns false if the put will never be executed. Each request is resolved only once. */
   #wasExecuted(unknown: UnknownOutcomeError): Promise<boolean> {
     if (unknown.outcome === "executed") return Promise.resolve(true);
     const { session, sequence } = unknown.requestId;
@@ -165,7 +165,7 @@ class PutWindow {
 
   async #resolve(unknown: UnknownOutcomeError): Promise<boolean> {
     const { type } = await this.#target.outcome(unknown.requestId);
-    // A repeated put could undo somebody else's later write.
+    // Repeating the put could overwrite another client's later write.
     if (type === "unknown") throw unknown;
     return type !== "cancelled";
   }

@@ -84,7 +84,7 @@ export function requireFormat<F extends Format>(globals: Globals, formats: reado
   return format;
 }
 
-/** The cluster that the user specified, or null. Where it is optional, the default file might be another cluster's. */
+/** The cluster that the user specified, or null. The default file is not used, since it may belong to another cluster. */
 export function namedCluster(globals: Globals): ClusterChoice | null {
   return globals.cluster === undefined ? null : chooseCluster(globals);
 }

@@ -24,7 +24,7 @@ const KNOWN = new Set(["key", "keyBase64", "value", "valueBase64", "lease", ...P
 
 export const UNCHANGED_ETCD = "import the unchanged output of etcdctl get -w json";
 
-/** `unread`: the caller has not counted the line yet, so its number is one above the caller's count. */
+/** `unread`: the error is in the line after the last one that the caller counted. */
 export class LineError extends Error {
   override name = "LineError";
   readonly unread: boolean;
@@ -73,7 +73,7 @@ export function parseRecordLine(line: Uint8Array): KeyValue {
   return checkedRecord({ key: part(fields, "key"), value: part(fields, "value"), ...(lease ? { lease } : {}) });
 }
 
-/** Merely removing the fields of etcd or Consul would store their base64 as text. */
+/** Warns of etcd and Consul records, whose base64 would otherwise be stored as text. */
 function fieldAdvice(fields: Readonly<Record<string, unknown>>): string {
   const advice = "a record must have a key and a value";
   if ("mod_revision" in fields) return `${advice}; etcd's keys and values are base64, so ${UNCHANGED_ETCD}`;

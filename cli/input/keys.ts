@@ -20,7 +20,6 @@ export interface ArgumentForm {
   readonly base64?: true;
 }
 
-/** The --base64 option, for bytes that an argument cannot carry. */
 export function base64Option(): Option {
   return new Option("--base64", "key and value arguments are base64-encoded, for bytes that are not UTF-8");
 }

@@ -1,6 +1,6 @@
 /**
  * Detects that stdin is a file that another program has partly read, as in `while read k v; do kv put "$k" $v; done
- * <list`. A pipe never counts: a loop that reads from one looks like a script that passes it on. Only Linux shows the
+ * <list`. This cannot be detected for a pipe. Only Linux shows the
  * position in a file.
  */
 import { fstatSync, readFileSync } from "node:fs";

@@ -51,7 +51,7 @@ export class LocalReplicas implements Changeable {
     }
   }
 
-  /** Starts every replica. Returns for each one whether it is ready. */
+  /** Returns for each replica whether it became ready. */
   startAll(): Promise<boolean[]> {
     return Promise.all([...this.#slots].map(([id, slot]) => this.#start(id, slot, "running")));
   }

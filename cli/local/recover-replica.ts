@@ -68,7 +68,7 @@ export async function recoverReplica(io: Io, globals: Globals, options: RecoverO
   if (options.wait) await untilVoting(io, { config, admin, waitMs: globals.timeout ?? Number.POSITIVE_INFINITY });
 }
 
-/** `kv init` makes a folder for each replica; the folder of a party or of a joining replica has only one. */
+/** `kv init` creates a directory per replica; a party or joining replica has node.yaml at the top. */
 function nodeFileIn(directory: string, replica: number): string {
   const [ofMany, only] = [join(directory, `replica-${replica}`, "node.yaml"), join(directory, "node.yaml")];
   return !existsSync(ofMany) && existsSync(only) ? only : ofMany;
@@ -116,12 +116,11 @@ async function refuseRunning(config: ServerConfig, admin: AdminAddress): Promise
   await refuseLocked(config.dataDir);
 }
 
-/** Why the other members may be too few for a quorum while this replica does not vote. */
+/** A possible lack of quorum while this replica does not vote. */
 interface Shortage {
   readonly text: string;
   /**
-   * True if they are certainly too few, or in a view that `kv` does not know. A member without a status may still vote: an older release
-   * reports only on its admin port, which may be firewalled.
+   * True if the others are certainly too few, or in an unknown view. A silent member may still vote, since older releases report only on the admin port.
    */
   readonly certain: boolean;
   readonly remedy: string;
@@ -158,7 +157,7 @@ async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<
   return { text, certain, remedy: "start them first" };
 }
 
-/** With --yes a warning would come too late, so a certain shortage needs --force. @throws CommandExit */
+/** With --yes there is no prompt, so a certain shortage needs --force. @throws CommandExit */
 function warnOrRefuse(io: Io, { text, certain, remedy }: Shortage, { yes, force }: RecoverOptions): void {
   if (certain && yes && !force) throw new CommandExit(EXIT.UNAVAILABLE, `${text}; ${remedy}, or add --force`);
   writeErr(io, `kv: warning: ${text}\n`);

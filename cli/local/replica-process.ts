@@ -71,7 +71,7 @@ export function startReplica(options: {
       env: {
         QUORATE_REPLICAS_HERE: String(options.replicasHere ?? 1),
         ...process.env,
-        // Each replica must keep its own id, key and data.
+        // Do not inherit variables that would override the replica's id, key or data.
         ...Object.fromEntries(OWN_VARIABLES.map((name) => [name, undefined])),
         // The replica runs on the same Node.js binary as this process.
         PATH: `${dirname(process.execPath)}${delimiter}${process.env.PATH ?? ""}`,

@@ -18,7 +18,7 @@ export function isScratchName(name: string): boolean {
   return NAME.test(name);
 }
 
-/** `visible`: without a leading dot. */
+/** `visible` omits the leading dot. */
 export function newScratchFolder(parent: string, { visible } = { visible: false }): string {
   removeAbandoned(parent);
   return mkdtempSync(join(parent, `${visible ? "" : "."}quorate-tmp-${machineTag()}-${process.pid}-`));

@@ -41,7 +41,7 @@ export function setStoresAside(dataDir: string): SetAside {
   writeFileSync(note, "", { mode: 0o600 });
   giveToOwnerOf(dataDir, [aside, path, note]);
   const moved = storesIn(dataDir);
-  // The journal goes first: if this process dies halfway, the replica then knows that it has forgotten votes.
+  // Move the journal first, so that after a crash here the replica knows that its votes are lost.
   for (const store of moved) renameSync(join(dataDir, store), join(path, store));
   return { path, moved };
 }

@@ -169,7 +169,7 @@ function clusterFileOf(
   };
 }
 
-/** At the founding level the file has no setting `admin`, which the oldest releases would refuse. */
+/** At level 0, omits the `admin` setting, which the oldest releases reject. */
 function nodeFileText(replica: number, level: number, mirrored: NewCluster["mirrored"]): string {
   const file: NodeFile = {
     format: 1,

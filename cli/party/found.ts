@@ -80,7 +80,6 @@ async function foundFrom(io: Io, globals: Globals, files: readonly string[], opt
   for (const warning of warnings) writeErr(io, `kv: warning: ${warning}\n`);
 }
 
-/** Null without --from-snapshot. */
 async function refoundingFor(
   io: Io,
   globals: Globals,

@@ -26,7 +26,7 @@ export function gatherParties(directory: string, files: readonly string[]): Gath
     throw usageError(`${keyFile} does not exist; use --dir to specify the directory that kv party init created`);
   }
   const { signKey } = readKeyFile(keyFile, "replica");
-  // The replica's key has signed only one party file, so a verified file with this key is the unchanged one.
+  // The replica key signs only one party file, so a valid file with this key is ours.
   const isOwn = (party: Party): boolean => sameBytes(party.replica.signKey, signKey);
   const given = new Map<string, Party>();
   for (const path of files) given.set(path, readParty(path));

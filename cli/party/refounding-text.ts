@@ -129,7 +129,7 @@ export function refoundingWarnings(refounding: Refounding, parties: readonly Par
   ].filter((warning) => warning !== null);
 }
 
-/** The file's supplier could choose a snapshot from before a change that it dislikes. */
+/** Warns of an old snapshot, which its supplier may have chosen to undo a later change. */
 function outdatedText({ file, summary: { view, chain } }: Refounding): string | null {
   const { id, administratorThreshold } = chain.newest;
   if (view.id === id) return null;

@@ -38,7 +38,7 @@ export function refoundingOf(
   const { grants, rules, clients: listed } = old.contents;
   const revoked = listed.filter(({ id }) => grants.isFinal(latin1(id))).map(({ id }) => hex(id));
   const isAdded = ({ id }: ListedClient): boolean => grants.parentOf(latin1(id)) !== null;
-  // Below that level, the charter must be the one that earlier releases write.
+  // Below this level, the charter must match what earlier releases write.
   const hasRules = parties.every(({ file }) => file.level >= SINCE.rules);
   if (!hasRules && (rules?.rules.length || rules?.quotas.length || (options.keep && listed.some(isAdded))))
     throw usageError(`the snapshot has rules, quotas or added clients, which need ${RULES_LEVEL}`);
@@ -52,7 +52,7 @@ export function refoundingOf(
   const always = { mode, faultModel, signedRequests, ...rotation };
   const { open, maxClients, history, clientsMustEncrypt } = old.contents.settings;
   const clients = options.clients ?? (open && options.keep ? "open" : "own");
-  // In an open cluster, a name alone would let a revoked or dropped key change what its party owns.
+  // Drop names in an open cluster, where a revoked key could use its name to change its party's data.
   const names = hasRules && clients !== "open" ? namesToKeep(old, null, new Set()) : [];
   const inCharter = { snapshot, formerNames: some(names) };
   if (!options.keep) return { ...old, file, inherited: always, inCharter, keptClients: null };
@@ -112,7 +112,7 @@ function handedOver(old: Foundable, { name, client }: Party) {
   return [{ type: "granted" as const, id, keys, read, write, ...until(endMs), name, parent: undefined }, ...added];
 }
 
-/** A party file from the first founding may still be in the directory, and its keys may be lost or stolen. */
+/** Rejects party files with the old cluster's keys, which may be lost or stolen. */
 function refuseOldKeys(
   { summary: { chain }, contents: { names, grants } }: Foundable,
   parties: readonly Party[],
@@ -120,7 +120,7 @@ function refuseOldKeys(
   const oldKeys = signingKeysIn(chain);
   const stale = parties.find(({ name, file, replica, admin, client }) => {
     const id = clientIdOf(nodeCrypto, client);
-    // A stolen client key would inherit everything that it owns.
+    // A stolen client key would inherit its former data.
     const isForeign = file.level >= SINCE.rules && (grants.isFinal(id) || partyOf(names.get(id) ?? name) !== name);
     return isForeign || [replica, admin].some(({ signKey }) => oldKeys.has(latin1(signKey)));
   });
@@ -129,7 +129,6 @@ function refuseOldKeys(
   throw usageError(`the party file of ${stale.name} has keys of the old cluster; ${todo}`);
 }
 
-/** The signing keys of the members and administrators of all views. */
 function signingKeysIn(chain: ViewChain): Set<string> {
   const views = Array.from({ length: chain.newest.id + 1 }, (_, id) => chain.of(id) as View);
   const keys = views.flatMap(({ members, administrators }) => [
@@ -147,7 +146,7 @@ function droppedIds({ contents }: Foundable, ids: readonly string[]): Set<string
   throw usageError(`--drop-client ${unknown}: the snapshot has no such client; kv snapshot dump shows the full ids`);
 }
 
-/** The clients that had rights at the time of the snapshot. */
+/** As of the snapshot's time. */
 function clientsWithRights({ summary, contents }: Foundable): ListedClient[] {
   return contents.clients.filter((client) => {
     if (client.type !== "granted") return client.type === "founding";

@@ -2,8 +2,7 @@
  * Writes a new cluster's files into a party's directory: charter.json, cluster.json, node.yaml and the data directory.
  *
  * Invariants:
- * 1. A data directory that allows a first start is made only once for a charter. A replica that got a second one after
- *    it lost its disk would vote as if it had never voted.
+ * 1. A fresh data directory is created only once per charter. With a second one, a replica that lost its disk would vote again as if new.
  * 2. Another charter replaces the first only while the data directory shows that the replica has never started.
  * 3. The public files appear last, so a command that was interrupted can be run again.
  */
@@ -103,7 +102,7 @@ function writtenOver(folders: { directory: string; data: string }, charter: Char
   const charterWas = textIn(join(directory, CHARTER_FILE));
   const clusterWas = textIn(join(directory, CLUSTER_FILE));
   const earlier = charterIn(charterWas ?? "");
-  // Either file is enough, so that the other one can be restored.
+  // Either file identifies the cluster, so a lost one can be restored.
   if (clusterWas ? clusterWas.includes(clusterId) : earlier && charterText(earlier) === charterText(charter)) {
     return "unchanged";
   }

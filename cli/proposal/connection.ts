@@ -12,7 +12,6 @@ import { chooseCluster, type Globals, globalsOf, requireFormat } from "../input/
 import type { Format, Io } from "../terminal/io.ts";
 import { sessionOptionsOf } from "../view/administrators.ts";
 
-/** One run of a command. */
 export interface Invocation {
   readonly io: Io;
   readonly globals: Globals;

@@ -12,7 +12,7 @@ import { warningsText } from "./text.ts";
 
 const STOPS = "THIS CHANGE WOULD STOP THE CLUSTER; read the warning above";
 
-/** The commands whose user has already seen that the cluster would stop. */
+/** Commands that have already warned that the cluster would stop. */
 const warned = new WeakSet<Invocation>();
 
 interface Question {

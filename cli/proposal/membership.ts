@@ -42,7 +42,7 @@ export async function changeMembership(signing: Signing, wanted: (view: View) =>
     await requireConsent(invocation, options, { warnings, summary: () => [plan.text] });
   };
   const replan = async (): Promise<void> => {
-    // A new view needs new consent. This is a loop because the view may change again while the user reads.
+    // Each new view needs new consent, and the view may change during the prompt.
     while (administration.view.id !== plan.view) await confirm();
   };
   const names = signOnly === undefined ? await nameSteps(signing, wanted(administration.view)) : [];
@@ -58,14 +58,14 @@ export async function changeMembership(signing: Signing, wanted: (view: View) =>
   const ready = await awaitReady(signing, change, { replan });
   if ("ready" in ready) await requireConsentToStop(invocation, options, await signing.absence(change));
   await replan();
-  // A change without a READY may take defaults from the view, which may be a newer one by now.
+  // Rebuild a change without a READY, because its defaults come from the current view.
   const signed = administration.signChange("ready" in ready ? ready : current());
   if (signOnly !== undefined) return await writeStatementFile(invocation, signOnly, administration.view, signed);
   const next = await administration.order(signed);
   await writeOut(io, format === "json" ? planJson(plan, true, warnings) : appliedText(next, format));
 }
 
-/** The name steps are ordered first, so that nothing changes if the level lacks names. A new key inherits the old one's name. */
+/** Ordered first, so that nothing changes if the level does not support names. A rotated key keeps its name. */
 async function nameSteps({ invocation, options, administration }: Signing, change: MembershipChange): Promise<Step[]> {
   const context = change.type === "rotateKey" ? await contextIfTold(invocation, options) : null;
   const steps = stepsOf(nodeCrypto, change, {

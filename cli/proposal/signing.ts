@@ -95,7 +95,7 @@ export async function signToFile(
 interface Waiting {
   /** Checks the plan against the current view. @throws QuorateError REFUSED if the change has become impossible */
   readonly replan?: () => Promise<void>;
-  /** The invitation; null sends none. With a jointly signed one, any READY is accepted, because the change is signed later. */
+  /** Null sends no invitation. With a pre-signed one, any READY is accepted, because the change is signed later. */
   readonly invitation?: SignedStatement | null;
   readonly waitMs?: number;
 }

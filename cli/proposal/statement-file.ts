@@ -54,8 +54,8 @@ export async function signStatementFile(
 }
 
 /**
- * Such a file has one statement, so a lone invitation is allowed. Risks are only warnings, because programs call `kv sign`
- * without `--force`. @throws QuorateError REFUSED
+ * The file has one statement, so an invitation without a join is allowed. Risks are only warnings, because scripts call `kv sign` without
+ * `--force`. @throws QuorateError REFUSED
  */
 async function reviewed(
   { invocation, administration, options, absence }: Signing,

@@ -1,5 +1,5 @@
 /**
- * The one path of an administrator's change. A command describes it once, and `submitChange` proposes it (`--propose`),
+ * Submits administrative changes. A command describes the change, and `submitChange` proposes it (`--propose`),
  * writes it to a file (`--sign-only`), or applies it. The parts are loaded on demand, so that `kv` starts quickly.
  */
 
@@ -21,7 +21,7 @@ import { NO_CONTEXT, warnOfVoiding } from "./voiding.ts";
 const NAME_NEEDS_PROPOSAL =
   "--sign-only supports only one change, and --name is a second one; use --propose, or kv name set afterwards";
 
-/** What a command prints after its change was applied. */
+/** Printed after the change is applied. */
 export interface Outcome {
   readonly json: object;
   readonly text: string;
@@ -31,13 +31,13 @@ export interface Outcome {
 interface SettingSubmission {
   readonly kind: "setting";
   readonly change: () => ProposedChange | Promise<ProposedChange>;
-  /** Pass a function to apply the change itself, if ordering its steps is not enough. */
+  /** A function applies the change itself, instead of ordering its steps. */
   readonly outcome: Outcome | ((administration: Administration) => Promise<Outcome>);
   /** The level in force, if the steps depend on it. */
   readonly level?: number;
   /** Shows the effects; a proposal has its own review instead. */
   readonly preview?: () => Promise<void>;
-  /** What the user must confirm. */
+  /** The confirmation prompt. */
   readonly question?: string | null;
 }
 

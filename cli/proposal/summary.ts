@@ -25,7 +25,7 @@ export async function presentAccess(governance: Governance): Promise<PresentAcce
   return { ...list, names };
 }
 
-/** The current rights are not signed, so a failure to read them does not block an approval. */
+/** A failure to read the current rights does not block an approval. */
 export async function summaryOf(review: Review, read: () => Promise<PresentAccess>): Promise<string[]> {
   const unknown = (error: unknown): null => {
     if (error instanceof QuorateError) return null;

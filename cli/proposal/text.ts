@@ -17,7 +17,7 @@ export const warningsText = (warnings: readonly Finding[]): string =>
 
 export const reviewText = (review: Review): string => linesText(reviewLines(review));
 
-/** The result of `--dry-run`. */
+/** Prints the result of `--dry-run`. */
 export async function printReview({ io, format }: Invocation, text: string, json: object): Promise<void> {
   if (format === "json") await writeOut(io, `${JSON.stringify(json)}\n`);
   else writeReport(io, "stdout", text);

@@ -26,7 +26,7 @@ export async function contextIfTold(invocation: Invocation, options: ProposeOpti
   }
 }
 
-/** Reviews steps that are signed without a proposal. A READY is signed with them, so no client is dropped. */
+/** Reviews steps that are signed without a proposal. These include the READY, so old clients can follow. */
 export async function reviewOfSteps(
   steps: readonly Step[],
   context: ReviewContext,

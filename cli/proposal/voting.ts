@@ -27,7 +27,6 @@ import type { ProposeOptions } from "./options.ts";
 import { presentAccess, summaryOf } from "./summary.ts";
 import { ownCommand, printReview, printStanding, reviewText, shortId } from "./text.ts";
 
-/** A connection, and the key that it was opened with. */
 export interface Voting {
   readonly invocation: Invocation;
   readonly governance: Governance;
@@ -38,7 +37,7 @@ export interface Voting {
 /** Aborts a `--dry-run` proposal before it is signed. */
 class OnlyShown extends Error {}
 
-/** Typing the change counts as consent, so without a terminal it needs confirmation only if it takes effect at once. */
+/** Without a terminal, confirmation is needed only for a serious change that takes effect at once. */
 export async function propose(
   invocation: Invocation,
   options: ProposeOptions,
@@ -90,7 +89,7 @@ export async function approveProposal(invocation: Invocation, id: string, option
     writeReport(io, "stderr", reviewText(found.review));
     requireApprovable(found.review, options);
     await requireReleases(voting, found.review);
-    // This is not done in `confirm`, which the SDK skips if the first key has approved already.
+    // Not in `confirm`, which the SDK skips if the first key has already approved.
     await requireConsent(invocation, options, {
       warnings: found.review.warnings,
       summary: () => summaryOf(found.review, () => presentAccess(governance)),
@@ -112,7 +111,7 @@ async function approvedBy(keys: readonly Identity[], voting: Voting, first: Prop
   return info;
 }
 
-/** The approval that reaches the threshold sends the steps. */
+/** Finishes the proposal if it has reached the threshold. */
 export async function finishIfApproved(voting: Voting, info: ProposalInfo): Promise<void> {
   const { approvals, needed } = info;
   if (!isOpen(info) || approvals.length < needed) return await printStanding(voting.invocation, info);

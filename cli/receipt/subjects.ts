@@ -1,6 +1,6 @@
 /**
- * Chooses what the receipt of a write covers. A put shows its key. Any other write shows the changes of its revision, or, if it
- * changed nothing, the keys that it named: its revision is then that of another client's write.
+ * Chooses what a write's receipt covers. For a put, that is its key; for other writes, the changes at their revision. A write that changed
+ * nothing has no revision of its own, so its receipt shows the keys that it named.
  */
 
 import { utf8 } from "../../client/base/codecs.ts";
@@ -39,7 +39,7 @@ export function subjectOf(done: Done): Subject {
     return { asked: changes([done.keys]), changed: true, deletions: done.deleted };
   }
   const { txn, committed } = done;
-  // Without the results it is unknown what has changed. The keys at the revision show it by their stamps.
+  // Without results the changes are unknown, so show the keys, whose stamps reveal them.
   if (committed.results === null) return { asked: keys(namedIn(txn, committed)), changed: true };
   const written = writtenBy(txn, committed);
   return written.length === 0
@@ -80,8 +80,8 @@ function namedIn(txn: NestedTxn<Uint8Array>, committed: Committed | undefined): 
 }
 
 /**
- * Merges ranges across gaps until they fit into a note. A gap reveals nothing, because a revision has only one transaction's changes. It
- * does need read access, so neighbours with the longest common prefix are merged first.
+ * Merges ranges until they fit into a note. The gaps reveal nothing, since a revision holds one transaction, but they need read access. So
+ * ranges with the longest common prefix are merged first.
  */
 function bridged(written: readonly Keys[]): Keys[] {
   const scope = new Scope(utf8);

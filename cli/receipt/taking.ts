@@ -51,10 +51,7 @@ export interface ReceiptedWrite<T> {
   done(result: T): Done;
 }
 
-/**
- * Writes nothing if it is clear beforehand that there will be no receipt. A receipt that fails afterwards has exit code 3, because
- * scripts take 2 and 4 to mean that nothing was written.
- */
+/** Does not write if the receipt is bound to fail. A later failure has exit code 3, because 2 and 4 mean that nothing was written. */
 export async function writeAndTake<T>(globals: Globals, io: Io, name: string, steps: ReceiptedWrite<T>): Promise<void> {
   const file = await beforeWrite(() => receiptFileAt(name));
   await withKv(globals, io, async (kv) => {
@@ -67,7 +64,7 @@ export async function writeAndTake<T>(globals: Globals, io: Io, name: string, st
     const { asked, changed, deletions } = subjectOf(steps.done(result));
     try {
       const receipt = await kv.receipt({ graceMs: GRACE_MS, ...asked });
-      // A prefix with many keys is deleted at several revisions, of which the receipt would show only the last.
+      // A large prefix is deleted over several revisions, and the receipt would show only the last.
       if (deletions !== undefined && receipt.text.match(/^delete /gm)?.length !== deletions) {
         throw declinedError("NOTE_TOO_LARGE");
       }

@@ -7,8 +7,8 @@ import { assertNever } from "../../protocol/base/errors.ts";
 import { prefixJson } from "../terminal/text.ts";
 
 /**
- * The text of `JSON.stringify(value)`, in pieces. Each entry repeats a value that the receipt has only once, so the whole
- * text can be thousands of times larger than the file. An object with `toJSON` is one piece, and is built lazily.
+ * Streams `JSON.stringify(value)`. Entries repeat shared values, so the text can be thousands of times larger than the receipt. Objects
+ * with `toJSON` are built lazily.
  */
 export function* jsonPieces(value: unknown): Generator<string> {
   if (typeof value !== "object" || value === null || "toJSON" in value) return yield JSON.stringify(value);

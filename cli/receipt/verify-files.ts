@@ -98,7 +98,7 @@ function failureOf(paths: readonly string[], { verdicts, contradictions }: Outco
     : `${refused.length} of ${paths.length} files are not valid`;
 }
 
-/** An oversized file is not read fully. Zeros are returned instead, which the verifier rejects for their size. */
+/** For an oversized file, returns a zero buffer that the verifier rejects for its size. */
 export async function contentOf(io: Io, path: string): Promise<Uint8Array> {
   try {
     const stream = isStdin(path) ? io.stdin : createReadStream(path);

@@ -21,7 +21,7 @@ function end(): void {
   void Promise.resolve(newest && endTree(newest)).then(() => process.exit());
 }
 
-// A service manager signals all processes of a service; this one must outlive that to do its work.
+// A service manager signals all of a service's processes, and the guard must survive that.
 for (const signal of ["SIGINT", "SIGTERM", "SIGHUP", "SIGUSR1"] as const) process.on(signal, () => undefined);
 createInterface({ input: process.stdin })
   .on("line", (line) => {

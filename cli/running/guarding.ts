@@ -14,13 +14,13 @@ export interface Guard {
 /** `safeMs` returns how long the lock is certainly held. */
 export function startGuard(tree: Tree, safeMs: () => number, failed: (error: Error) => void): Guard {
   const [file, ...args] = programCommand(siblingProgram("../running/guard"));
-  // Detached, so that signals for the job of `kv` do not reach it.
+  // Detached, so that job-control signals for `kv` do not reach the guard.
   const env = { ...process.env, NODE_OPTIONS: undefined };
   const guard = spawn(file, args, { env, stdio: ["pipe", "ignore", "ignore"], detached: true, windowsHide: true });
   guard.on("error", failed);
   guard.stdin.on("error", () => undefined);
   const tell = (): void => {
-    // The margin lets this process, while it is alive, terminate COMMAND before the guard does.
+    // The margin lets `kv` terminate COMMAND itself before the guard does.
     const order: Order = { tree, withinMs: Math.max(0, safeMs()) + 2 * ORDER_MS };
     guard.stdin.write(`${JSON.stringify(order)}\n`);
   };

@@ -26,11 +26,11 @@ export function passingTo(tree: Tree, { ownGroup }: { readonly ownGroup: boolean
 
 function toGroup(tree: Tree): Passing {
   const pass = (signal: NodeJS.Signals): void => {
-    // Node resets an ignored SIGHUP at startup, so `kv` cannot detect nohup. Without a terminal it assumes nohup.
+    // Do not forward SIGHUP: Node cannot detect nohup, so without a terminal `kv` assumes it.
     if (signal === "SIGHUP" || tree.root === null) return;
     send([FOR_ONE.includes(signal) ? tree.root : -tree.root], signal);
   };
-  // A group without a terminal ignores SIGTSTP. The last line runs when this process is continued.
+  // A group without a terminal ignores SIGTSTP, so send SIGSTOP. SIGCONT follows when `kv` resumes.
   const stop = (): void => {
     pass("SIGSTOP");
     process.kill(process.pid, "SIGSTOP");

@@ -12,7 +12,7 @@ const DETACH_MS = 500;
 const KILLS_MAX = 10;
 
 export interface Tree {
-  /** Null once COMMAND has exited, because its id may be reused. */
+  /** COMMAND's pid; null once it has exited, because pids are reused. */
   readonly root: number | null;
   /** Null unless COMMAND has its own process group. */
   readonly group: number | null;
@@ -65,7 +65,7 @@ export function send(pids: readonly number[], signal: NodeJS.Signals): void {
   }
 }
 
-/** The returned function lists the tree. It remembers what it found, because an orphan gets another parent. */
+/** Returns a function that lists the tree. It remembers processes, because orphans are reparented. */
 function finder({ root, group, mark, sparesDaemons }: Tree): () => number[] {
   let known: ReadonlyMap<number, number> | null = null;
   return () => {
@@ -93,7 +93,7 @@ function withDescendants(roots: readonly Listed[], all: readonly Listed[]): List
   return [...found];
 }
 
-/** SIGHUP is the lowest bit of the mask. Some programs reset it, but bash and zsh also name nohup in the variable `_`. */
+/** Checks whether SIGHUP (the lowest bit) is ignored. Some programs reset that, so also checks `_`, which bash and zsh set to nohup. */
 function isUnderNohup(pid: number): boolean {
   if (/^SigIgn:.*[13579bdf]$/m.test(textOf(`/proc/${pid}/status`))) return true;
   return textOf(`/proc/${pid}/environ`)

@@ -68,8 +68,8 @@ export interface Running {
 }
 
 /**
- * In a terminal, COMMAND stays in the job of `kv`, so that it can use the terminal. Otherwise it gets its own process
- * group: no child leaves it by accident, and the SIGHUP of a logout does not reach it.
+ * In a terminal, COMMAND stays in `kv`'s job, so that it can use the terminal. Otherwise it gets its own process group, which holds its
+ * children and shields it from a logout's SIGHUP.
  */
 export function getsOwnGroup({ stdin, stdout, stderr }: Io): boolean {
   return process.platform !== "win32" && !(stdin.isTTY || stdout.isTTY || stderr.isTTY);
@@ -86,7 +86,7 @@ export function startCommand(
   { tree, env, stdio }: { tree: ReturnType<typeof newTree>; env: NodeJS.ProcessEnv; stdio: StdioOptions },
 ): Running {
   const detached = getsOwnGroup(io);
-  // After `nohup kv`, an inherited `_` would make every child look like a daemon.
+  // Unset `_`: under `nohup kv` it names nohup, and `endTree` would spare the children as daemons.
   const child = spawn(file, args, { env: { ...env, _: undefined, [tree.mark]: "1" }, stdio, detached });
   tree.root = child.pid ?? null;
   if (detached) tree.group = tree.root;
@@ -95,7 +95,7 @@ export function startCommand(
   });
   const ended = new Promise<number>((end) => {
     child.on("error", (error: NodeJS.ErrnoException) => {
-      // After an error that follows the start, such as a failed kill, the child still runs.
+      // After a later error, such as a failed kill, the child is still running.
       if (child.pid !== undefined) return;
       const missing = error.code === "ENOENT";
       const why = missing ? "was not found" : `cannot be started (${error.code ?? error.message})`;

@@ -22,7 +22,7 @@ export type Fetched<T> =
 export interface AdminClientOptions extends Asker {
   /** Addresses that replace those in the view. */
   readonly members?: readonly MemberAddress[];
-  /** Timeout for each request. */
+  /** Per request. */
   readonly timeoutMs: number;
 }
 

@@ -23,7 +23,7 @@ export function destinationAt(path: string, { stdout }: Pick<Io, "stdout">): Des
     if (stdout.isTTY) throw usageError("a snapshot cannot be written to a terminal; specify a file, or use a pipe");
     return { type: "stdout" };
   }
-  // The suffix keeps `resolve` from dropping the slash of `backups/`, which names a folder that must exist.
+  // The suffix keeps `resolve` from dropping a trailing slash, as in `backups/`.
   const folder = dirname(resolve(`${path}.new`));
   if (!statOf(folder)?.isDirectory()) {
     throw usageError(`the directory ${folder} does not exist; create it first, or specify a file in another directory`);

@@ -11,10 +11,7 @@ import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import { memberOf, type View } from "../../protocol/ordering/view.ts";
 import type { RootOfMember } from "../../server/snapshot/file.ts";
 
-/**
- * A faulty replica could offer an arbitrarily large checkpoint, so its size is limited to this multiple of the W-th largest reported size,
- * which at least one correct replica has reached.
- */
+/** Limits a checkpoint's size to this multiple of the size that a weak quorum reports, so that a faulty replica cannot offer a huge one. */
 const SIZE_FACTOR = 1.25;
 
 export interface CheckedOffer {
@@ -60,16 +57,13 @@ export function checkedOffer(
   return { replica, decided, logFirst, checkpoints, roots, proven: newest && valid ? newest.instance - 1 : 0 };
 }
 
-/** The highest instance that W replicas claim to have decided, including at least one correct replica. */
+/** The highest instance that a weak quorum reports as decided. */
 export function credibleDecided(view: View, offers: readonly CheckedOffer[]): number {
   const claims = offers.map(({ decided }) => decided).sort((a, b) => b - a);
   return claims[view.weakQuorum - 1] ?? 0;
 }
 
-/**
- * All plans, the best first. Any root may be false, so the best need the roots of the fewest members; ties go to the
- * log that ends later, then to the shorter log.
- */
+/** All plans, best first: fewest members' roots (any may be false), then the latest end, then the shortest log. */
 export function plansOf(crypto: Crypto, chain: ViewChain, offers: readonly CheckedOffer[]): Plan[] {
   const view = chain.newest;
   const proven = Math.max(0, ...offers.map((offer) => offer.proven));
@@ -101,10 +95,7 @@ export function plansOf(crypto: Crypto, chain: ViewChain, offers: readonly Check
   return ranked.map(({ plan }) => plan);
 }
 
-/**
- * The first root of each member but the donor, from the checkpoint on, by instance. Verification replays the log up to
- * these roots, so a later root of the same member would only need a longer log.
- */
+/** Each other member's first root at or after the checkpoint, sorted by instance. Later roots would only need a longer log. */
 function firstRoots(
   offers: readonly CheckedOffer[],
   from: { donor: number; header: ImageHeader; root: Digest; proven: number },

@@ -25,7 +25,7 @@ export interface Restored {
     rotation?: number;
     signedRequests?: true;
   };
-  /** Notes and warnings for stderr. */
+  /** For stderr. */
   readonly lines: readonly string[];
 }
 

@@ -41,7 +41,7 @@ export async function salvageReplica(io: Io, given: SalvageArguments): Promise<v
   else await writeOut(io, said);
 }
 
-/** The file that would be replaced may be the last proven backup. @throws CommandExit (usage) */
+/** Never overwrites a file, which may be the last proven backup. @throws CommandExit (usage) */
 function refuseHarmful(destination: Destination, { dataDir }: ServerConfig): void {
   if (destination.type !== "file") return;
   const { path } = destination;

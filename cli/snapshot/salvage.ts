@@ -42,7 +42,7 @@ interface Written {
   readonly base: number | null;
   /** The last instance in the replica's log. */
   readonly logLast: number;
-  /** What the user must know about the data, one sentence each. */
+  /** Warnings about the data, one sentence each. */
   readonly remarks: readonly string[];
 }
 
@@ -106,7 +106,7 @@ async function refuseBase(path: string, { standing, instance, digest }: Snapshot
   if (standing === "unproven")
     throw usageError(`--base ${path} is unproven; specify a file that kv snapshot save wrote`);
   const own = await survivor.digestAt(instance);
-  // The last batch of a log may be one that was not decided.
+  // The last batch of a log may be undecided.
   if (own === null || own === digest || instance === survivor.log.last) return;
   const why = `the replica's log has a different history from ${path} at instance ${instance}, so one of them is false`;
   throw usageError(`${why}; keep both as evidence, and use the snapshot alone or another replica's data`);

@@ -44,7 +44,7 @@ export interface SaveOptions {
   /** Orders a request that changes no key. Replicas take no checkpoint before their first batch. */
   readonly orderBatch: () => Promise<unknown>;
   readonly onPhase: (phase: SavePhase) => void;
-  /** A replica sent no data or wrong data, and another one is tried. */
+  /** Called when a replica sends no data or wrong data. */
   readonly onTrouble: (line: string) => void;
 }
 
@@ -95,10 +95,7 @@ function nameOf({ donor, root, end, roots }: Plan): string {
   return [donor, hex(root), end, roots.length].join(":");
 }
 
-/**
- * Asks for offers until they allow a plan that was not tried yet. A checkpoint that is new enough for `fresh` seldom
- * exists, so the replicas are asked for new roots.
- */
+/** Polls for offers until they allow an untried plan. For `fresh`, the replicas are asked to compute new roots. */
 async function choosePlan(
   options: SaveOptions,
   tried: ReadonlySet<string>,
@@ -117,8 +114,7 @@ async function choosePlan(
     const fresh = (candidate: Plan): boolean => !options.fresh || (least !== null && candidate.end >= least);
     const plan = plansOf(crypto, chain, offers).find((candidate) => fresh(candidate) && !tried.has(nameOf(candidate)));
     if (plan) return { plan, offers };
-    // On the next request, each replica computes a new root unless it has one at or after `rootsFrom`. Roots can be compared only
-    // for the same instance, so `rootsFrom` moves to the last decided one when the cluster is idle.
+    // Each replica computes a root at or after `rootsFrom`. Roots are comparable only at the same instance, so in an idle cluster ask for the last one.
     if (rootsFrom === 0 || decided === decidedBefore) rootsFrom = decided;
     decidedBefore = decided;
     if (isDenied(view, offers, problems)) throw denied();

@@ -98,7 +98,6 @@ export function knowledgeLines(known: KnownViews | null): string[] {
   ];
 }
 
-/** Null for view 0. */
 function newestSinceMs(chain: ViewChain): number | null {
   const link = chain.linksFrom(0).at(-1);
   return link ? timeOfLink(nodeCrypto, link) : null;

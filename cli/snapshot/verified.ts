@@ -16,7 +16,7 @@ import { lineOn } from "../terminal/progress.ts";
 import { formatBytes } from "../terminal/text.ts";
 import { withSnapshotFile } from "./source.ts";
 
-/** What the verifier knows without the snapshot. */
+/** The locally known views, independent of the snapshot. */
 export interface KnownViews {
   readonly cluster: ClusterChoice;
   readonly chain: ViewChain;

@@ -121,13 +121,13 @@ function textOf({ message, code }: QuorateError): string {
 const TAKES_VALUE = new Set(["put", "cas"]);
 
 function usageEnding(error: CommanderError, verb: string | null): Ending {
-  // Help or the version was asked for, and is on stdout already.
+  // --help or --version, already printed.
   if (error.exitCode === 0) return { exitCode: EXIT.OK, line: "" };
   if (error.code === "commander.help") return { exitCode: EXIT.USAGE, line: "" };
   const help = verb === null ? "kv --help" : `kv ${verb} --help`;
   const message = error.message.replace(/^error: /, "").replace(/\.$/, "");
   const right = rightWord(message, verb);
-  // Commander's suggestion goes by spelling and may mislead (`get` for `set`), so ours replaces it.
+  // Replace Commander's suggestion, which goes by spelling and may mislead (`get` for `set`).
   if (right !== null) {
     return {
       exitCode: EXIT.USAGE,

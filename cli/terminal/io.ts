@@ -24,16 +24,15 @@ export interface Io {
   readonly sharesStdin: () => boolean;
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
-  /** Whether all of stdout is meant for `writeVerbatim`. */
+  /** Whether stdout must not be folded. */
   readonly isVerbatim?: () => boolean;
   /** Reserves stdout for a file's content and returns it. From then on, `stdout` is stderr. */
   readonly takeStdout?: () => OutputStream;
   readonly env: Readonly<Record<string, string | undefined>>;
-  /** The real network by default. */
   readonly network?: Network;
 }
 
-/** The width of a report that goes to a file or a pipe, if there is no terminal. */
+/** The width of reports without a terminal. */
 const DEFAULT_COLUMNS = 80;
 
 /**
@@ -53,7 +52,7 @@ async function write(stream: OutputStream, chunk: string | Uint8Array): Promise<
   if (!stream.write(chunk)) await once(stream, "drain");
 }
 
-/** Bytes are a stored value or a file, so they are not folded. */
+/** Bytes (a stored value or a file) are never folded. */
 export function writeOut(io: Io, chunk: string | Uint8Array): Promise<void> {
   if (typeof chunk !== "string" || io.isVerbatim?.()) return writeVerbatim(io, chunk);
   return write(io.stdout, shownOn(io.stdout, chunk));
@@ -79,7 +78,7 @@ export function writeReport(io: Io, to: "stdout" | "stderr", text: string): void
   io[to].write(shownOn(io[to], lines.join("\n")));
 }
 
-/** Null as soon as the stream is longer than `bytesMax`. */
+/** Returns null once the stream exceeds `bytesMax`. */
 export async function readAll(stream: Readable, bytesMax: number): Promise<Uint8Array | null> {
   const chunks: Buffer[] = [];
   let length = 0;

@@ -11,7 +11,6 @@ const PROPOSABLE = [
 ];
 const ADVISED = new RegExp(`\\bkv (?:${PROPOSABLE.join("|")})(?![\\w-])(?![^;)]*--(?:propose|sign-only|help))`, "g");
 
-/** Adds `--propose` to each command for administrators in `text`. */
 export function withProposals(text: string): string {
   return text.replace(ADVISED, "$& --propose");
 }

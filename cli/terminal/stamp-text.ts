@@ -7,7 +7,7 @@ export interface ShownStamp extends Stamped {
 }
 
 export const STAMP_HEADINGS = ["TIME", "WRITER"];
-/** For the help of the commands. */
+/** For help texts. */
 export const STAMP_FIELDS =
   '"timeMs", "writer" (a client id, or null if a lease ended) and, if it has one, "writerName"';
 
@@ -18,6 +18,6 @@ export function stampFields({ timeMs, writer = null, writerName }: ShownStamp): 
 
 export function stampCells({ timeMs, writer, writerName }: ShownStamp): [time: string, writer: string] {
   if (typeof timeMs !== "number") return ["-", "-"];
-  // A local read trusts one replica, whose time may not be a valid date.
+  // With a local read, a faulty replica could send an invalid date.
   return [new Date(timeMs).toJSON() ?? String(timeMs), writer ? shownName(writerName, writer) : "(lease ended)"];
 }

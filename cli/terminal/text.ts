@@ -85,7 +85,7 @@ export function prefixJson(prefix: Uint8Array): { text?: string; hex: string } {
 
 export function tableText(header: readonly string[], rows: readonly (readonly string[])[]): string {
   const lines = [header, ...rows.map((row) => row.map(withoutGaps))];
-  // Not Math.max(...): a table may have more rows than a call may have arguments.
+  // `Math.max(...)` would overflow the stack for a large table.
   const widths = header.map((_, column) =>
     lines.reduce((width, line) => Math.max(width, [...(line[column] ?? "")].length), 0),
   );

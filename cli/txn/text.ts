@@ -36,7 +36,6 @@ const PLACES: Readonly<Record<string, readonly string[]>> = {
   range: [],
   count: [],
 };
-/** Options without a value. */
 const FLAGS: ReadonlySet<string> = new Set(["reverse", "keysOnly"]);
 const BOUNDS = ["key", "prefix", "from", "to"];
 /** Some editors display these characters as line breaks. */
@@ -45,9 +44,9 @@ const OTHER_LINE_END = /[\v\f\u0085\u2028\u2029]/;
 const INVISIBLE = /[\p{Cc}\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060]/u;
 /** Editors substitute these for " and '. */
 const TYPOGRAPHIC = "\u00ab\u00bb\u2018-\u201f\u2039\u203a\uff02\uff07";
-/** Only a pair around whole words can be meant as quoting. Any other typographic quote is data. */
+/** Matches typographic quotes around whole words; elsewhere they are data. */
 const TYPOGRAPHIC_PAIR = new RegExp(`^[${TYPOGRAPHIC}].*[${TYPOGRAPHIC}"'](?:\\s|$)`, "s");
-/** A properly quoted word; its quotes cannot close a typographic one. */
+/** A properly quoted word, which is ignored when looking for a closing typographic quote. */
 const QUOTED_WORD = /\s(?:"[^"]*"|'[^']*')(?=\s|$)/g;
 const EXAMPLE = "expected, for example: if KEY missing, put KEY VALUE, or else";
 
@@ -154,7 +153,7 @@ function conditionIn(words: readonly Word[]): Fields {
   );
 }
 
-/** Options get the names that they have in JSON. */
+/** Converts option names to their JSON form. */
 function optionsIn(words: readonly Word[]): { fields: Fields; others: string[] } {
   const fields: Fields = Object.create(null);
   const others: string[] = [];

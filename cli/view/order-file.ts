@@ -98,7 +98,6 @@ export function signatureProgressText(
   return `${outputName(file)} has ${have} of the ${needed} signatures that it needs; ${todo}\n`;
 }
 
-/** Writes the file, and prints the next step. */
 export function writeStatementFile(
   { io, globals }: { readonly io: Io; readonly globals: Globals },
   path: string,

@@ -8,7 +8,7 @@ import type { ReportedStatus } from "../../protocol/status.ts";
 import { tableText } from "../terminal/text.ts";
 
 export interface PlainClients {
-  /** The cluster refuses such clients. */
+  /** Whether the cluster refuses such clients. */
   readonly refused: boolean;
   /** How many connected, or tried to, in the last 7 days. */
   readonly count: number;

@@ -97,7 +97,7 @@ export function setAddressesCommand(io: Io): Command {
     });
 }
 
-/** A `partial` list is for the other administrators, a complete one for replicas and clients. */
+/** Writes a `partial` list for further signatures, or installs a complete one. */
 async function write(
   io: Io,
   file: string,

@@ -120,7 +120,6 @@ function authorizationOf(asker: Asker, replica: number, path: string, method: Ad
   return authorizationText({ cluster, replica, timestampMs: Date.now(), method, path }, { keys, sign });
 }
 
-/** Sends a GET, or a POST if there is a body. */
 export async function httpBytes(
   url: string,
   options: Limits & {

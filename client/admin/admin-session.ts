@@ -32,9 +32,9 @@ export interface AdminSession {
 }
 
 interface ViewChecks {
-  /** Whether a view is sufficient even if it is not the current one. */
+  /** If this accepts the known view, the current one is not fetched. */
   readonly suffices?: (view: View) => boolean;
-  /** Throws unless the keys may sign. It also explains why replicas refuse a former administrator's connection. */
+  /** Throws unless the keys may sign. Also called after a refused connection, for a clearer error. */
   readonly requireKeys?: (view: View, cause?: unknown) => void;
 }
 

@@ -214,7 +214,7 @@ export function comparisonOf<T>(scope: Scope<T>, condition: Condition<T>): Compa
   }
 }
 
-/** A single key becomes the range [key, key + "\\0"). */
+/** A single key becomes a range that holds only that key. */
 function rangeOf<T>(scope: Scope<T>, { of, whole }: Condition<T>): WireRange {
   if (typeof of !== "string" && !isBytes(of)) return scope.range(of);
   const from = whole ? keyOf(of) : scope.key(of);
