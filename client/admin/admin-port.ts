@@ -86,7 +86,7 @@ async function plainGet(member: AdminAddress, path: string, options: AdminGet): 
   const answer = await httpBytes(adminUrl(member, marked), { ...options, headers });
   const refused = answer.problem !== null && answer.status === FORBIDDEN;
   return refused
-    ? { ...answer, problem: "can encrypt, but something on the network path hides that (HTTP 403)" }
+    ? { ...answer, problem: "supports encryption, but a proxy or attacker is blocking it (HTTP 403)" }
     : answer;
 }
 

@@ -143,12 +143,13 @@ export function readProposalFile(
   const carried = decodeChain(crypto, known.genesis, bytesIn(file.views, "the chain of views"));
   if (isRejection(carried)) throw damaged("the chain of views is not proven");
   const [shorter, chain] = carried.newest.id > known.newest.id ? [known, carried] : [carried, known];
-  if (chain.of(shorter.newest.id)?.digest !== shorter.newest.digest) throw damaged("its views are not the known ones");
+  if (chain.of(shorter.newest.id)?.digest !== shorter.newest.digest)
+    throw damaged("its views differ from the locally known views");
   const tallies = new Tallies(crypto, cluster);
   const ballots = file.ballots.map((text, index) => {
     const what = `ballot ${index + 1}`;
     const ballot = decodeBallot(crypto, bytesIn(text, what));
-    if (isRejection(ballot) || !isGenuine(crypto, cluster, ballot)) throw damaged(`${what} is not what was signed`);
+    if (isRejection(ballot) || !isGenuine(crypto, cluster, ballot)) throw damaged(`${what} is malformed or forged`);
     if (hex(ballot.id) !== file.id) throw damaged(`${what} is for another proposal`);
     if (!administers(carried.newest, ballot.administrator)) throw damaged(`${what} is not an administrator's`);
     if (tallies.isOfLaterRelease(ballot)) throw invalid("has a step that this release does not support");

@@ -189,7 +189,7 @@ function namedGrant({ level }: StepContext, grant: Uint8Array, name: string | un
 
 function upgradeSteps(from: number, to: number): Step[] {
   if (!Number.isInteger(to) || to > LEVEL_NEWEST) throw invalid(`this release supports levels up to ${LEVEL_NEWEST}`);
-  if (to <= from) throw invalid(`level ${from} is in force, and a level can only rise`);
+  if (to <= from) throw invalid(`level ${from} is in force, and the new level must be higher`);
   return Array.from({ length: to - from }, (_, index) => encodeStep("upgrade", from + 1 + index));
 }
 

@@ -80,7 +80,7 @@ export async function waitFor(
     prefix: prefixOf(parts.scope, name),
     waits: true,
   });
-  assert(holding, "who waits gets the lock");
+  assert(holding, "a waiting caller always gets the lock");
   return holding;
 }
 

@@ -31,13 +31,11 @@ export function declinedError(reason: Reason, oldest = 0): QuorateError {
     case "COMPACTED":
       return new QuorateError(
         reason,
-        `the history for this receipt has been compacted; the oldest revision that can be signed is ${oldest}, and the current keys always can`,
+        `the history for this receipt has been compacted; the oldest revision that can be signed is ${oldest}; the current keys can always be signed`,
         { oldest: BigInt(oldest) },
       );
     case "BEFORE_STAMPS":
-      return refused(
-        `the revision is from below level ${SINCE.stamps} and has no time; ask for a later revision, or for the newest`,
-      );
+      return refused(`the revision predates level ${SINCE.stamps} and has no timestamp; ask for a later revision`);
     case "NOTE_TOO_LARGE":
       return new QuorateError(
         reason,

@@ -77,7 +77,7 @@ export class MirrorAnswers {
     const known = this.#heads.get(signed);
     if (known) return known;
     const opened = openNote(this.#trust, parts);
-    if (opened.note.kind !== "tree") throw refusal("FORM", "the note of the answer is not a head");
+    if (opened.note.kind !== "tree") throw refusal("FORM", "the signed note in the response is not a head");
     const head = { ...opened, note: opened.note };
     if (this.#heads.size >= HEADS_KEPT) this.#heads.clear();
     this.#heads.set(signed, head);
@@ -89,7 +89,7 @@ export class MirrorAnswers {
       new QuorateError("STALE", `its head ${why}`, { reason, revision: BigInt(note.revision), timeMs: note.timeMs });
     const ageMs = Date.now() - note.timeMs;
     const seconds = `${Math.ceil(Math.abs(ageMs) / 1000)} s`;
-    const allowed = `${this.#maxAgeMs / 1000} s are allowed`;
+    const allowed = `but the limit is ${this.#maxAgeMs / 1000} s`;
     if (ageMs > this.#maxAgeMs) {
       throw stale("TOO_OLD", `is ${seconds} old, ${allowed}; check the mirror's /health, and this machine's clock`);
     }

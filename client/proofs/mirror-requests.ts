@@ -21,7 +21,7 @@ export function invalid(message: string): QuorateError {
 /** Rejects unknown options: a misspelt `minRevision` would silently weaken a read. */
 export function refuseOthers(options: object): void {
   const [name] = Object.keys(options);
-  if (name !== undefined) throw invalid(`a reader of mirrors has no option ${quoted(name)} here`);
+  if (name !== undefined) throw invalid(`the option ${quoted(name)} is not supported by this mirror call`);
 }
 
 /** Returns the URL with a trailing slash. In a web page it may be relative. */

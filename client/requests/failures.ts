@@ -55,7 +55,7 @@ export function asExecuted(error: unknown): unknown {
   return new UnknownOutcomeError(code, text, { requestId, outcome: "executed", detail, cause });
 }
 
-const UNKNOWN = "whether the write was executed before is unknown";
+const UNKNOWN = "it is unknown whether the write was executed";
 
 /** `ending` is the error that permanently ended the connection. */
 export function cutOff(call: Call, ending: QuorateError): QuorateError {
@@ -114,7 +114,7 @@ export function refusedBy(call: Call, reason: string): QuorateError {
   }
   if (reason === "SESSION_AHEAD" && call.lane === "resolve") {
     const message =
-      "the write was sent while a clock was more than an hour ahead; it is not executed yet, so ask again when that time has passed";
+      "the write was sent while a clock was more than an hour ahead; it is not executed yet, so ask again once the cluster reaches that time";
     return new QuorateError("REFUSED", message, detail);
   }
   if (reason === "SESSION_AHEAD") {

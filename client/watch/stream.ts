@@ -242,7 +242,7 @@ export class Stream {
     if (reply.status === "MUST_SIGN") this.#options.post.sign();
     if (reply.status === "REFUSED") {
       const code = new TextDecoder().decode(reply.result.subarray(0, 64));
-      this.#ended(position, { type: "refused", code, message: "the replicas refuse to watch this" });
+      this.#ended(position, { type: "refused", code, message: "the replicas refused the watch" });
       return;
     }
     if (reply.status === "BUSY" && this.#options.shared) {
