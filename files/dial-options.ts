@@ -33,8 +33,8 @@ export async function hasSlowName(url: string): Promise<boolean> {
 }
 
 /**
- * Moves all lookups of this process to the child, because even `process.exit` waits for an in-process lookup. It replaces
- * `dns.lookup`, since `fetch` has no option for it, so only a program may call it, never a library.
+ * Moves all DNS lookups to a child process, because even `process.exit` waits for an in-process lookup. `fetch` has no lookup option, so
+ * this replaces `dns.lookup` globally; libraries must not call it.
  */
 export function isolateLookups(): void {
   const system = dns.lookup;

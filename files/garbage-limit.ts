@@ -1,9 +1,7 @@
 /**
- * Makes V8 collect less often while the heap is small. V8 counts new buffers as heap, and makes a full collection when
- * the sum has grown by a share of the heap. With values of 64 KiB and a small heap that is several times a second, and
- * takes a third of the CPU time of a replica or a client.
- *
- * This affects the whole process, so only programs may use it, never the libraries in a user's process.
+ * Makes V8 collect garbage less often while the heap is small. V8 counts new buffers as heap growth, which triggers full collections. With
+ * 64 KiB values and a small heap, these run several times a second and take a third of the CPU time.
+ * The setting affects the whole process, so libraries must not use it.
  */
 import { PerformanceObserver } from "node:perf_hooks";
 import { getHeapStatistics, setFlagsFromString } from "node:v8";

@@ -1,9 +1,7 @@
 /**
- * Collects garbage early while the replica fetches or loads a state, or is far behind. V8 alone would let received
- * messages and the data of verification pile up to the heap's limit. Clients hardly notice: the other replicas serve them.
- *
- * Large reads need it too. Their buffers live outside the heap and hardly fill its young generation, so V8 would free
- * them only in full collections, several times a second.
+ * Triggers early garbage collection while the replica fetches or loads a state, or is far behind. Otherwise V8 lets garbage pile up to the
+ * heap limit. Clients hardly notice, because the other replicas serve them.
+ * Large reads also trigger it: their buffers are off-heap, so V8 otherwise frees them only in frequent full collections.
  */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
@@ -32,7 +30,6 @@ export class GcTrigger {
     if (this.#bytes >= BYTES) this.collect();
   }
 
-  /** Records a read result of this size. */
   read(bytes: number): void {
     if (bytes < LARGE_BYTES_MIN) return;
     this.#readBytes += bytes;

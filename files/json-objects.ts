@@ -3,7 +3,7 @@
 const [QUOTE, BACKSLASH, OPEN_OBJECT, CLOSE_OBJECT, OPEN_LIST, CLOSE_LIST] = Buffer.from('"\\{}[]');
 
 export class JsonObjects {
-  /** The text around the objects, with a 0 for each. Syntax is not checked: parse each object, and finally this text. */
+  /** The text outside the objects, with each object replaced by 0. Syntax is not checked: parse each object, and finally this text. */
   around = "";
   readonly #depth: number;
   #open = 0;

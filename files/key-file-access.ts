@@ -1,7 +1,6 @@
 /**
- * Refuses key files that other users could read; the mode of their folder does not matter. Two exceptions serve
- * containers and service managers: a file of root that only its group may read, and a file on a memory file system that
- * this process cannot write, as secret stores mount them. For Node only.
+ * Refuses key files that other users can read, regardless of their directory's mode. Two exceptions support containers and service
+ * managers: a root-owned file that only its group can read, and a read-only file on a memory file system (a mounted secret). For Node only.
  */
 import { accessSync, constants, type Stats, statfsSync, statSync } from "node:fs";
 import { QuorateError } from "../protocol/base/errors.ts";
@@ -29,7 +28,6 @@ export function refuseReadable(file: string): void {
   throw new QuorateError("KEY_FILE_PERMISSIONS", why, { file, mode: stat.mode & 0o777, fix });
 }
 
-/** `uid` is the user of this process. */
 export function isPrivate({ mode, uid: owner }: Pick<Stats, "mode" | "uid">, uid: number): boolean {
   const open = mode & OTHERS;
   return open === 0 || (open === GROUP_READS && owner === ROOT && uid !== ROOT);

@@ -51,7 +51,7 @@ export function inChildProcess(fallback: Resolve, start: () => ChildProcess | nu
       fresh.channel?.unref();
       idle = setTimeout(() => end(fresh), IDLE_MS).unref();
     });
-    // After a failed start, the error is still to be emitted.
+    // A failed spawn has no pid; its error event follows later.
     return fresh?.pid === undefined ? null : fresh;
   };
 
@@ -77,7 +77,7 @@ export function startLookupProcess(): ChildProcess | null {
   // In Electron or a single executable, `execPath` would start the application again.
   if (!/^node(?:js)?[-\d]*(?:\.exe)?$/i.test(basename(process.execPath))) return null;
   try {
-    // Loaded on use, so that programs that dial only addresses start as quickly as they can.
+    // Loaded lazily, to keep startup fast for programs that dial only IP addresses.
     return process.getBuiltinModule("node:child_process").spawn(process.execPath, ["-e", PROGRAM], {
       env: { ...process.env, NODE_OPTIONS: "", UV_THREADPOOL_SIZE: String(THREADS) },
       stdio: ["ignore", "ignore", "ignore", "ipc"],

@@ -1,9 +1,7 @@
 /**
- * Host names whose name servers do not answer cannot block the lookups of other names (protocol section 8).
- *
- * `getaddrinfo` cannot be cancelled, so it outlives the dial that asked for it, and libuv runs only two at a time by
- * default. So dials of the same name share one lookup, and only one lookup runs in this process. A lookup that would
- * wait long for it runs in a child process.
+ * Keeps an unresponsive name server from blocking the lookups of other names (protocol section 8). `getaddrinfo` cannot be cancelled, and
+ * libuv runs only two at a time by default. So dials of the same name share one lookup, only one lookup runs in this process, and lookups
+ * that wait too long run in a child process.
  */
 import type { LookupAddress } from "node:dns";
 import type { LookupFunction } from "node:net";
@@ -38,7 +36,7 @@ export function sharedLookup(resolve: Resolve): LookupFunction {
   };
 }
 
-/** Runs one query at a time with `resolve`, and gives one that has waited for `TURN_WAIT_MS` to `overflow`. */
+/** Runs one query at a time with `resolve`. A query that has waited for `TURN_WAIT_MS` goes to `overflow`. */
 export function oneAtATime(resolve: Resolve, overflow: Resolve): Resolve {
   const waiting = new Set<() => void>();
   let busy = false;

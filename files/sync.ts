@@ -12,7 +12,7 @@ export function syncFile({ fd }: FileHandle): Promise<void> {
   return synced(fd);
 }
 
-/** Windows syncs only what is open for writing, so it cannot sync a directory. */
+/** Windows can sync only files that are open for writing, so directories are skipped there. */
 export async function syncPath(path: string): Promise<void> {
   const isWindows = process.platform === "win32";
   if (isWindows && (await stat(path)).isDirectory()) return;

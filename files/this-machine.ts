@@ -20,7 +20,7 @@ export function isThisMachine(host: string, interfaces = networkInterfaces): boo
   return family !== 0 && ownAddresses(interfaces).check(address, family === 6 ? "ipv6" : "ipv4");
 }
 
-/** "::" covers IPv4 too, but cannot be bound or reached where IPv6 is disabled. There it becomes "0.0.0.0". */
+/** Replaces "::" with "0.0.0.0" where IPv6 is disabled, because "::" cannot be bound there. */
 export function bindableHost(host: string, interfaces = networkInterfaces): string {
   if (host !== "::") return host;
   const own = addressesOf(interfaces);

@@ -131,7 +131,7 @@ export type NodeFile = z.input<typeof nodeFileSchema>;
 
 /** Every setting of `node.yaml`, with its environment variable. */
 export const SETTINGS = settingsOf(nodeFileSchema);
-/** What `kv init` would have written, for a replica without a file. */
+/** The defaults of `kv init`, used when there is no node.yaml. */
 const WITHOUT_FILE = { format: 1, admin: {} };
 
 /** The ports come from the view. */
@@ -190,13 +190,11 @@ export interface ConfigOverrides {
 
 /** The settings from all sources, checked; the files that they name are not read yet. */
 export interface NodeSettings {
-  /** The path of node.yaml, or empty. */
   readonly file: string;
   readonly node: z.output<typeof nodeFileSchema>;
   /** For each overridden setting, the flag or variable that set it. */
   readonly sources: ReadonlyMap<string, string>;
   readonly warnings: readonly string[];
-  /** Makes the path in a setting absolute. */
   beside(other: string): string;
 }
 
@@ -219,7 +217,7 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
   const keyPath = beside(node.keyFile);
   const identity = naming(sources.get("keyFile"), () => replicaIdentity(keyPath, member, clusterPath));
   const token = naming(sources.get("admin.tokenFile"), () => tokenOf(node.admin?.tokenFile, beside));
-  // Read the files now, because their content is checked later, where errors cannot name the variable.
+  // Read the files now, while an error can still name the variable. Their content is checked later.
   for (const [field, named] of Object.entries(node.tls ?? {})) {
     const source = sources.get(`tls.${field}`);
     if (source !== undefined) naming(source, () => readConfigBytes(named, "a PEM file"));
@@ -329,10 +327,7 @@ function naming<T>(source: string | undefined, read: () => T): T {
   }
 }
 
-/**
- * The token for monitoring, alone in its file. @throws QuorateError CONFIG_MISSING, CONFIG_INVALID,
- * KEY_FILE_PERMISSIONS
- */
+/** Reads the monitoring token from its file. @throws QuorateError CONFIG_MISSING, CONFIG_INVALID, KEY_FILE_PERMISSIONS */
 function tokenOf(name: string | undefined, beside: (other: string) => string): string | null {
   if (name === undefined) return null;
   const file = beside(name);
@@ -354,7 +349,7 @@ export function listenOf(
 }
 
 /**
- * A list that the administrators did not sign fails startup: ignoring it could leave the replica listening on an old address.
+ * Startup fails if the administrators did not sign the list, because ignoring it could leave the replica on an old address.
  * @throws QuorateError CONFIG_INVALID
  */
 function readAddresses(file: string, genesis: View): KnownAddresses | null {
@@ -458,8 +453,7 @@ export function readKeyFile(file: string, role: Role): Identity {
 }
 
 /**
- * The suffix of a marker next to a key file: the keys belong to a later view than the cluster file's, and are compared with that
- * view once it is known.
+ * The suffix of a marker file, which indicates that the keys were rotated and must be checked against a later view instead of the cluster file.
  */
 export const ROTATED_SUFFIX = ".rotated";
 

@@ -22,7 +22,7 @@ const READY_POLL_MS = 50;
 /** How long the process waits at exit for its last log lines to be written. */
 const LAST_LINES_MS = 1_000;
 const EXIT_FAILED = 1;
-/** A restart would fail in the same way. */
+/** For errors that a restart cannot fix. */
 const EXIT_NEEDS_OPERATOR = 2;
 
 /** Options of `Replica.start` and `serve`. */
@@ -198,7 +198,7 @@ async function run(options: ReplicaOptions): Promise<number> {
   return 0;
 }
 
-/** Returns a sentence that says whether it worked. `view` is one that lacks the replica. */
+/** Erases the keys, and returns a message with the outcome. `view` is a view without this replica. */
 function keysErased(
   replica: Replica,
   { keyPath }: ServerConfig,

@@ -36,7 +36,7 @@ export function lackingFile(options: FirstStateOptions): typeof CHARTER_FILE | t
   return needsSnapshot && !existsSync(join(options.directory, ORIGIN_FILE)) ? ORIGIN_FILE : null;
 }
 
-/** No file may be missing. The caller must close the state. @throws QuorateError CONFIG_INVALID, SNAPSHOT_INVALID */
+/** Requires that `lackingFile` is null. The caller must close the state. @throws QuorateError CONFIG_INVALID, SNAPSHOT_INVALID */
 export async function firstState(options: FirstStateOptions, scratchParent: string): Promise<ScratchState> {
   const { crypto, clusterFile, directory } = options;
   const cluster = clusterOf(crypto, clusterFile);

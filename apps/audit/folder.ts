@@ -24,7 +24,6 @@ export function snapshotName(number: number): string {
   return logName(number).replace(".qlog", ".qsnap");
 }
 
-/** In ascending order. */
 export async function logNumbers(directory: string): Promise<number[]> {
   const names = (await readdir(directory)).filter((name) => /^\d{8}\.qlog$/.test(name));
   return names.map((name) => Number.parseInt(name, 10)).sort((a, b) => a - b);

@@ -24,7 +24,7 @@ const CHECKED_BYTES = 13;
 const HEADER_BYTES = 16;
 const CODES = { cluster: 1, history: 5, end: 7, link: 8, start: 10 } as const;
 
-/** The file continues after this instance. `snapshot` is the SHA-256 of the snapshot that has the state there. */
+/** The file starts after `instance`. `snapshot` is the SHA-256 of the snapshot of the state at that instance. */
 const startSchema = record({ number: u32, instance: u53, digest, snapshot: nullable(digest) });
 export type Start = Infer<typeof startSchema>;
 
@@ -42,7 +42,7 @@ export interface LogFile {
   readonly links: readonly Uint8Array[];
   /** Encoded HISTORY messages; see `historyIn`. */
   readonly histories: readonly Uint8Array[];
-  /** The next file existed when this one ended. */
+  /** Whether the file has an end record, which means that a next file existed. */
   readonly ended: boolean;
   readonly bytes: number;
   readonly flaw: Flaw | null;
@@ -70,7 +70,7 @@ export function headBytes(clusterFile: ClusterFile, chain: ViewChain, start: Sta
   ]);
 }
 
-/** Null if the record is not a HISTORY. The copy keeps batches from holding on to the whole file. */
+/** Null if the record is not a HISTORY. Decodes a copy, so that batches do not pin the whole file in memory. */
 export function historyIn(content: Uint8Array): MessageOf<"HISTORY"> | null {
   if (content.length > FRAME_BYTES_MAX) return null;
   const message = decodeMessage(copyOf(content));
@@ -124,7 +124,7 @@ function parse(bytes: Buffer): LogFile {
       return flawed(end === bytes.length ? "last" : "damaged", "has a wrong checksum");
     }
     const code = ended ? null : header[0];
-    // Both kinds contain signatures. Millions of empty records would need many times their size in memory.
+    // Valid links and histories contain signatures. Rejecting shorter ones keeps millions of empty records from exhausting memory.
     if ((code === CODES.link || code === CODES.history) && content.length < SIGNATURE_BYTES)
       return flawed("damaged", "is malformed");
     if (code === CODES.cluster && !clusterFile) {

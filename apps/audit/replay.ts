@@ -26,7 +26,6 @@ import type { StoredChange, Version } from "../../server/service/store/contract.
 
 interface Placed {
   readonly instance: number;
-  /** The agreed time of the batch. */
   readonly timeMs: number;
   /** The position of its request in the batch. */
   readonly index: number;
@@ -36,7 +35,7 @@ export interface AuditedChange extends Placed {
   readonly type: "change";
   readonly key: string;
   readonly revision: number;
-  /** Null if a lease ended. */
+  /** Null if the key was deleted because its lease ended. */
   readonly writer: Digest | null;
   /** The writer's name at that moment. */
   readonly name: string | null;
@@ -46,13 +45,13 @@ export interface AuditedChange extends Placed {
   readonly put: (Pick<Version, "createRevision" | "version" | "lease"> & { readonly value: Uint8Array }) | null;
 }
 
-/** A statement with enough signatures that no earlier batch has executed. */
+/** A statement that has enough signatures and is executed for the first time. */
 export interface AuditedStatement extends Placed {
   readonly type: "statement";
   readonly statement: SignedStatement;
   /** The client that sent the request; any client with the signatures can do so. */
   readonly sender: Digest;
-  /** Why it changed nothing, or null. */
+  /** Why the statement was refused, or null. */
   readonly refusal: string | null;
 }
 

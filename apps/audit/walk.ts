@@ -45,7 +45,7 @@ export interface Moment {
   readonly timeMs: number;
 }
 
-/** The instances above `after` were executed up to `last`. */
+/** A range of executed instances: from `after` (exclusive) to `last`. */
 export interface Stretch {
   readonly after: Moment;
   readonly last: Moment;
@@ -206,14 +206,14 @@ class Walk {
         if (this.#stopped) return;
         previous = batch;
       }
-      // Repeated instances below the end may belong to another history, so their certificate says nothing about the end.
+      // A repeated instance may belong to another history, so only a certificate for the end of the log counts.
       if (previous.instance === this.#at?.instance) this.#isCurrent = this.#hasPresentKeys(history.proof.certificate);
     }
     if (flaw?.type === "cut") this.#visitor.remark(`${name}: ${flaw.text}, which is normal during a write or after a crash`);
     else if (flaw) this.#find("damage", `${name}: ${flaw.text}`);
   }
 
-  /** A file may repeat instances, if it was begun while the file before it was damaged. */
+  /** A file repeats instances if the previous file was damaged when this one was created. */
   async #start(start: Start): Promise<void> {
     const { number, instance, digest, snapshot } = start;
     const at = this.#at;
@@ -306,7 +306,7 @@ class Walk {
     const batch = decoded(() => decodeBatch(this.#archive.crypto, bytes));
     const isPossible =
       !isRejection(batch) && batch.instance === instance && batch.timestampMs >= executor.applied.timestampMs;
-    // The log may already have ended the view whose keys certify this batch.
+    // An earlier batch may have replaced the view whose keys certify this batch.
     if (!isPossible || executor.view.digest !== this.#chain.at(instance).digest) {
       this.#find("contradiction", `no correct member has voted for the batch of instance ${instance}`);
       await this.#interrupt();
@@ -333,7 +333,7 @@ class Walk {
     await this.close();
   }
 
-  /** One correct vote proves the whole log below it. */
+  /** A single vote of a correct replica proves the whole log up to that instance. */
   #hasPresentKeys({ view, votes }: Certificate): boolean {
     const voters = { view: this.#chain.of(view) as View, newest: this.#chain.newest };
     return votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= voters.newest.weakQuorum;

@@ -25,7 +25,6 @@ import { digestAt, logName, logNumbers, OTHER_HISTORY_FILE, snapshotName, tailOf
 import { FILE_BYTES, headBytes, recordBytes } from "./log-file.ts";
 
 const LOCK_FOLDER = ".lock";
-/** Holds incomplete files. */
 const DRAFT_FOLDER = ".drafts";
 
 export interface WriterOptions {
@@ -49,9 +48,8 @@ export class ArchiveWriter {
   readonly #lock: Level;
   #last: HistoryPoint;
   #chain: ViewChain;
-  /** Number of the newest file. */
   #number = 0;
-  /** The size of the newest file; null if nothing may be added to it. */
+  /** The size of the newest file; null if it cannot be appended to. */
   #bytes: number | null = null;
   #begun = false;
 
@@ -173,7 +171,7 @@ export class ArchiveWriter {
     this.#bytes = at + bytes.length;
   }
 
-  /** Lets `write` create a draft, then syncs it and moves it into the archive. */
+  /** Calls `write` to create a temporary file, then syncs the file and moves it into the archive. */
   async #place<T>(name: string, write: (draft: string) => Promise<T>): Promise<T> {
     const { directory } = this.#options;
     const drafts = join(directory, DRAFT_FOLDER);

@@ -66,7 +66,7 @@ export interface GrantLine extends Named, Pick<ClientRights, "state" | "expiresM
 export interface Grants {
   /** Every client has all rights. */
   readonly open: boolean;
-  /** The first clients, sorted by name. */
+  /** The first clients in name order; `count` is the total. */
   readonly clients: readonly GrantLine[];
   readonly count: number;
 }

@@ -9,7 +9,7 @@ export interface LocalReplica {
   readonly changing: boolean;
 }
 
-/** What the control server of `kv dev` may do with its replicas. */
+/** The operations that the control server of `kv dev` can perform on replicas. */
 export interface Changeable {
   readonly replicas: readonly LocalReplica[];
   /** Resolves when the replica is in this condition. @throws Error with the reason */

@@ -34,7 +34,6 @@ export interface ConsoleOptions {
   readonly cluster: ClusterChoice;
   /** The path of the key file of a client or an administrator. */
   readonly identity: string;
-  /** 0 means any free port. */
   readonly port: number;
   /** Fetches newer views, if any, and stores them next to the cluster file. */
   readonly follow: () => Promise<void>;
@@ -45,10 +44,7 @@ function pageFolder(): URL {
   return new URL(import.meta.url.endsWith(".ts") ? "../../dist/apps/console/page/" : "./page/", import.meta.url);
 }
 
-/**
- * The page may run only its own script, and connect only to this server and the replicas. Trusted types without any
- * policy keep text from ever becoming HTML.
- */
+/** The page may run only its own script, and connect only to this server and the replicas. Trusted Types prevents HTML injection. */
 export function contentPolicy(members: readonly { readonly host: string; readonly clientPort: number }[]): string {
   const scheme = isSecure() ? "wss" : "ws";
   // A CSP cannot name IPv6 addresses, so with those it allows WebSockets to any host.
@@ -74,7 +70,7 @@ export async function openConsole(options: ConsoleOptions): Promise<GuardedServe
   const { cluster, identity, port, follow } = options;
   const store = viewStoreOf(cluster);
   const own = await readIdentityFile(identity);
-  // Only the newest view says whether the key is an administrator's.
+  // The newest view is needed to tell whether this is an administrator key.
   await follow();
   const reports = new StatusReports(cluster, askerOf(cluster.file.clusterId, own), follow);
   const governance = new GovernanceAnswers(cluster, own);

@@ -63,7 +63,7 @@ export async function openDevControl(directory: string, local: Changeable): Prom
     },
   });
   const file = placeFile(directory);
-  // A killed `kv dev` may have left the file, and only a new file gets the mode.
+  // A killed `kv dev` may have left the file behind, and `mode` applies only to new files.
   rmSync(file, { force: true });
   writeFileSync(file, JSON.stringify({ port: server.port, token: server.token }), { mode: 0o600, flag: "wx" });
   return {

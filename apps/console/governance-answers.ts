@@ -1,6 +1,5 @@
 /**
- * Reads grants, proposals and the record for the page. It only reads, and does so in `kv ui`, so that the key may be
- * that of an administrator.
+ * Reads grants, proposals and the change record for the page. This runs in `kv ui`, not in the browser, so it can use an administrator key.
  */
 
 import { realTransport } from "../../client/admin/network.ts";
@@ -29,7 +28,6 @@ export class GovernanceAnswers {
     this.#identity = identity;
   }
 
-  /** Null for an unknown path. */
   answer(path: string): Promise<Read<unknown>> | null {
     if (path === "/api/grants") return this.#read(grantsOf);
     if (path === "/api/proposals") return this.#read(proposalsOf);

@@ -30,7 +30,6 @@ export interface GuardedAnswer {
 }
 
 export interface GuardedOptions {
-  /** 0 means any free port. */
   readonly port: number;
   /** Answers paths below `/api/`. An exception becomes a 500. */
   api(request: GuardedRequest): Promise<GuardedAnswer>;

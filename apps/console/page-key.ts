@@ -12,8 +12,8 @@ import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 
 /**
- * The text of a key file: the user's own key; if that is an administrator's, client.key next to the cluster file; else
- * a new key if the cluster is open; else null.
+ * Returns the first available key file: the user's own key unless it is an administrator key, client.key next to the cluster file, or a new
+ * key if the cluster is open. Otherwise null.
  * @throws QuorateError of `readIdentityFile`, for the user's own key
  */
 export async function pageKey(cluster: ClusterChoice, identity: string): Promise<string | null> {
@@ -26,7 +26,7 @@ export async function pageKey(cluster: ClusterChoice, identity: string): Promise
   return keys && keyFileText("client", keys);
 }
 
-/** The role in the file is not enough, because any key can be made an administrator's. */
+/** Also checks the view, because any key can be made an administrator key, whatever role its file states. */
 async function clientKeysIn(path: string, chain: ViewChain): Promise<Identity | null> {
   await readIdentityFile(path);
   const { role, identity } = keysFrom(readFileSync(path), path);

@@ -1,4 +1,4 @@
-/** Collects for the page what each replica reports, and who the members and administrators are. */
+/** Collects the replicas' status reports and the list of members and administrators for the page. */
 import { setTimeout as pause } from "node:timers/promises";
 import type { Asker } from "../../client/admin/network.ts";
 import { realTransport } from "../../client/admin/network.ts";
@@ -18,7 +18,7 @@ const NAMES_WAIT_MS = 200;
 const RENEW_MS = 3_000;
 
 /**
- * Waits only `waitMs` for a replica, but keeps the request running for the next caller. The first time a replica is late, its previous response is used.
+ * Waits at most `waitMs` for a replica, but keeps the request running for the next caller. On the first timeout, returns the replica's previous response.
  */
 export function withoutWaiting(ask: typeof askReplica, waitMs: number): typeof askReplica {
   const pending = new Map<number, Promise<StatusAnswer>>();
@@ -44,7 +44,7 @@ export class StatusReports {
   readonly #cluster: ClusterChoice;
   readonly #asker: Asker;
   readonly #follow: () => Promise<void>;
-  /** The names that a quorum last confirmed. They are kept without a quorum, to show who is missing. */
+  /** The names last confirmed by a quorum. Kept during an outage, to show which party is missing. */
   #names: ReadonlyMap<string, string> | null = null;
   #renewAtMs = 0;
   readonly #ask = withoutWaiting(askReplica, WAIT_MS);

@@ -14,7 +14,7 @@ import { readRevisionOf } from "./numbers.ts";
 import { ALARM, type Reports } from "./reports.ts";
 import { as, type Store } from "./store.ts";
 
-/** At least 3.5.8: some clients do not request watch progress from older versions, where it was buggy. */
+/** Must be at least 3.5.8: some clients do not request watch progress from older versions, where it was buggy. */
 export const ETCD_VERSION = "3.5.21";
 
 interface Answer {
@@ -91,7 +91,7 @@ export class MaintenanceService {
     return {};
   }
 
-  /** The target is a replica's id. The API server is the leader that etcd's clients see, so its own id changes nothing. */
+  /** The target is a replica id. Passing the API server's own id is a no-op, because etcd clients already see it as the leader. */
   async moveLeader({ targetID }: { readonly targetID: Long }): Promise<object> {
     if (targetID.equals(this.#store.memberId)) return {};
     if (!this.#move) {

@@ -35,7 +35,7 @@ function contentOf({ cert, key, ca }: TlsFiles): TlsFiles {
   return { cert: pemOf(cert), key: pemOf(key), ca: ca === undefined ? undefined : pemOf(ca) };
 }
 
-/** A file is empty while it is rewritten, which Node.js would treat as no certificate, or as the default CAs. */
+/** A file can be empty during a rewrite. Node.js would treat that as no certificate, or as the default CAs. */
 function pemOf(path: string): string {
   const text = readFileSync(path, "utf8");
   if (text.includes("-----END ")) return text;

@@ -1,6 +1,6 @@
 /**
- * Where the history begins for etcd's clients. In etcd, the first revision can be both read and watched. The store has
- * the state of its oldest revision but not its changes, so for these clients the first revision is the one after it.
+ * Emulates etcd's compaction. In etcd, the first retained revision can be both read and watched. The store keeps the state of its oldest
+ * revision but not its changes, so etcd clients see the next revision as the first.
  */
 import type { Clock } from "../../client/base/ports.ts";
 import { refusal } from "../../client/base/results.ts";
@@ -21,7 +21,7 @@ interface Store {
 
 /** This key is put and deleted to create an empty revision. It is hidden from etcd watches. */
 const FILLER = utf8("quorate/etcd");
-/** A compaction keeps its own revision's changes only if there are at most this many: they pin the values they replaced. */
+/** A compaction keeps the changes of its own revision only up to this count, because they pin the values they replaced. */
 const KEPT_CHANGES_MAX = 16;
 const CHANGES_MS = 10_000;
 const LOOK_EVERY_MS = 5_000;
@@ -81,8 +81,8 @@ export class Compaction {
   }
 
   /**
-   * Some clients watch from the revision of a read, not from the next one. The history of an idle cluster shrinks to
-   * that revision and then lacks its changes, so reads check for this periodically.
+   * Some clients start a watch at the revision of a read instead of the next one. An idle cluster eventually compacts that revision's
+   * changes away, so reads periodically check for this.
    */
   async beforeRead(): Promise<void> {
     const nowMs = this.#clock.monotonicMs();
@@ -92,7 +92,7 @@ export class Compaction {
       const { oldest, revision } = await this.#store.history({ timeoutMs: LOOK_MS });
       if (oldest > 0 && oldest === revision) await this.firstRevision();
     } catch {
-      // The read itself reports what is wrong with the cluster.
+      // Ignored: the read that follows reports the failure.
     }
   }
 
@@ -102,7 +102,7 @@ export class Compaction {
     return Math.max(oldest === 0 ? -1 : Math.min(oldest + 1, revision), this.#compacted);
   }
 
-  /** A client with all rights is refused compaction only under a default quota. The API server then just hides the history. */
+  /** Under a default quota, even a client with all rights may not compact. The API server then only hides the history. */
   async #isLeftToRetention(result: StoreResult): Promise<boolean> {
     if (result.type !== "refused" || result.code !== "NOT_PERMITTED") return false;
     const me = await this.#store.write({ type: "whoami" }).catch(() => null);
@@ -113,7 +113,7 @@ export class Compaction {
     const put = { type: "put", key: FILLER, value: EMPTY, ifRevision: null } as const;
     const remove = { type: "delete", key: FILLER, ifRevision: null } as const;
     try {
-      // Only inner transactions may put and delete one key, and only from level 4 on.
+      // Putting and deleting the same key needs nested transactions and level 4.
       const result = await this.#store.write(together(together(put), together(remove)));
       if (result.type !== "txn") throw refusal(result);
     } catch (error) {

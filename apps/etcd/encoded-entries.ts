@@ -19,7 +19,6 @@ export interface WithEncodedEntries {
   readonly encodedEntries?: readonly Uint8Array[];
 }
 
-/** The parts of the encoded response. */
 export function partsOf(type: Type, answer: object & WithEncodedEntries): [Uint8Array, ...Uint8Array[]] {
   return [type.encode(answer).finish(), ...(answer.encodedEntries ?? [])];
 }

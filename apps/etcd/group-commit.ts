@@ -14,7 +14,7 @@ const WRITERS_MIN = 16;
 const WRITERS_MAX = 256;
 const WAIT_LATENCIES = 2;
 const WAIT_MS_MAX = 50;
-/** Applied to the number of writers after a group that did not fill in time. */
+/** Factor that reduces the estimated number of writers when a group does not fill in time. */
 const DECAY = 3 / 4;
 const UTILIZATION_MIN = 1 / 4;
 const UTILIZATION_WINDOW_MS = 250;
@@ -31,7 +31,7 @@ export class GroupCommit {
   #latencyMs = 0;
   #window = { sinceMs: 0, activeMs: 0, wasBusy: false };
 
-  /** `activeMs` returns the total time for which the event loop has not been idle. */
+  /** `activeMs` returns the event loop's total busy time. */
   constructor(clock: Clock, activeMs: () => number) {
     this.#clock = clock;
     this.#activeMs = activeMs;

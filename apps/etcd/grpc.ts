@@ -39,7 +39,6 @@ class GrpcCall implements Call {
     this.#listening = listening;
   }
 
-  /** Created lazily, because most calls do not need it. */
   get signal(): AbortSignal {
     if (this.#signal) return this.#signal;
     const gone = new AbortController();

@@ -29,7 +29,7 @@ export async function* requestsIn(type: Type, body: AsyncIterable<Uint8Array>): 
 
 const notJson = (): EtcdError => new EtcdError(status.INVALID_ARGUMENT, "the request body is not a JSON object");
 
-/** `JSON.parse` would round long numbers, so each first becomes an object with its digits in this field. */
+/** `JSON.parse` rounds long numbers, so each is first wrapped in an object that holds its digits in this field. */
 const DIGITS = "\u0000digits";
 const ESCAPE_QUOTE_OR_NUMBER = /\\.|"|(?<![\w.+-])-?[1-9]\d{15,}(?![\w.])/g;
 
@@ -59,7 +59,7 @@ export function messageOf(type: Type, json: object): never {
   }
 }
 
-/** Drops unknown fields, as etcd does. The option of `fromJson` for this would also read a misspelt enum as 0. */
+/** Drops unknown fields, as etcd does. The equivalent `fromJson` option is not used, because it reads a misspelled enum as 0. */
 function known(type: Type, json: unknown): unknown {
   if (typeof json !== "object" || json === null || Array.isArray(json)) return json;
   const fields = Object.entries(json).flatMap(([name, value]) => {

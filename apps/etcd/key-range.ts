@@ -31,14 +31,11 @@ export function boundsOf(range: KeyRange): Bounds {
   return { from: requireKey(fitted(key) ?? key), to: sameBytes(end, ENDLESS) ? null : fitted(end) };
 }
 
-/**
- * Clients append a byte to a key to get the next page. Shortens such a bound without moving it past any possible key.
- */
+/** Shortens a bound that exceeds the key size limit to an equivalent one. Clients create such bounds by appending a byte to a key. */
 function fitted(bound: Uint8Array): Uint8Array | null {
   return bound.length > KEY_BYTES_MAX ? prefixEndBytes(bound.subarray(0, KEY_BYTES_MAX)) : bound;
 }
 
-/** The range of this one key. */
 export function only(key: Uint8Array): Bounds & { readonly to: Uint8Array } {
   const to = new Uint8Array(key.length + 1);
   to.set(key);

@@ -58,8 +58,8 @@ export class KvService {
         : this.#execute(rangeOperation(request), { serializable }),
       asked > 0 ? this.#store.history({ serializable }) : null,
     ]);
-    // Many clients watch from the header's revision after a read, and would miss changes if it were newer than the
-    // entries. Only a read at an older revision reports the newest one, as in etcd.
+    // The header has the revision of the entries, because many clients start a watch there and must not miss changes. As in etcd, only a
+    // read at an older revision reports the newest revision.
     return { header: this.#store.header(Math.max(revision, newest?.revision ?? 0)), ...fields };
   }
 
@@ -126,7 +126,6 @@ export class KvService {
     return { header: this.#store.header() };
   }
 
-  /** Deletes in steps, because one revision can delete only a limited number of keys. */
   async #deleteInSteps(request: DeleteRangeRequest): Promise<DeleteRangeResponse> {
     const store = this.#store;
     const { from, to } = boundsOf(request);

@@ -13,7 +13,7 @@ const ASK_EVERY_MS = 1_000;
 export class Leader {
   readonly #store: Store;
   readonly #clock: Clock;
-  /** One function for each open stream that requires a leader. */
+  /** Callbacks that end the open streams that require a leader. */
   readonly #ends = new Set<() => void>();
   #isAsking = false;
   /** Remembered, because the SDK forgets a refusal while it reconnects. */

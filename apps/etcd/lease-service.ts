@@ -33,7 +33,7 @@ export async function grantLease(
   options: CallOptions = {},
 ): Promise<Omit<Granted, "header">> {
   if (ttl > LEASE_SECONDS_MAX) throw leaseTooLong();
-  // etcd also raises a TTL that is too short.
+  // As in etcd, a TTL below the minimum is raised.
   const seconds = Math.max(ttl, LEASE_SECONDS_MIN);
   const granted = id.isZero()
     ? await store.granting.grant(seconds, (command) => store.write(command, options))

@@ -41,7 +41,6 @@ export class Monitoring {
     this.#routes = parts.routes;
   }
 
-  /** Null if there is no such page. */
   async page(path: string, query: URLSearchParams): Promise<Page | null> {
     if (path === "/version") return { code: 200, body: { etcdserver: ETCD_VERSION, etcdcluster: CLUSTER_VERSION } };
     if (path === "/health") return this.#health(query);

@@ -1,7 +1,6 @@
 /**
  * Serves the ranges that the store can page (`isPlainRange`), which may be hundreds of megabytes. Every page and count is a separate read.
- * A response with a limit also counts the rest of the range. That count is cached for a client that continues after the last key at the
- * same revision, whose keys never change.
+ * A response with a limit also counts the rest of the range; the count is cached for the client's next page at the same revision.
  */
 
 import { GcTrigger } from "../../files/gc-trigger.ts";

@@ -1,7 +1,7 @@
 /**
  * Finds the entry that a key had before a change, for watches with `prev_kv`. A cache of the newest watched entries
  * saves most reads from the cluster; the entry before a deletion is always read.
- * Invariant: a cached entry is used only if it is exactly the one before the change, which its version shows.
+ * Invariant: a cached entry is used only if its version directly precedes the change.
  */
 import { keepable, latin1 } from "../../protocol/base/bytes.ts";
 import type { StoreEntry, WireChange } from "../../protocol/store/store-commands.ts";

@@ -64,7 +64,7 @@ export async function waitForTurn(
   }
 }
 
-/** Returns the revision of the key's creation. A client that is in the queue already keeps its place. */
+/** Returns the key's create revision. A client that is already queued keeps its place. */
 async function enter(
   store: Store,
   { key, lease, value }: { readonly key: Uint8Array; readonly lease: Long; readonly value: Uint8Array },
@@ -77,7 +77,7 @@ async function enter(
     [{ type: "getAt", key, revision: 0 }],
   );
   if (succeeded) return as("written", results[0]).createRevision;
-  // The key may belong to another client that reused this ended lease's id. The lookup then fails.
+  // Verify the lease: if it has ended and its id was reused, the key belongs to another client and this lookup fails.
   as("lease", await store.repeat({ type: "lease", id: leaseBytes(lease), keys: false, after: null }));
   const { entry } = as("entryAt", results[0]);
   const createRevision = entry?.createRevision ?? 0;

@@ -1,6 +1,6 @@
 /**
- * Alarms and size for etcd's clients, from the replicas' unproven reports. An alarm counts once the replicas without it are fewer than a
- * quorum. The size never exceeds the largest size of a correct replica.
+ * Derives etcd's alarms and database size from the replicas' unverified reports. An alarm is reported when fewer than a quorum of replicas
+ * are free of it. The size never exceeds that of the largest correct replica.
  */
 import { setTimeout as sleep } from "node:timers/promises";
 import { credibleMaximum } from "../../client/requests/quorum.ts";
@@ -16,7 +16,6 @@ export interface ReplicaReport {
 /** The reports of the replicas that answer. May reject, for example if the cluster file is missing. */
 export type AskReplicas = () => Promise<readonly ReplicaReport[]>;
 
-/** The names of etcd's alarms, by their numbers. */
 export const ALARM: readonly string[] = ["NONE", "NOSPACE", "CORRUPT"];
 
 /** Each etcd alarm, with the equivalent replica alarms. */
@@ -25,7 +24,6 @@ const ALARMS: readonly { readonly alarm: number; readonly codes: readonly string
   { alarm: 2, codes: ["OTHER_HISTORY", "ROOT_MISMATCH"] },
 ];
 
-/** How long reports are cached. */
 const KEPT_MS = 2_000;
 /** A probe waits this long for new reports, and then uses the last ones. */
 const PROBE_MS = 300;
@@ -48,7 +46,7 @@ export class Reports {
     return ALARMS.filter(({ codes }) => isRaised(codes)).map(({ alarm }) => alarm);
   }
 
-  /** The size on the disk of one replica; 0 if fewer than n-f replicas report it. */
+  /** The disk usage of one replica; 0 if fewer than n-f replicas report it. */
   async storeBytes({ n, f }: Pick<View, "n" | "f">): Promise<number> {
     const sizes = (await this.#reports()).flatMap(({ stateBytes }) => stateBytes ?? []);
     return sizes.length < n - f ? 0 : credibleMaximum({ weakQuorum: f + 1 }, sizes);

@@ -23,7 +23,6 @@ export interface StreamHandler {
 }
 
 export type Handler = UnaryHandler | StreamHandler;
-/** Handlers by service name and method name. */
 export type Services = Readonly<Record<string, Readonly<Record<string, Handler>>>>;
 
 const unary = (answer: Unary): Handler => ({ streams: false, answer });

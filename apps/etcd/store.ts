@@ -72,7 +72,7 @@ export class Store {
     return this.#kv.view.id + 1;
   }
 
-  /** The highest revision that was proven to the API server. Other clients may have reached a higher one. */
+  /** The highest revision that this API server has verified. Other clients may have seen a higher one. */
   get revision(): number {
     return this.#revision;
   }

@@ -1,7 +1,4 @@
-/**
- * Converts etcd's transactions to those of the store. The response has what each operation saw, also for ranges that are
- * too large for the result of the store's transaction.
- */
+/** Converts etcd transactions to store transactions. Ranges too large for the store's result are completed from the history. */
 import Long from "long";
 import { EMPTY } from "../../protocol/base/bytes.ts";
 import { TXN_DEPTH_MAX, TXN_LIST_MAX, TXN_PARTS_MAX } from "../../protocol/base/limits.ts";
@@ -77,7 +74,7 @@ function stepOf(store: Store, request: RequestOp): Step | Transaction {
   throw keyNotFound();
 }
 
-/** What the numbers in the fields `target` and `result` of a comparison mean. */
+/** The enum values of a comparison's `target` and `result`. */
 const COMPARED = ["version", "createRevision", "modRevision", "value", "lease"] as const;
 const RELATION = ["=", ">", "<", "!="] as const;
 /** No number is below 0, so this condition is always false. */
@@ -101,7 +98,7 @@ function comparisonOf(compare: Compare): Comparison[] {
   };
   const number = operand[name] ? numberOf(operand[name]) : 0;
   if (number >= 0) return [{ ...compared, number, bytes: EMPTY }];
-  // Versions and revisions are above every negative number.
+  // Versions and revisions are never negative.
   return sign === ">" || sign === "!=" ? [] : [{ ...bounds, ...NEVER }];
 }
 

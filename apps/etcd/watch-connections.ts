@@ -4,7 +4,7 @@ import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
 import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
 
-/** The other half is reserved for lock waiters and restarting watches. */
+/** Half of a connection's limit; the rest is reserved for lock waiters and restarting watches. */
 const WATCHES_MAX = WATCH_RANGES_MAX / 2;
 
 export interface Connection {
@@ -12,7 +12,7 @@ export interface Connection {
   close(): Promise<void>;
 }
 
-/** A connection's capacity for one watch. */
+/** A slot for one watch on a connection. */
 export interface WatchSlot {
   /** Close the subscription before you open the next. */
   watch(wanted: Wanted, after: number): Subscription;

@@ -158,7 +158,7 @@ class Watches {
       return;
     }
     const isNow = request.start_revision.isZero();
-    // Without a start revision, the header names the one after which the watch begins: clients resume from it.
+    // Without a start revision, the header has the revision after which the watch begins, so that clients can resume from it.
     const header = this.#store.header(isNow ? watcher.position : undefined);
     await this.#send({ header, watch_id: watcher.id, created: true });
     const isKept = isNow || this.#store.compaction.keeps(watcher.position + 1);
@@ -186,7 +186,6 @@ class Watches {
     return watcher;
   }
 
-  /** The id that the client has chosen, or the next free one. */
   #idOf(asked: Long): Long {
     if (!asked.isZero()) return asked;
     while (this.#watchers.has(String(this.#nextId))) this.#nextId++;

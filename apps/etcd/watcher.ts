@@ -19,7 +19,6 @@ export interface WatcherOptions {
   /** Released when the watch is closed. */
   readonly place: WatchSlot;
   readonly wanted: Wanted;
-  /** The watch begins with the first change after this revision. */
   readonly after: number;
   /** Send each change with the key's previous entry. */
   readonly previous: boolean;
@@ -93,8 +92,8 @@ export class Watcher {
   }
 
   /**
-   * Brings `position` up to date. Replicas report that nothing changed only every 10 seconds, but at once when a watch
-   * begins. So this ends the subscription, `follow` opens a new one, and its first answer resolves the promise.
+   * Brings `position` up to date by resubscribing. Replicas report an idle watch's progress only every 10 seconds, but report immediately
+   * on a new subscription. `follow` opens that subscription, and its first report resolves the promise.
    */
   renew(): Promise<void> {
     return new Promise((resolve) => {

@@ -12,13 +12,13 @@ import type { LeafEntry } from "../../protocol/proofs/proof-write.ts";
 import type { Head, MirroredKeys } from "./mirrored-keys.ts";
 
 const SECOND_MS = 1_000;
-/** Replicas that merge their cuts still have the heads at multiples of this. */
+/** Heads at multiples of this interval remain available when replicas merge their cuts. */
 const COMMON_HEAD_MS = 8_000;
-/** Delay after an interval starts, so that the agreed time has reached it too. */
+/** Extra delay at the start of an interval, to let the agreed time catch up. */
 const MARGIN_MS = 30;
 /** Minimum pause between two heads, even if the agreed time stalls. */
 const PAUSE_MS_MIN = 250;
-/** A watch that was silent for this time has probably delivered all changes of a head. */
+/** After this much silence, the watch has probably delivered all changes of a head. */
 const QUIET_MS = 20;
 /** Any head fetched now includes all changes older than this. */
 const WAITING_MS_MAX = 30_000;
@@ -86,7 +86,6 @@ class Following {
     this.#options = options;
   }
 
-  /** Returns the reason for stopping. */
   async run(asked: AbortSignal): Promise<QuorateError> {
     const end = (): void => this.#end(new QuorateError("ABORTED", "the mirror is stopping"));
     asked.addEventListener("abort", end);
@@ -136,7 +135,7 @@ class Following {
         this.#watched = change.revision - 1;
         this.#received++;
         this.#waiting.push(change);
-        // Without heads, the waiting changes would fill the memory.
+        // Bound the queue, which would otherwise grow without limit while no heads arrive.
         const oldestMs = this.#waiting[0]?.timeMs ?? change.timeMs;
         if (this.#loaded && change.timeMs - oldestMs > WAITING_MS_MAX + SECOND_MS) {
           this.#stageWhile(({ timeMs }) => timeMs < change.timeMs - WAITING_MS_MAX);
@@ -149,8 +148,8 @@ class Following {
   }
 
   /**
-   * Each page has its own revision, so compaction cannot end a long load. The watch has begun before the first page, and
-   * repeats every later change.
+   * Each page is read at the newest revision, so compaction cannot abort a long load. The watch started before the first page, and replays
+   * every later change.
    */
   async #load(): Promise<void> {
     const { source, keys } = this.#options;
@@ -200,8 +199,8 @@ class Following {
   }
 
   /**
-   * Returns false if the keys are already past this head. The watch does not report revisions that changed only other keys, so the root
-   * decides. A failed attempt costs as much as the changes, so none is made while they still arrive.
+   * Returns false if the keys are already past this head. The watch skips revisions that changed only other keys, so the roots are compared
+   * instead. A mismatch is expensive, so the comparison waits until changes stop arriving.
    */
   async #reach(head: Head): Promise<boolean> {
     const { keys } = this.#options;

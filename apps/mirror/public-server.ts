@@ -23,7 +23,6 @@ export interface PublicServer {
 
 export interface PublicOptions {
   readonly host: string;
-  /** 0 means any free port. */
   readonly port: number;
   /** `target` is the path with its query. */
   answer(target: string): Answer;

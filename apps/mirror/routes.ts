@@ -18,7 +18,7 @@ const ROUTES = "/get?key=K, /range?from=A&to=B&limit=N, /value?key=K, /views and
 
 export interface Served {
   readonly keys: MirroredKeys;
-  /** As a latin1 string. */
+  /** A latin1 string. */
   readonly prefix: string;
   readonly everyMs: number;
   /** The code of the error that prevents a new head. Messages name replicas, so they are only logged. */
@@ -41,7 +41,7 @@ export function answerOf(served: Served, target: string): Answer {
   if (head === null) return refusal(503, "the mirror has no head yet; try again later");
   const min = numberIn(query, "min", 0);
   if (min === null) return refusal(400, "min must be a non-negative integer");
-  // A response below `min` must not be cached, or later requests could not get a newer one.
+  // A response older than `min` must not be cached, or retries would get the same stale response.
   const keepSeconds = (route === "views" ? head.view : head.revision) < min ? 0 : secondsToNext(served, head);
   if (route === "views") return { status: 200, type: BYTES, keepSeconds, body: head.views };
 
@@ -62,7 +62,7 @@ export function answerOf(served: Served, target: string): Answer {
   return { status: 200, type: TEXT, keepSeconds, body: receiptOf(head, served.keys.proof(range, limit)) };
 }
 
-/** The bytes of `receiptText`, without encoding the signed note for each answer. */
+/** Equivalent to `receiptText`, but does not re-encode the signed note for each response. */
 function receiptOf({ signed }: Head, proof: Uint8Array): Uint8Array {
   const base64 = Buffer.from(proof.buffer, proof.byteOffset, proof.length).toString("base64");
   const unsigned = `${RECEIPT_FIRST_LINE}\nproof${base64 === "" ? "" : " "}${base64}\n\n`;

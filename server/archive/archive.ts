@@ -56,7 +56,6 @@ export interface ArchivingReplica {
   queuedBytes(to: ReplicaId): number;
   /** Called when a quorum of other replicas agrees on a state that differs from ours. */
   leave(ending: { readonly type: "repair"; readonly store: "state"; readonly reason: string }): void;
-  /** Called when the storage has failed or is damaged. */
   failed(error: unknown): void;
 }
 

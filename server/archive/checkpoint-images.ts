@@ -1,8 +1,8 @@
 /**
- * The completed checkpoints that other replicas can fetch, with their open snapshots (protocol section 6): the newest,
- * and older ones that are *pinned* because a receiver still fetches them. A pin ends after a minute without a request
- * for a new chunk, or when the transfer is too slow ever to catch up. It also ends when two newer checkpoints are pinned,
- * unless it is the last one that some receiver has used: otherwise a faulty member could end the transfers of all others.
+ * The completed checkpoints that other replicas can fetch, with their open snapshots (protocol section 6): the newest, and older ones that
+ * are *pinned* by a running transfer. A pin ends after a minute without a request for a new chunk, or when the transfer is too slow to
+ * catch up. It also ends when two newer checkpoints are pinned, unless a receiver used it last; this exception keeps a faulty member from
+ * aborting other transfers.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
@@ -15,7 +15,7 @@ const PIN_IDLE_US_MAX = 60_000_000;
 const PINS_MAX = 2;
 const FETCH_GRACE_US = 600_000_000;
 
-/** How long a receiver may take for a state of this size: writes can use half of its bandwidth. */
+/** The time limit for fetching a state of this size, assuming that writes use half of the bandwidth. */
 export function fetchUsMax(bytes: number, bandwidthMbitMin: number = BANDWIDTH_MBIT_MIN): number {
   return FETCH_GRACE_US + (2 * 8 * bytes) / bandwidthMbitMin;
 }
@@ -74,7 +74,7 @@ export class HeldImage {
 
 export class HeldImages {
   readonly #clock: PaceClock;
-  /** Called when a pin ends, so that more of the log can be removed. */
+  /** Called when a pin ends, so that the log can be truncated further. */
   readonly #unpinned: () => void;
   /** Newest first. */
   #held: HeldImage[] = [];

@@ -15,8 +15,8 @@ import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
  * Why a root was computed.
  * - "common": all replicas compute one at this instance, to compare their states.
  * - "checkpoint": it was scheduled, or the log was too large.
- * - "requested": another replica needed a checkpoint, or there was none. It truncates the log only if that is too
- *   large: otherwise a faulty replica could request checkpoints until the log lacks what others need.
+ * - "requested": a peer needed a checkpoint, or there was none. Truncates only an oversized log, so that a faulty replica cannot use
+ *   requests to discard log that others need.
  */
 export type RootKind = "common" | "checkpoint" | "requested";
 const KINDS: readonly RootKind[] = ["common", "checkpoint", "requested"];

@@ -29,10 +29,12 @@ const NOTE = "roots";
  */
 const START_US = 2_000_000;
 const START_STEP_US = 2_000_000;
-/** Requested checkpoints are this far apart, and at least `REQUEST_SPACING_FACTOR` times the last computation. */
+/**
+ * The minimum interval between requested checkpoints. It is also at least `REQUEST_SPACING_FACTOR` times the last checkpoint's duration.
+ */
 const REQUEST_SPACING_US = 5_000_000;
 const REQUEST_SPACING_FACTOR = 4;
-/** The shortest time between two checkpoints that are taken because the log is large. */
+/** The minimum interval between checkpoints triggered by log size. */
 const LOG_SPACING_US = 30_000_000;
 /** The maximum number of snapshots without a complete image. Two suffice for a checkpoint and a common root right after it. */
 const UNDER_WAY_MAX = 2;
@@ -49,7 +51,6 @@ export interface CheckpointsPort {
   /** Broadcasts a root that is signed and stored, and compares it with those of the others. */
   announce(root: SignedRoot): void;
   completed?(checkpoint: { instance: number; root: Digest; bytes: number; chunks: number; seconds: number }): void;
-  /** Called when the storage has failed or is damaged. */
   failed(error: unknown): void;
 }
 
@@ -87,7 +88,7 @@ export class Checkpoints {
   #truncating: Promise<void> | null = null;
   /** `renew` has released the log below this instance. */
   #unneededBelow = 0;
-  /** A snapshot during a compaction would double the space of the state, so none can be requested then. */
+  /** Blocks requested checkpoints during a compaction, when a snapshot would double the state's disk usage. */
   #renewing = false;
   #closed = false;
 
@@ -136,8 +137,8 @@ export class Checkpoints {
   }
 
   /**
-   * Drops all checkpoints, which hold on to the files of an old state, and the log below `keptFrom`. Then waits for
-   * `meanwhile` and takes a new checkpoint; false if none could begin. No checkpoint may be under way at the call.
+   * Drops all checkpoints, which pin old state files, and the log below `keptFrom`. Then awaits `meanwhile` and starts a new checkpoint;
+   * returns false if it cannot. Must not be called while a checkpoint is in progress.
    */
   async renew(keptFrom: number, meanwhile: () => Promise<void>): Promise<boolean> {
     this.#renewing = true;
@@ -152,13 +153,13 @@ export class Checkpoints {
     return !this.#startDue;
   }
 
-  /** Drops all checkpoints, including those being computed, to free the replaced files that they hold on to. */
+  /** Drops all checkpoints, including unfinished ones, to free the obsolete files that they pin. */
   release(): void {
     this.#builder.cancel();
     this.images.close();
   }
 
-  /** Newest first, as in `roots`. */
+  /** Newest first. */
   offers(): ImageHeader[] {
     const headers = this.images.all.map((held) => held.image.header);
     return headers.filter((header) => header.chunks <= CHUNKS_MAX).slice(0, OFFERED_CHECKPOINTS_MAX);
@@ -243,7 +244,7 @@ export class Checkpoints {
     }
   }
 
-  /** The root is stored before the log is truncated, so a crash leaves the new root or the old part of the log. */
+  /** The root is stored before the log is truncated, so a crash cannot lose both. */
   async #record(kind: RootKind, { header, root }: Image): Promise<void> {
     const { state, port } = this.#parts;
     const { instance, bytes, chunks } = header;

@@ -1,8 +1,8 @@
-/** Frees the buffers of a scan while they are young. V8 alone would keep about 100 MiB of them, and then collect everything. */
+/** Frees a scan's buffers in minor collections. Otherwise V8 accumulates about 100 MiB of them and runs a full collection. */
 import type { GcTrigger } from "../../files/gc-trigger.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 
-/** `GcTrigger.read` expects each byte in several buffers, but a scan has one. */
+/** `GcTrigger.read` assumes several copies of each byte, but a scan makes only one. */
 const WEIGHT = 1 / 2;
 
 export type Collector = Pick<GcTrigger, "read">;

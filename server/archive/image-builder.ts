@@ -20,9 +20,8 @@ import { type PaceClock, pause } from "./pause.ts";
 /** A slice ends after this time or this many bytes. */
 const SLICE_US = 4_000;
 const SLICE_BYTES = 256 * 1024;
-/** The number of entries between two clock readings. */
 const ENTRIES_PER_LOOK = 16;
-/** A slice may be long only because it waited for the disk or for other work; that needs no long pause. */
+/** Caps the pause, because a long slice may have been spent waiting for the disk or other work. */
 const PAUSE_US_MAX = 2 * SLICE_US;
 
 /** Greater than every key of a state, because each key begins with the letter of its name space. */
@@ -40,7 +39,6 @@ export interface ImageBuilderParts {
   readonly crypto: Crypto;
   readonly view: View;
   readonly clock: PaceClock;
-  /** Whether clients are being served. */
   readonly busy: () => boolean;
 }
 

@@ -15,7 +15,6 @@ import { KEYS_END } from "./image-builder.ts";
 import type { PaceClock } from "./pause.ts";
 
 const RATE_BYTES_PER_SECOND = 24 * 1024 * 1024;
-/** The maximum number of queued requests per receiver. */
 const WAITING_MAX = 8;
 /** The number of concurrent chunk reads. One would be slow, because under load each step of a read waits for the event loop. */
 const SERVING_MAX = 2;
@@ -24,16 +23,14 @@ const LINK_BYTES_MAX = CHUNK_BYTES_MAX;
 /** How often full links are polled. */
 const LINK_LOOK_US = 5_000;
 
-/** The receiver's id if a client reads the checkpoint. */
+/** The receiver id used for clients. */
 const NO_REPLICA: ReplicaId = -1;
 
 export interface ImageServerPort {
   place(): { readonly view: number; readonly regency: number };
   send(to: ReplicaId, message: Message): void;
   queuedBytes(to: ReplicaId): number;
-  /** Whether clients are being served. */
   busy(): boolean;
-  /** Called when the state cannot be read. */
   failed(error: unknown): void;
 }
 
@@ -47,7 +44,6 @@ export class ImageServer {
   readonly #clock: PaceClock;
   readonly #port: ImageServerPort;
   readonly #rateBytesPerSecond: number;
-  /** The receivers, in round-robin order. */
   readonly #receivers: Receiver[] = [];
   #serving = 0;
   /** When the rate limit allows the next chunk. */
@@ -135,7 +131,7 @@ export class ImageServer {
     const { length } = message.type === "CHUNK" ? message.chunk : message.manifest;
     this.sentBytes += length;
     const nowUs = this.#clock.nowUs();
-    // Chunks that were sent faster while no client was served must not delay later ones.
+    // Chunks sent without throttling, while no clients were served, do not count against the rate limit.
     const fromUs = this.#port.busy() ? Math.max(this.#freeUs, nowUs) : nowUs;
     this.#freeUs = fromUs + (length / this.#rateBytesPerSecond) * 1_000_000;
     this.#port.send(to, message);

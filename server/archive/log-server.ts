@@ -10,7 +10,7 @@ import type { Certificate, HistoryProof, Message, MessageOf } from "../../protoc
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { InstanceRecord, Journal } from "../../storage/base/contract.ts";
 
-/** How many records are read beyond a range in search of a certificate. A batch that was fetched already decided may have none. */
+/** How many records to read beyond a range to find a certificate. Batches fetched during catch-up may have none. */
 const LOOK_AHEAD = 64;
 /** `previous` in an answer without batches. */
 const NO_DIGEST = "\0".repeat(32) as Digest;
@@ -18,11 +18,11 @@ const NO_DIGEST = "\0".repeat(32) as Digest;
 export interface LogServerPort {
   place(): { readonly view: number; readonly regency: number };
   send(to: ReplicaId, message: Message): void;
-  /** The last instance about which `to` may learn anything. */
+  /** The last instance that may be served to `to`. */
   lastFor(to: ReplicaId): number;
   /**
-   * Verifies a certificate. It is journaled while its signatures are still being checked (section 4.3), and sending an
-   * invalid one would make this replica look faulty.
+   * Verifies a certificate before it is sent. Certificates are journaled before their signatures are checked (section 4.3), and an invalid
+   * one would make this replica look faulty.
    */
   holds(certificate: Certificate): Promise<boolean>;
   /** The journal cannot be read: the storage is damaged. */
@@ -30,9 +30,8 @@ export interface LogServerPort {
 }
 
 /**
- * An answer with an UPGRADE ends before the first "QBT3" batch after it. A release without level 5 cannot compute the
- * digest of such a batch, would reject the whole answer as forged, and never learn of the UPGRADE (protocol section 9,
- * rule 5).
+ * A response with an UPGRADE stops before the next "QBT3" batch. A release without level 5 cannot hash such a batch, so it would reject the
+ * whole response and never see the UPGRADE (protocol section 9, rule 5).
  */
 function sendableCount(batches: readonly Uint8Array[]): number {
   const outlined = batches.findIndex(isOutlined);

@@ -1,4 +1,4 @@
-/** Lets background work yield to the event loop, by the replica's clock, so that the simulator can run it. */
+/** Lets background work yield to the event loop. Uses the replica's clock, so it also runs in the simulator. */
 import type { Clock } from "../ports/clock.ts";
 
 const SLICE_US = 5_000;

@@ -1,6 +1,6 @@
 /**
  * Decides when disk space is reclaimed (protocol section 6, "Reclaiming space"). Deleted data stays in the log, in the
- * files that the newest checkpoint holds on to, and in LevelDB's tables. A *pass* frees all three. It rewrites the
+ * files that the newest checkpoint pins, and in LevelDB's tables. A *pass* frees all three. It rewrites the
  * whole state, so it runs only when triggered, and only if it frees enough.
  */
 import { DISK_RESERVE_BYTES } from "../../protocol/base/limits.ts";
@@ -11,7 +11,7 @@ import type { Checkpoints } from "./checkpoints.ts";
 import type { PaceClock } from "./pause.ts";
 
 const MIB = 1024 * 1024;
-/** The state must have shrunk by this share, and a pass must free as much. That bounds the cost per freed byte. */
+/** A pass requires that the state shrank by this fraction, and that it frees as much. This bounds the cost per freed byte. */
 const SHARE = 1 / 8;
 const FREED_BYTES_MIN = 4 * MIB;
 /** For lagging replicas a pass keeps this much log, plus `SHARE` of the state, and everything from the last `LOOKS_KEPT` checks. */
@@ -21,7 +21,7 @@ const LOOKS_KEPT = 10;
 const START_WASTE_BYTES = 64 * MIB;
 const PAUSE_US_MIN = 5_000_000;
 const PAUSE_TIMES = 4;
-/** When disk space is low, checkpoints are dropped when the free space has fallen by this share, and below the default reserve. */
+/** On a low disk, checkpoints are dropped once free space has fallen by this fraction and is below the default reserve. */
 const RELEASE_SHARE = 1 / 8;
 
 export interface ReclaimParts {
@@ -41,7 +41,7 @@ export class Reclaim {
   #space: ServiceSpaceUse | null = null;
   #peakBytes = 0;
   #compactions = 0;
-  /** What the last pass left beyond the expected size. It cannot be freed. */
+  /** The bytes beyond the expected size that the last pass could not free. */
   #leftBytes = 0;
   #leftOf = 0;
   #judgedStart = false;
@@ -60,7 +60,7 @@ export class Reclaim {
     this.#parts = parts;
   }
 
-  /** Estimates how many of these journal and state bytes deleting the history would free. */
+  /** Estimates the disk space that deleting the history would free. */
   freeable(diskBytes: number): number {
     const space = this.#measured();
     const waste = space ? this.#waste(diskBytes, space.currentBytes) : 0;
@@ -68,8 +68,8 @@ export class Reclaim {
   }
 
   /**
-   * A checkpoint keeps every table that LevelDB replaces, so compactions could fill a low disk even without writes.
-   * Call after each measurement of the free space.
+   * Drops checkpoints on a low disk: they pin the tables that LevelDB replaces, so compactions alone could fill the disk. Call after each
+   * measurement of the free space.
    */
   guard(low: boolean, freeBytes: number): void {
     this.#mostFreeBytes = low ? Math.max(this.#mostFreeBytes, freeBytes) : 0;
@@ -102,10 +102,10 @@ export class Reclaim {
     const isPressed = low && this.#executed[0] !== this.#passedAt;
     const isWanted = this.#unfinished || compactions > this.#compactions;
     const hasReason = isPressed || isWanted || storedBytes < this.#peakBytes * (1 - SHARE);
-    // The log's share is released last, so that deleting keys frees more than the writes in flight took.
+    // On a low disk, keep only the minimum log, so that deleting keys frees more space than concurrent writes use.
     const logBytes = low && (isWanted || storedBytes < this.#peakBytes) ? LOG_BYTES_KEPT : logKept(storedBytes);
     if (!hasReason && this.#judgedStart) return;
-    // A wrong figure from an earlier pass must not keep a low disk from shrinking.
+    // Reset the last pass's estimate, which may be wrong and prevent reclaiming space on a low disk.
     if (low && isWanted) this.#leftBytes = 0;
     const waste = this.#waste(await this.#diskBytes(), storedBytes, logBytes);
     const worthwhile = hasReason

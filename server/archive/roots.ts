@@ -11,7 +11,7 @@ import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/vie
 import type { Alarm } from "../../protocol/status.ts";
 import type { Verifier } from "../ports/verifier.ts";
 
-/** The maximum number of signatures of one member that may be under verification at once. */
+/** The maximum number of concurrent signature checks per member. */
 const CHECKING_MAX = 2 * ROOTS_KEPT;
 
 export interface RootsPort {
@@ -89,7 +89,6 @@ export class Roots {
     return alarms;
   }
 
-  /** The members whose root at this instance differs from ours. */
   #against(instance: number): [ReplicaId, Digest][] {
     const ours = this.#ours.get(instance);
     if (ours === undefined) return [];
@@ -136,7 +135,7 @@ function hasRoom(kept: Kept, instance: number): boolean {
   return kept.size < ROOTS_KEPT || instance > Math.min(...kept.keys());
 }
 
-/** False if the root is not added. */
+/** Returns whether the root was added. */
 function keep(kept: Kept, instance: number, root: Digest): boolean {
   if (!hasRoom(kept, instance)) return false;
   kept.set(instance, root);

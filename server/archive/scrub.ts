@@ -20,9 +20,7 @@ export interface ScrubPace {
   readonly pieceBytes: number;
   /** The maximum fraction of time that the scrub may use. */
   readonly share: number;
-  /** The delay from startup to the first pass. */
   readonly firstUs: number;
-  /** The delay between two passes. */
   readonly intervalUs: number;
 }
 
@@ -146,8 +144,7 @@ export class Scrub {
     if (at.instance >= to) return { next: null };
     const limits = { maxRecords: RECORDS_PER_PIECE, maxBytes: this.#pace.pieceBytes };
     const records = await this.#journal.range({ from: at.instance + 1, to, ...limits });
-    // `records` can be empty during a truncation, which removes records before it raises `base`. Reading records that
-    // are lost throws.
+    // `records` can be empty during a truncation, which removes records before it raises `base`. Lost records cause an exception instead.
     for (const record of records) at = this.#checked(record, at);
     return { next: at };
   }

@@ -12,7 +12,7 @@ export interface BallotFiles {
   names(): Promise<string[]>;
   /** Null if the file is gone or larger than any ballot. */
   read(name: string): Promise<Uint8Array | null>;
-  /** Two writes of one name must not overlap. */
+  /** Writes to the same name must not overlap. */
   write(name: string, bytes: Uint8Array): Promise<void>;
   remove(name: string): Promise<void>;
 }

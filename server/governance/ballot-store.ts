@@ -32,7 +32,6 @@ import type { DriverLogger } from "../ports/logger.ts";
 import type { BallotFiles } from "./ballot-files.ts";
 
 const NAME = /^[0-9a-f]{128}$/;
-/** The maximum number of queued writes per administrator. */
 const WAITING_MAX = 32;
 
 export interface BallotStoreOptions {
@@ -47,7 +46,6 @@ export interface BallotStoreOptions {
 /** The ballots of one administrator. Changes to them or their files are serialized by `tail`. */
 interface Shelf {
   readonly key: Uint8Array;
-  /** The heads, by slot. */
   readonly heads: Map<string, BallotHead>;
   tail: Promise<unknown>;
   waiting: number;
@@ -83,7 +81,7 @@ export class BallotStore {
     return this.#shelves.get(slot.slice(0, 32))?.heads.get(slot);
   }
 
-  /** Null if the file is gone or damaged. It is then no longer listed, so that a reader posts the ballot again. */
+  /** Null if the file is missing or damaged. The ballot is then unlisted, so that a reader posts it again. */
   async read(head: BallotHead): Promise<Ballot | null> {
     const slot = slotOf(head);
     const ballot = await this.#file(nameOf(slot));
@@ -98,7 +96,7 @@ export class BallotStore {
     return null;
   }
 
-  /** The digest of the content must have been checked. */
+  /** The caller must have verified the content's digest. */
   async post(ballot: Ballot): Promise<Receipt> {
     const { crypto, cluster, chain, nowMs } = this.#options;
     if (!administers(chain().newest, ballot.administrator)) return "stranger";
@@ -106,10 +104,10 @@ export class BallotStore {
     if (ballot.notAfterMs > nowMs() + PROPOSAL_VALID_MS_MAX + PROPOSAL_AHEAD_MS_MAX) return "ahead";
     if (!isGenuine(crypto, cluster, ballot)) return "forged";
     const held = await this.head(slotOf(ballot));
-    // A damaged file must not be confirmed. A smaller ballot is a different one, and must not trigger this read.
+    // Verify the stored file before confirming it. Skipped for a smaller ballot, which is a different one and must not trigger a larger read.
     if (held && held.sizeBytes <= ballot.sizeBytes) await this.read(held);
     const shelf = this.#shelfOf(ballot.administrator);
-    // Checked twice, so that old ballots, which anyone can post again, do not occupy the queue.
+    // Also checked before queueing, so that replayed old ballots do not fill the queue.
     const early = this.#withoutWrite(shelf, ballot);
     if (early) return early;
     if (shelf.waiting >= WAITING_MAX) return "busy";
@@ -143,7 +141,7 @@ export class BallotStore {
     return "kept";
   }
 
-  /** A key that no known view names keeps its ballots: after `kv recover`, the replica has yet to learn the views. */
+  /** Ballots of unknown keys are kept, because after `kv recover` the replica may not know all views yet. */
   #kept({ key, heads }: Shelf, nowMs: number): BallotHead[] {
     if (heads.size === 0 || isFormer(this.#options.chain(), key)) return [];
     return withinQuota(heads.values(), nowMs).filter(({ notAfterMs }) => nowMs <= notAfterMs + BALLOT_KEPT_MS);
@@ -176,7 +174,7 @@ export class BallotStore {
     }
   }
 
-  /** @throws if the system lacks descriptors or memory, which says nothing about the file */
+  /** @throws if the system is out of descriptors or memory, because the file may still be valid */
   async #file(name: string): Promise<Ballot | null> {
     const { crypto, files } = this.#options;
     const bytes = await files.read(name).catch((error: NodeJS.ErrnoException) => {

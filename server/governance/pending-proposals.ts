@@ -30,7 +30,7 @@ export function proposalCounter(ballots: BallotStore, options: Options): (execut
   };
 }
 
-/** The result does not keep the body in memory. An invitation follows its view change. @throws Malformed */
+/** The returned closure does not retain the body. An invitation has the state of its view change. @throws Malformed */
 function stepOf(statement: administration.Statement, { crypto, cluster, chain }: Options): Step {
   const { type, number } = statement;
   const level = type === "upgrade" ? administration.decodeUpgrade(statement.body) : null;

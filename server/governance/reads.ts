@@ -1,6 +1,6 @@
 /**
- * Answers the reads of names, clients, the record and the standing from the last executed state (protocol section 11).
- * Like a get, they are answered only while that state cannot be older than one that a client has seen.
+ * Answers reads of names, clients, the change record and the governance standing from the last executed state (protocol section 11). Like a
+ * get, they are answered only while that state cannot be stale.
  */
 import { bytesOf, EMPTY, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
 import { decode } from "../../protocol/base/codec.ts";
@@ -61,7 +61,9 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
     executor.view.administrators.some((key) => sameBytes(key, keys.signKey)) ||
     executor.permitsAll(clientIdOf(crypto, keys), nowMs());
   const anybody = (): boolean => true;
-  /** An administrator sees values only if it could get them anyway: from its party's replica, or by a grant that it signs alone. */
+  /**
+   * An administrator sees values only if it already has access: through its party's replica, or a grant that needs only its own signature.
+   */
   const seesValues = (executor: Executor, keys: PublicKeys): boolean => {
     const { view, names } = executor;
     const party = (key: Uint8Array): string => partyOf(names.get(latin1(key)) ?? hex(key));

@@ -1,4 +1,4 @@
-/** The alarm CONNECTIONS_FULL, which names the limit: a replica cannot tell a refused client the reason. */
+/** The alarm CONNECTIONS_FULL. It names the exceeded limit, because a refused client receives no reason. */
 
 import type { Alarm } from "../../protocol/status.ts";
 import type { SocketBudget } from "../network/base/socket-budget.ts";

@@ -1,6 +1,6 @@
 /**
- * The alarms DISK_STALLED and DISK_SLOW. Operations are timed while they run, because one on a hanging disk never ends.
- * Time is counted in ticks of a timer, so a process that was suspended does not blame its disk.
+ * The alarms DISK_STALLED and DISK_SLOW. Operations are timed while they run, because they may never finish. Time is counted in timer
+ * ticks, so a suspended process raises no false alarm.
  */
 import { utimes } from "node:fs/promises";
 import { syncPath } from "../../files/sync.ts";
@@ -16,7 +16,7 @@ const STALLED_TICKS_OTHER = 30;
 /** The disk is slow after `SLOW_TIMES` consecutive journal writes or syncs of this length. */
 const SLOW_TICKS = 2;
 const SLOW_TIMES = 3;
-/** A tick this late shows that the process lacks CPU time, which delays the end of an operation, too. */
+/** A tick this late indicates CPU starvation, which also makes disk operations look slow. */
 const TICK_LATE_MS = 200;
 /** Without journal writes, the data directory is synced this often. */
 const PROBE_TICKS = 5;
@@ -134,7 +134,7 @@ function isSync({ operation, store }: Running): boolean {
   return operation === "sync" || (operation === "write" && store === "journal");
 }
 
-/** Without a change, a sync may not reach the device. */
+/** Touches the directory first, because a sync without changes may not reach the device. */
 async function touchAndSync(directory: string): Promise<void> {
   const now = new Date();
   await utimes(directory, now, now).catch(() => undefined);

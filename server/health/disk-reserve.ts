@@ -4,7 +4,7 @@ import { statfs } from "node:fs/promises";
 /** Refusals end when the free space exceeds the reserve by this factor, or has not been below it for `SETTLED_MS`. */
 const HYSTERESIS = 1.1;
 const SETTLED_MS = 5_000;
-/** Writes and compactions can use this much between two regular checks. */
+/** The most space that writes and compactions can use between two regular checks. */
 const NEAR_BYTES = 512 * 1024 * 1024;
 
 type Measure = (directory: string) => Promise<{ bavail: number; blocks: number; bsize: number }>;
@@ -30,7 +30,7 @@ export class DiskReserve {
     return Math.min(this.freeBytes, Math.abs(this.freeBytes - this.#bytes)) < NEAR_BYTES;
   }
 
-  /** Whether less than the reserve is free. Space that the system does not report counts as sufficient. */
+  /** Whether less than the reserve is free. False if the system does not report free space. */
   async isTouched(): Promise<boolean> {
     if (this.#bytes === 0) return false;
     const found = await this.#measure(this.#directory).catch(() => null);

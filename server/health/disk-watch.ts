@@ -22,7 +22,6 @@ export class DiskWatch {
     this.#hasSpace = parts.hasSpace;
   }
 
-  /** Whether less than `diskReserveBytes` is free. */
   get low(): boolean {
     return this.#lowSinceMs !== null;
   }
@@ -41,7 +40,7 @@ export class DiskWatch {
     return this.#lowSinceMs === null ? null : { code: "DISK_LOW", detail: LOW, sinceMs: this.#lowSinceMs };
   }
 
-  /** Called when a write finds the disk full. `still` says, for the log, what the replica does until there is space. */
+  /** Called when a write fails on a full disk. `still` describes, for the log, what the replica does meanwhile. */
   filled(error: unknown, still: string): void {
     this.#fullSinceMs = this.#clock.wallMs();
     this.#logger.error({ error: String(error) }, `the disk is full: this replica ${still} until space is freed`);

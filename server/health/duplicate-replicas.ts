@@ -6,7 +6,7 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Alarm } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
-/** A restart or a broken connection causes one replacement. */
+/** The alarm threshold. A restart or a broken connection causes only one replacement. */
 const REPLACEMENTS_MIN = 8;
 const WINDOW_MS = 20_000;
 const HOSTS_SHOWN = 2;

@@ -36,7 +36,6 @@ export interface EvidenceParts {
 export class EvidenceFiles {
   readonly #parts: EvidenceParts;
   readonly #folder: string;
-  /** Keyed by file name, like `#unwritten`. */
   #stored = new Map<string, Held>();
   readonly #unwritten = new Map<string, Unwritten>();
   #looking: Promise<void> | null = null;

@@ -1,14 +1,14 @@
 /**
- * Finds out whether a replica without its journal can ever vote (protocol section 4, "Lost journal"). Its peers must
- * report its earlier votes, and those without a journal do not answer. If too few can, the cluster cannot start. This happens
- * at a first start without the data directories of kv init, or with no disk mounted.
+ * Detects a cluster that cannot start because too few replicas have a journal (protocol section 4, "Lost journal"). A replica without a
+ * journal votes only after enough peers with one have reported its earlier votes. The usual causes are a first start without the data
+ * directories of kv init, or an unmounted disk.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { CoreState } from "../replica/core.ts";
 import type { HostView } from "./host-view.ts";
 
-/** A replica with a journal answers at once. One that is silent for this long counts as having none. */
+/** A replica that is silent for this long is assumed to have no journal. */
 const SILENCE_MS = 5_000;
 /** How long server startup waits for the verdict if no other replica answers. */
 const ALONE_MS = 10_000;
@@ -18,7 +18,6 @@ export interface Look {
   readonly view: Pick<View, "members" | "n" | "rememberers">;
   /** The last instance that a replica claims to have decided; undefined before its first claim. */
   readonly decidedBy: (replica: ReplicaId) => number | undefined;
-  /** Monotonic time. */
   readonly nowMs: number;
 }
 

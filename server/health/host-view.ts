@@ -17,9 +17,8 @@ export interface HostView {
   diskLow: boolean;
   /** See `Heap.guard`. */
   lookAtHeap(): void;
-  /** Closes the links to replicas whose invitations have ended. */
   lookAtInvitations(): void;
-  /** Ends a replica whose stores were deleted from the disk. */
+  /** Halts the replica if its stores were deleted from the disk. */
   lookAtStores(): Promise<void>;
   diskUse(): Promise<DiskUse>;
   readonly lastDiskUse: DiskUse;

@@ -9,13 +9,13 @@ const MANUAL = 'see "Handle different histories" in docs/operating/recovery.md';
 
 export class LastingAlarms {
   readonly #wallMs: () => number;
-  /** The newest repair of each store, so that one does not hide the other. */
+  /** The latest repair alarm of each store. */
   readonly #repairs = new Map<Repair["store"], Alarm>();
   #rollback: Alarm | null = null;
   #unfounded: Alarm | null = null;
   /** Comes from a file in `aside/`, so it survives a restart. */
   #otherHistory: Alarm | null = null;
-  /** When W members, and so a correct one, were first seen with a different history, without forming a quorum of their own. */
+  /** When W members (at least one correct), but no quorum, were first seen with a different history. */
   #differingSinceMs: number | null = null;
 
   constructor(wallMs: () => number) {
@@ -51,8 +51,7 @@ export class LastingAlarms {
   }
 
   /**
-   * `kept` is the file in `aside/` about a history that was set aside. Null, as after an operator deleted it, ends the
-   * alarm.
+   * `kept` describes the file in `aside/` that records a set-aside history. Null clears the alarm, for example after an operator deletes the file.
    */
   set keptHistory(kept: KeptHistory | null) {
     this.#otherHistory = kept && { code: "OTHER_HISTORY", detail: keptText(kept), sinceMs: kept.sinceMs };

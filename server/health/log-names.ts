@@ -1,6 +1,5 @@
 /**
- * Adds the names of the members and clients that a log line or an alarm mentions, as this replica's state has them.
- * Without names, both stay exactly as they were.
+ * Adds the names of the members and clients that a log line or an alarm mentions, taken from this replica's state. Text without known names is unchanged.
  */
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { shownName } from "../../protocol/governance/names.ts";
@@ -20,7 +19,7 @@ const ALARM_DETAIL_LENGTH_MAX = 1_000;
 type Detail = Readonly<Record<string, unknown>>;
 
 export class LogNames {
-  /** `names` is weak, because a discarded state must not stay in memory alongside the next one. */
+  /** `names` is a weak reference, so that a discarded state can be garbage collected. */
   #known: { readonly names: WeakRef<Pick<Names, "get">>; readonly views: { readonly chain: ViewChain } } | null = null;
 
   /** Call this for each state that the replica loads. */
@@ -64,7 +63,7 @@ export class LogNames {
   }
 }
 
-/** A removed member has the key of its last view. */
+/** For a removed member, returns the key from its last view. */
 function signKeyOf(chain: ViewChain, replica: number): Uint8Array | undefined {
   for (let view = chain.of(chain.newest.id); view; view = chain.of(view.id - 1)) {
     const member = memberOf(view, replica);

@@ -73,7 +73,7 @@ export class Monitor {
     return [...this.#clocks.list, this.#voting.alarm, this.#quotas].filter((alarm) => alarm !== null);
   }
 
-  /** Resolves after the first checks of the disk and of the founding. */
+  /** Resolves after the first disk check and the first check that the cluster can start. */
   async start(): Promise<void> {
     await this.#lookAtDisk();
     await this.#evidence.look();
@@ -130,7 +130,6 @@ export class Monitor {
     }, NEAR_LOOK_MS);
   }
 
-  /** A check can outlast its period; checks never overlap. */
   async #lookAtStores(): Promise<void> {
     if (this.#lookingAtStores) return;
     this.#lookingAtStores = true;

@@ -13,7 +13,6 @@ const NAMED_MAX = 20;
 
 export class PlainClients {
   readonly #nowMs: () => number;
-  /** The number of unencrypted connections of each client. */
   readonly #connected = new Map<Digest, number>();
   /** When each disconnected client last had such a connection, oldest first. */
   readonly #gone = new Map<Digest, number>();

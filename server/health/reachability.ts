@@ -22,7 +22,7 @@ export interface Listening {
   readonly bound: string;
 }
 
-/** The misconfiguration that the addresses alone reveal, unless a proxy or tunnel forwards the connections. */
+/** A misconfiguration that is evident from the addresses, or null. A proxy or tunnel can make it a false positive. */
 export function addressFault({ self, members, bound }: Listening): string | null {
   const address = hostPort(self.host, self.peerPort);
   if (isLoopback(self.host)) {
@@ -86,7 +86,7 @@ export class Reachability {
     this.#absent.add(peer);
     const dialers = members.filter(({ id }) => id < self.id);
     if (this.#reached || this.#alarm || dialers.some(({ id }) => !this.#absent.has(id))) return;
-    // Up to f members may just be down, so their absence counts only if the addresses differ, too.
+    // Up to f members may just be down, so their absence counts only if the bound address differs from the advertised one.
     const differs = overridden && bound !== self.host && !ANY_HOST.includes(bound);
     if (this.#warned === null && !differs && dialers.length <= f) return;
     const todo = `check that the other replicas are running, that ${SETTING} and the firewall allow their connections, and that no copy of this replica is running at that address`;

@@ -6,7 +6,7 @@ import type { LogProgress } from "../recovery/log-progress.ts";
 
 const LOOKS_PER_LINE = 5;
 
-/** Names no donor, and extrapolates the total size from what has arrived. */
+/** Progress without a donor. The total size is extrapolated from the bytes received. */
 export function byLog(
   progress: LogProgress,
   now: { readonly nowUs: number; readonly wallMs: number },

@@ -1,8 +1,7 @@
 /**
- * The round-trip time of each link, as the replica's process sees it: including queueing and event
- * loop delays. A *probe* is a nonce that is sent with a HEALTH, and that the peer echoes at once.
- * Only reports use this. A faulty replica can make its own links look slower. It cannot make them look faster at the other end,
- * because it cannot return a number before receiving it, nor change the time of a link between two others.
+ * Measures each link's round-trip time, including queueing and event loop delays, for reports only. A *probe* is a nonce that is sent with
+ * a HEALTH and echoed immediately.
+ * A faulty replica can make its own links look slower, but not faster, because it cannot echo a nonce before receiving it. It cannot affect other links.
  */
 import { randomInt } from "node:crypto";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
@@ -30,7 +29,7 @@ export class RoundTrips {
   readonly #peers = new Map<ReplicaId, Peer>();
   readonly #nowMs: () => number;
 
-  /** `nowMs` is monotonic, with fractions. */
+  /** `nowMs` is monotonic, with sub-millisecond precision. */
   constructor(nowMs: () => number) {
     this.#nowMs = nowMs;
   }
@@ -53,7 +52,7 @@ export class RoundTrips {
     return nonce;
   }
 
-  /** Whether to answer a probe of this peer. Counts the answer, too. */
+  /** Whether the rate limit allows an echo to this peer. If so, records it. */
   mayEcho(replica: ReplicaId): boolean {
     const peer = this.#peer(replica);
     const nowMs = this.#nowMs();

@@ -55,7 +55,7 @@ export class Settings {
     this.#fixed = [...(config.warnings ?? []), ...processWarnings(config, surroundings)];
     const { warnings, ...settings } = this.status;
     logger.info({ settings }, "settings in effect");
-    // The fallback to ws needs no action.
+    // Logged as info, because the fallback to ws needs no operator action.
     for (const warning of warnings) logger[warning.startsWith(NO_UWS) ? "info" : "warn"]({}, warning);
   }
 

@@ -89,8 +89,8 @@ export class Health implements AdminRoutes {
   }
 
   /**
-   * The signed READY of a replica that is joining or changing its keys; it names a recent state. Null while there is
-   * none, or the replica is far behind. If the newest root is old, a checkpoint begins, which a later call finds.
+   * The signed READY of a replica that is joining or rotating its keys. Null if the replica is far behind or has no recent root. If the
+   * newest root is old, starts a checkpoint for a later call to use.
    */
   ready(): string | null {
     const { host, config, keys } = this.#parts;
@@ -106,7 +106,7 @@ export class Health implements AdminRoutes {
     return readyText({ view: newest.digest, replica: config.replica, ready: { ...proven, signature } });
   }
 
-  /** The number of instances behind the highest that W members claim, so that faulty ones alone cannot make the replica unready. */
+  /** The lag in instances behind the highest instance that W members claim. Faulty members alone cannot inflate it. */
   get #lag(): number {
     const claims = this.#peers().map((peer) => peer.decided ?? 0);
     const credible = claims.sort((a, b) => b - a)[this.#view.weakQuorum - 1] ?? 0;

@@ -1,8 +1,7 @@
 /**
- * Which members take part in ordering (docs/operating/monitoring.md). A connection is not enough: a replica without its
- * journal, with a full disk or without a leader stays connected. So each member reports twice a second whether it votes (HEALTH).
- *
- * Only health checks use this. A faulty one can claim either, but only about itself.
+ * Tracks which members take part in ordering (docs/operating/monitoring.md). A replica without a journal, disk space or a leader stays
+ * connected, so each member reports twice a second whether it votes (HEALTH).
+ * Only health checks use this. A faulty member can lie only about itself.
  */
 
 import { bytesOf } from "../../protocol/base/bytes.ts";
@@ -17,7 +16,7 @@ import type { HostView, Stage } from "./host-view.ts";
 import { stateOf } from "./replica-state.ts";
 import { RoundTrips } from "./round-trips.ts";
 
-/** A member silent for this many checks is frozen or partitioned. Unlike a clock, the count stops while this process is suspended. */
+/** A member silent for this many checks is frozen or partitioned. Counting checks, not time, ignores suspensions of this process. */
 const SILENT_LOOKS = 10;
 /** A leader change is normal. Ordering is stuck if one takes longer than both this and `STUCK_TIMEOUTS` times T. */
 const STUCK_MS = 10_000;
@@ -36,7 +35,7 @@ export class Voters {
   #links: Links | null = null;
   #looks = 0;
   #told = false;
-  /** Set while requests or a new leader are awaited and nothing is decided. */
+  /** Set while requests or a leader change are pending and nothing is decided. */
   #waiting: { readonly sinceMs: number; readonly decided: number; readonly regency: number } | null = null;
   #stuck = false;
 
@@ -80,8 +79,7 @@ export class Voters {
   }
 
   /**
-   * Why this replica does not vote, or null. It counts as voting only once the others know it, so that the next
-   * replica may be stopped then.
+   * Why this replica does not vote, or null. It counts as voting only after notifying its peers, when it is safe to stop the next replica.
    */
   hindrance(stage: Stage): string | null {
     return this.#hindrance(stage) ?? (this.#told ? null : "it has only just started");
@@ -115,7 +113,7 @@ export class Voters {
     if (isUrgent) links.flush();
   }
 
-  /** A replica that abstains after a crash counts as voting: one decision or leader change ends that. */
+  /** A replica that abstains after a crash counts as voting, because it resumes after one decision or leader change. */
   #hindrance(stage: Stage): string | null {
     if (stage.type === "replica") {
       const { halted, draining, space, core } = stage.replica;
@@ -128,7 +126,7 @@ export class Voters {
     return `its state is "${stateOf(stage)}"`;
   }
 
-  /** A single pending request proves nothing, because a client may have sent it only to this replica. */
+  /** A pending request alone does not prove a stall, because the client may have sent it only to this replica. */
   #isStuck(state: CoreState | null, nowMs: number): boolean {
     if (!state || (state.synchronized && state.pendingRequests === 0)) {
       this.#waiting = null;

@@ -34,7 +34,7 @@ export function eraseKeys(keyPath: string): void {
   try {
     rmSync(keyPath);
   } catch {
-    // A mount point cannot be removed. It stays, empty.
+    // A mount point cannot be removed, so it is left empty.
   }
 }
 

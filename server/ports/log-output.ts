@@ -11,7 +11,6 @@ const WAITING_BYTES_MAX = 1024 * 1024;
 const RETRY_MS = 50;
 
 export class LogOutput {
-  /** The number of lines dropped since startup. */
   linesLost = 0;
   readonly #file: number;
   readonly #waitingBytesMax: number;
@@ -39,7 +38,7 @@ export class LogOutput {
     if (this.#retry === null) this.#flush();
   }
 
-  /** Lines dropped since the last call; 0 while lines wait, because a report would have to wait, too. */
+  /** The number of lines dropped since the last call; 0 while the queue is not empty, because a report could not be written yet. */
   takeLost(): number {
     if (this.#waitingBytes > 0) return 0;
     const lost = this.linesLost - this.#reported;
@@ -84,11 +83,10 @@ function nonBlocking(): number {
   const stderr = 2;
   if (fstatSync(stderr).isFile()) return stderr;
   try {
-    // Reopen it, or O_NONBLOCK would also apply to other programs that write to the same pipe or terminal.
+    // Reopen stderr, so that O_NONBLOCK does not affect other programs that share the pipe or terminal.
     return openSync(`/dev/fd/${stderr}`, constants.O_WRONLY | constants.O_NONBLOCK | constants.O_NOCTTY);
   } catch {
-    // A socket, as under systemd, or another user's pipe. Node.js makes it non-blocking at the first use of
-    // `process.stderr`.
+    // Reopening fails for a socket (as under systemd) or another user's pipe. Accessing `process.stderr` makes it non-blocking.
     void process.stderr;
     return stderr;
   }
@@ -96,7 +94,6 @@ function nonBlocking(): number {
 
 let shared: LogOutput | null = null;
 
-/** Returns the process-wide instance. */
 export function standardError(): LogOutput {
   shared ??= new LogOutput(nonBlocking());
   return shared;

@@ -13,7 +13,7 @@ export interface DriverObserver {
   equivocated(equivocation: Equivocation): void;
   suspected(leader: ReplicaId, reason: string): void;
   regencyInstalled(regency: number, leader: ReplicaId): void;
-  /** Administrators chose this leader. With a `hindrance`, this replica does not ask for it. */
+  /** Administrators requested this leader. If `hindrance` is set, this replica does not support the move. */
   moveOrdered(leader: ReplicaId, hindrance: "silent" | "behind" | null): void;
   fetched(kind: "batch" | "history"): void;
   /** A damaged store was set aside and reset. */

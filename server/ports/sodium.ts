@@ -2,8 +2,8 @@
  * Ed25519 and X25519 with libsodium, if sodium-native is installed or packed (build/pack-server.ts). A signature takes
  * a third of the time of node:crypto.
  *
- * Invariant: a signature is valid here exactly if it is valid with node:crypto (decision 045). libsodium is only ever
- * stricter, so node:crypto decides whatever libsodium refuses.
+ * Invariant: a signature is valid here exactly if it is valid with node:crypto (decision 045). libsodium is stricter, so signatures that it
+ * rejects are rechecked with node:crypto.
  */
 import { existsSync } from "node:fs";
 import { createRequire } from "node:module";

@@ -1,7 +1,6 @@
 /**
- * Limits how often a line is repeated, so that no peer or client can flood the log. Lines are alike if they have the
- * same message and concern the same replica. The last suppressed line follows at the end of the period, so the log
- * always ends with the current state.
+ * Rate-limits repeated log lines, so that no peer or client can flood the log. Lines are grouped by message and replica. The last
+ * suppressed line is written at the end of each period, so the log always shows the latest state.
  */
 import type { DriverLogger } from "./logger.ts";
 
@@ -31,7 +30,6 @@ export class ThrottledLogger implements DriverLogger {
   readonly warn = (detail: Detail, message: string): void => this.#write({ level: "warn", detail, message });
   readonly error = (detail: Detail, message: string): void => this.#write({ level: "error", detail, message });
 
-  /** Ends the period. */
   flush(): void {
     if (this.#timer) clearTimeout(this.#timer);
     this.#timer = null;

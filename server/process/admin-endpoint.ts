@@ -49,7 +49,7 @@ export class AdminEndpoint {
     return `http://${hostPort(host, this.#open?.admin.port ?? this.#wanted.port)}/`;
   }
 
-  /** Resolves when the port answers there, or after logging why it cannot be opened yet. */
+  /** Resolves when the port is open at the new address, or the failure has been logged. */
   move(listen: Listen): Promise<void> {
     this.#wanted = listen;
     return this.#try(true);
@@ -60,7 +60,6 @@ export class AdminEndpoint {
     return this.#moving;
   }
 
-  /** Moves to the most recently requested address. */
   async #move(first: boolean): Promise<void> {
     if (this.#retry) clearTimeout(this.#retry);
     const listen = this.#wanted;

@@ -26,7 +26,6 @@ export function gatewayOptions(
     readonly connections: ConnectionAlarm;
     readonly plainClients: PlainClients;
     readonly certificate: Certificate | null;
-    /** The replicas to which a link is open. */
     readonly peers: () => readonly ReplicaId[];
     readonly sealed: (message: Uint8Array) => Promise<Uint8Array | null>;
   },
@@ -47,7 +46,7 @@ export function gatewayOptions(
     events: {
       admit: (client) => replica.admits(client),
       accountOf: replica.core.queue.accounts.of,
-      // `kv recover` asks the other members with its replica's key.
+      // Members are allowed too, because `kv recover` uses a replica's key.
       administers: (signKey) => views.administers(signKey) || views.isMember(signKey),
       timeMs: () => replica.core.time.nowMs,
       admitPlain: (client) => {

@@ -5,7 +5,7 @@ import type { ConsensusOptions } from "../consensus/state/contract.ts";
 import { batchBytesMax } from "../health/settings.ts";
 
 const BATCH_WAIT_US = 40_000;
-/** An instance costs each replica about 1 ms of CPU time, whatever it holds. At this pace, fuller batches save little. */
+/** Each instance costs a replica about 1 ms of CPU time, so when instances take this long, larger batches save little. */
 const FAR_US = 20_000;
 const CLOCK_DRIFT_MS = 5_000;
 const EXECUTION_LAG_MAX = 16;

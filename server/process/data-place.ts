@@ -11,7 +11,7 @@ import { shellPath } from "../../protocol/config/shell-words.ts";
 type Access = (path: string, mode: number) => void;
 
 /**
- * `access` throws the system's error for a file that may not be read and written.
+ * `access` throws if a file is not readable and writable.
  * @throws QuorateError CONFIG_INVALID, STORAGE_FAILED
  */
 export function refuseUnusable(dataDir: string, access: Access = accessSync): void {
@@ -37,7 +37,7 @@ function refuseLinkToNothing(dataDir: string): void {
   throw new QuorateError("STORAGE_FAILED", why, { dataDir });
 }
 
-/** The typical cause is an earlier run as root. */
+/** Missing access is typically caused by an earlier run as root. */
 function requireAccess(dataDir: string, path: string, access: Access): void {
   try {
     access(path, constants.R_OK | constants.W_OK);

@@ -1,6 +1,5 @@
 /**
- * Keeps a copy of the cluster file in the data directory, because the journal's digest cannot say what was edited. The
- * copy decides nothing: it only explains the error.
+ * Keeps a copy of the cluster file in the data directory, only to show what was edited when the file no longer matches the journal's digest.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -14,7 +13,7 @@ const COPY = "founded-with.json";
 
 type Config = Pick<ServerConfig, "dataDir" | "clusterFile" | "clusterPath" | "replica">;
 
-/** Waits for the stores to open. @throws what `opening` throws; for an edited cluster file, with the edits in the message */
+/** Waits for the stores to open. @throws what `opening` throws; if the cluster file was edited, the message lists the edits */
 export async function explainingEdits<T>(config: Config, opening: Promise<T>): Promise<T> {
   const copy = join(config.dataDir, COPY);
   const opened = await opening.catch(async (error: unknown) => {

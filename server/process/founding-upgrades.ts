@@ -24,12 +24,11 @@ import {
 import { decodeRequest, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
 import type { Executor } from "../service/executor.ts";
 
-/** The file's name in the data directory. */
 export const UPGRADES_FILE = "upgrades.json";
 
 const schema = z.strictObject({
   format: z.literal(1),
-  /** Requests in hexadecimal digits, each raising the level by one. */
+  /** Hex-encoded requests, each raising the level by one. */
   upgrades: z.array(z.string().regex(/^([0-9a-f]{2})+$/)).max(1_000),
 });
 
@@ -69,7 +68,7 @@ export function readFoundingUpgrades(crypto: Crypto, directory: string, cluster:
     schema.safeParse(jsonOf(text)).data?.upgrades.map((each) => decodeRequest(crypto, fromHex(each))),
   );
   const read = requests && !isRejection(requests) ? requests : null;
-  // Another cluster's file is ignored: the stores in the same directory report that more clearly.
+  // Another cluster's file is ignored, because opening the stores reports the mismatch more clearly.
   if (read?.some((request) => request.cluster !== cluster.id)) return [];
   if (read?.every((request) => isOurs(crypto, cluster, request))) return read;
   const todo = "copy another replica's, or remove it and use kv view upgrade";

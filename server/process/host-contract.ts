@@ -44,7 +44,7 @@ export interface LinkListener {
 export interface Kept {
   readonly executor: Executor;
   readonly trees: Trees;
-  /** Votes of the old view that may be forgotten; null if they do not matter in the next. */
+  /** Votes of the old view that this replica may have lost; null if they do not matter in the next view. */
   readonly forgotten: Forgotten | null;
   readonly cautiousUntilUs: number;
 }
@@ -79,7 +79,6 @@ export interface HostParts {
   readonly openIntakeStage?: OpenIntakeStage;
   readonly logger: DriverLogger;
   readonly observer: DriverObserver;
-  /** Whether a disk that was full has space again. */
   readonly hasSpace: () => Promise<boolean>;
   /** Installs the state with which the cluster begins, if necessary. See `foundOrigin` for the results. */
   readonly found?: (storage: Storage) => Promise<"ready" | "installed" | "gone">;
@@ -87,9 +86,9 @@ export interface HostParts {
   readonly retired: () => void;
   /** Called when the process must exit, because the replica cannot keep its guarantees. */
   readonly fatal: (error: unknown) => void;
-  /** Without it, the heap is assumed to be large enough. */
+  /** If unset, the heap is assumed to be large enough. */
   readonly heap?: Omit<Heap, "bytesMax" | "look" | "close">;
-  /** Without it, V8 alone decides when to collect garbage. */
+  /** If unset, garbage collection is left to V8. */
   readonly garbage?: Pick<GcTrigger, "passed" | "read" | "collect">;
   /** Lets the caller observe each replica before it runs. */
   readonly incarnated?: (replica: Driver, executor: Executor) => void;

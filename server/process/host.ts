@@ -71,7 +71,7 @@ export class Host implements HostView {
   /** Interrupts the current transfer, or the wait for free space. */
   readonly #interruption: Interruption;
   #loop: Promise<void> | null = null;
-  /** Resolves `start`: a stage runs, or the disk is too full for one. */
+  /** Resolves the promise of `start` once a stage runs or the disk is found full. */
   #stands: () => void = () => undefined;
 
   constructor(parts: HostParts) {
@@ -116,7 +116,7 @@ export class Host implements HostView {
     return progress ? byLog(progress, { nowUs: clock.nowUs(), wallMs: clock.wallMs() }) : null;
   }
 
-  /** Set by the monitor. Reads as true on a full disk, too. */
+  /** Set by the monitor. The getter also returns true on a full disk. */
   set diskLow(low: boolean) {
     this.#disk.low = low;
     if (this.replica) this.replica.space.diskLow = low;
@@ -178,13 +178,13 @@ export class Host implements HostView {
   }
 
   /**
-   * Halts a replica whose stores were deleted, so that they are repaired like damaged ones. Its writes would be lost,
-   * and an idle one would notice only when it needs a new file.
+   * Halts a replica whose stores were deleted, so that they are repaired like damaged ones. Otherwise its writes would be lost unnoticed
+   * until LevelDB needs a new file.
    */
   async lookAtStores(): Promise<void> {
     const stage = this.#stage;
     if (stage.type !== "replica") return;
-    // An operator ends the alarm OTHER_HISTORY by deleting a file in `aside/`. If that cannot be read, the alarm stays.
+    // An operator clears OTHER_HISTORY by deleting a file in `aside/`. A read error leaves the alarm set.
     if (this.#lasting.keepsOtherHistory) {
       await stage.storage.keptHistory().then(
         (kept) => {
@@ -237,7 +237,7 @@ export class Host implements HostView {
       } catch (error) {
         why = { type: "failed", error };
       }
-      // Drops the reference to the ended stage, or its state would stay in memory alongside the next one.
+      // Drop the ended stage, so that its state can be garbage collected.
       this.#stage = { type: "opening" };
       await this.#close(storage, why);
     }
@@ -266,7 +266,7 @@ export class Host implements HostView {
   }
 
   /**
-   * Chooses a transfer only if the log cannot complete the state: batches between the two are missing, or the cluster's initial charter or snapshot is.
+   * Chooses a transfer only if replaying the log is not enough: there is a gap after the state, or the cluster's initial charter or snapshot is missing.
    */
   async #firstStage(storage: Storage): Promise<Next> {
     const { found, cluster, self } = this.#parts;
@@ -277,7 +277,7 @@ export class Host implements HostView {
     const founded = await found?.(storage);
     if (founded === "installed") return { type: "close", why: { type: "installed" } };
     this.#unfounded = founded === "gone";
-    // A replica that joins never had these files.
+    // A replica that joined later never had the initial charter or snapshot.
     const lacks = this.#unfounded && memberOf(cluster.view, self) !== undefined;
     if (lacks && !this.#lasting.unfounded) this.#parts.logger.warn({}, UNFOUNDED);
     this.#lasting.unfounded = lacks ? UNFOUNDED : null;
@@ -298,8 +298,7 @@ export class Host implements HostView {
         );
         return { type: "transfer" };
       case "stopped":
-        // A transfer learned of a newer view, whose members have the state. If the host was stopped, `#runStages`
-        // begins nothing.
+        // The transfer found a newer view; retry with its members. `#runStages` checks whether the host was stopped.
         return { type: "transfer" };
       default:
         return { type: "close", why: ending };
@@ -316,7 +315,7 @@ export class Host implements HostView {
       case "stopped":
         return storage?.close();
       case "installed":
-        // Installing has closed the directory.
+        // `install` has already closed the directory.
         this.#parts.garbage?.collect();
         return;
       case "needless":
@@ -343,7 +342,7 @@ export class Host implements HostView {
   async #closeAfter(error: unknown, storage: Storage | null): Promise<void> {
     const { code = null, detail, message = "" } = error instanceof QuorateError ? error : {};
     const store = detail?.store;
-    // A failed opening may have set stores aside first.
+    // Opening may have set stores aside before it failed.
     this.#repairs.openFailed((detail?.repairs as readonly Repair[] | undefined) ?? []);
     if (code === "STORAGE_DAMAGED" && (store === "journal" || store === "state")) {
       await this.#repairs.setAside(storage, store, message);
@@ -434,7 +433,7 @@ export class Host implements HostView {
     for (const guest of this.#guests) {
       if (invited.some(({ id }) => id === guest)) continue;
       this.#guests.delete(guest);
-      // A lower id may belong to a member by now. If it is not, the next view has no link to it.
+      // Only ids that are still unassigned: a lower id is now a member, or loses its link in the next view.
       if (guest >= newest.idsBelow) stage.links.dismiss?.(guest);
     }
   }

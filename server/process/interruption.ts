@@ -4,7 +4,6 @@ import type { Clock } from "../ports/clock.ts";
 export class Interruption {
   readonly #clock: Clock;
   #stopped = false;
-  /** Ends the current wait. */
   #end: (() => void) | null = null;
 
   constructor(clock: Clock) {

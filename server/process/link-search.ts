@@ -1,7 +1,6 @@
 /**
- * Fetches view links that were lost with the old state, after the state was rebuilt from the journal (protocol section
- * 7). The members of that state's view still have them. Until they arrive, the replica takes no part in a view older
- * than the newest in its journal.
+ * Fetches the view links that were lost when the state was rebuilt from the journal (protocol section 7), from the members of that state's
+ * view. Until they arrive, the replica does not participate in views older than the newest in its journal.
  */
 import { isRejection } from "../../protocol/base/errors.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -16,7 +15,6 @@ export async function fetchLinks(options: {
   openLinks: HostParts["openLinks"];
   clock: HostParts["clock"];
   views: Views;
-  /** The view whose members are asked. */
   view: View;
   upTo: number;
   interrupted: Promise<null>;

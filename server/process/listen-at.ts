@@ -11,7 +11,7 @@ import type { PeerAddress } from "../network/links/presentation.ts";
 const FORMER_ADDRESSES_MAX = 16;
 const ANY_HOST: Readonly<Record<string, string>> = { "0.0.0.0": "127.0.0.1", "::": "::1" };
 
-/** Where a program on the replica's machine reaches it: on loopback if it listens on every interface. */
+/** The host at which local programs reach the replica; loopback if it listens on all interfaces. */
 export function ownHost(listenHost: string): string {
   return ANY_HOST[bindableHost(listenHost)] ?? listenHost;
 }
@@ -31,7 +31,7 @@ export function dialledAt({ addresses }: ServerConfig, chain: ViewChain, view: V
   return (member) => reachedAt(known, view, member);
 }
 
-/** Oldest first. A replica listens at a former address again when it knows only an earlier view. */
+/** Oldest first. A replica that knows only an earlier view listens at its former address. */
 export function formerAddresses(chain: ViewChain, replica: ReplicaId): PeerAddress[] {
   const present = memberOf(chain.newest, replica);
   const found: PeerAddress[] = [];

@@ -1,6 +1,6 @@
 /**
- * The only member of a view cannot replace a lost journal, because nobody else remembers its votes (protocol section 4,
- * "Lost journal"). But the view links may be lost too, and the cluster may have grown: its members then supply them.
+ * The only member of a view cannot recover from a lost journal, because no peer remembers its votes (protocol section 4, "Lost journal").
+ * It first waits for members of a later view, in case the cluster has grown and the view links were lost too.
  */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { memberOf } from "../../protocol/ordering/view.ts";
@@ -10,7 +10,7 @@ import type { HostParts } from "./host-contract.ts";
 import type { Interruption } from "./interruption.ts";
 import { fetchLinks } from "./link-search.ts";
 
-/** Several times the longest pause between two attempts of a member to connect. */
+/** Several times a member's maximum reconnect delay. */
 const LATER_VIEW_US = 10_000_000;
 
 const ALONE =
@@ -29,7 +29,7 @@ export async function requireRememberers(options: {
     const { forgotten } = journal.summary;
     if (!forgotten) return;
     if (forgotten.until !== null && forgotten.until < views.chain.firstInstanceOf(view.id)) {
-      // The forgotten votes belong to earlier views; a crash came before this record.
+      // The forgotten votes belong to earlier views, but a crash prevented recording that.
       await journal.append([{ type: "remembered" }]);
       return;
     }

@@ -11,7 +11,6 @@ import type { Repair, Storage } from "../../storage/base/contract.ts";
 import type { LastingAlarms } from "../health/lasting-alarms.ts";
 import type { HostParts } from "./host-contract.ts";
 
-/** The maximum number of repairs per process. */
 const REPAIRS_MAX = 4;
 
 type Store = "journal" | "state";
@@ -20,7 +19,7 @@ export class Repairs {
   readonly #parts: Pick<HostParts, "clock" | "logger" | "observer">;
   readonly #alarms: LastingAlarms;
   #count = 0;
-  /** Stores reported since the last opening. The next opening finds them missing, which must not be reported again. */
+  /** Stores whose repair is already reported, so that the next open does not report them again as missing. */
   readonly #reported = new Set<Repair["store"]>();
   /** True if the state differed from the other replicas' and was rebuilt from the local log. */
   #rebuilt = false;
@@ -58,7 +57,9 @@ export class Repairs {
     this.#reported.add(store);
   }
 
-  /** Restarts from the other replicas' history. The local one is kept as evidence that they lied, or that their disks were rolled back. */
+  /**
+   * Sets the local history aside and restarts from the other replicas'. The local copy is evidence that they lied or that their disks were rolled back.
+   */
   async setHistoryAside(storage: Storage | null, detail: string): Promise<void> {
     await this.#allow(new QuorateError("STORAGE_DAMAGED", detail, { store: "journal" }), storage);
     const { clock, logger, observer } = this.#parts;

@@ -17,7 +17,7 @@ export class ReplicaKeys {
   readonly #self: ReplicaId;
   readonly #logger: DriverLogger;
   #current: Identity;
-  /** The last view for which `#withOthersThan` has warned, because `of` is called several times per view. */
+  /** The last view that `#withOthersThan` warned about, to avoid duplicate warnings. */
   #saidOf: number | null = null;
 
   constructor(options: { keyPath: string; self: ReplicaId; identity: Identity; logger: DriverLogger }) {
@@ -42,8 +42,7 @@ export class ReplicaKeys {
     if (!member || isOf(this.#current, member)) return this.#current;
     const { next } = this;
     if (!next || !isOf(next, member)) {
-      // The view precedes the change of keys: after losing its data the replica may know no later one, until others
-      // send it.
+      // This view may predate the key rotation: after a data loss, the replica knows later views only once peers send them.
       if (existsSync(this.#rotatedPath)) return this.#withOthersThan(view);
       const why = `the keys of replica ${this.#self} in view ${view.id} match neither ${this.#keyPath} nor its next keys`;
       throw new QuorateError("KEY_FILE_INVALID", why, { replica: this.#self });
@@ -53,10 +52,7 @@ export class ReplicaKeys {
     return next;
   }
 
-  /**
-   * In a directory that cannot be written, such as a read-only volume, both files stay, and every start reads the next
-   * keys.
-   */
+  /** If the directory is read-only, both files remain, and the `.next` file is read at every start. */
   #replaceFile(): void {
     try {
       // Write the marker first: without it, a restart between the two steps would reject keys that differ from the cluster file's.
@@ -72,8 +68,8 @@ export class ReplicaKeys {
   }
 
   /**
-   * Keeps the current keys although the view names others. After a change of keys this warning is the only sign of a
-   * wrong key file: the members accept no link from such a replica, so they cannot report it.
+   * Keeps the current keys although the view names others, and logs a warning. After a key rotation this is the only sign of a wrong key
+   * file, because peers refuse the replica's connections.
    */
   #withOthersThan({ id }: View): Identity {
     if (this.#saidOf !== id) {

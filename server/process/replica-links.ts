@@ -1,4 +1,4 @@
-/** The links of a replica in one view: which peers it dials, and where messages, faults and lost links go. */
+/** Sets up a replica's links for one view: the peers to dial, and the handlers for messages, faults and disconnects. */
 
 import { keepable } from "../../protocol/base/bytes.ts";
 import { isRejection } from "../../protocol/base/errors.ts";

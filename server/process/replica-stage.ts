@@ -92,7 +92,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
     );
     gateway = await parts.openGateway(replica, view);
     if (interruption.stopped) {
-      // The host could not stop a replica that it did not know yet, but the links may already have given it work.
+      // The host was stopped during startup. Stop the replica here, because the links may already have given it work.
       await replica.stop(0);
       return { type: "stopped" };
     }
@@ -158,8 +158,7 @@ function startIn(
 ): Start {
   const { view } = executor;
   const forgotten = forgottenFrom(views.chain.firstInstanceOf(view.id), known);
-  // The clean-stop record belongs to the view in which the replica stopped, but the state on disk may be of an earlier
-  // one.
+  // The clean-stop record is for the view in which the replica stopped, but the stored state may be in an earlier view.
   const resend = found.resend.filter((message) => message.view === view.id);
   const start: Start = { ...found, forgotten, resend };
   const at = { instance: start.lastDecided.instance, replayed, clean: start.eraseCleanStop, savedIndex };
@@ -217,8 +216,8 @@ function driverOf(
 }
 
 /**
- * Keeps a replica from flapping between log and transfer after `times` transfers without a checkpoint. During a
- * transfer it takes no part in a leader change, for which the cluster may need it.
+ * Backs off after `times` transfers found no checkpoint, so that the replica does not flap between log and transfer. During a transfer it
+ * cannot take part in a leader change.
  */
 function withoutCheckpoint(options: ConsensusOptions, times: number): ConsensusOptions {
   const outOfReachMs = Math.min(OUT_OF_REACH_MS_MAX, OUT_OF_REACH_MS * 2 ** (times - 1));

@@ -1,7 +1,6 @@
 /**
- * Remembers that the disk was rolled back: another replica has shown a vote of this one that the journal lacks (protocol
- * section 4). The journal gets a record of that, but the write may fail, and the witness may be gone by the next
- * opening. So the next stage of this process writes the record before anything else.
+ * Remembers a disk rollback, detected when a peer shows a vote of this replica that the journal lacks (protocol section 4). The journal
+ * write that records it may fail, and the peer may be gone later, so the next stage writes the record first.
  */
 import type { Storage } from "../../storage/base/contract.ts";
 import type { Forgotten } from "../consensus/state/restart.ts";
@@ -38,8 +37,7 @@ export class Rollback {
   }
 
   /**
-   * At the start of each stage: writes the record if it may be missing. `known` is the journal's. Returns the one in
-   * force.
+   * Writes the rollback record at the start of a stage, if it may be missing. `known` is the journal's record. Returns the effective record.
    */
   async write({ journal }: Storage, known: Forgotten | null): Promise<Forgotten | null> {
     if (!this.#unwritten || known?.until === null) return known;

@@ -69,7 +69,7 @@ const DRAIN_MS = 1_000;
 const OPEN_TO_ALL =
   "anyone who can reach the admin port can read the status and metrics; set `admin: { access: local }` in node.yaml to prevent that, " +
   "or `admin: { access: all }` to allow it";
-/** Free bytes that a full disk needs before anything is written again. */
+/** The free space required to resume writing after the disk was full. */
 const SPACE_BYTES_MIN = 64 * 1024 * 1024;
 
 export interface RunningServer {
@@ -78,7 +78,7 @@ export interface RunningServer {
   readonly addresses: { readonly clients: string; readonly peers: string; readonly http: string };
   /** Resolves when the replica can no longer keep its guarantees. */
   readonly failed: Promise<unknown>;
-  /** Resolves with a view that lacks this replica, once its data is no longer needed. The caller should then erase its keys. */
+  /** Resolves with a view without this replica, once its data is no longer needed. The caller should then erase its keys. */
   readonly retired: Promise<number>;
   /**
    * Waits a moment for pending requests, journals the messages that the next start must send again, and closes
@@ -89,7 +89,6 @@ export interface RunningServer {
 
 export interface Application {
   readonly service: ServiceFactory;
-  /** By default every authentic request is accepted, and every reply is sent. */
   readonly hooks?: RequestHooks;
 }
 
@@ -102,8 +101,7 @@ export interface ServerParts {
 const REAL_PARTS: ServerParts = { openLinks: openTcpLinks, openGateway };
 
 /**
- * Only code can pass `parts`: no setting or environment variable can replace them. `waiting` waits for addresses that this
- * machine does not have yet; ending it aborts the start.
+ * `parts` is for tests and cannot be set by configuration. `waiting` waits for addresses that this machine does not have yet; ending it aborts the start.
  * @throws QuorateError for storage and ports (STORAGE_*, CLUSTER_MISMATCH, PORT_IN_USE, CONFIG_INVALID)
  */
 export async function startServer(

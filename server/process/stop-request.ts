@@ -45,7 +45,7 @@ function goesOn(logger: DriverLogger, signal: string): void {
   logger.info({ signal }, "signal ignored: settings are read only at startup, and the log goes to stderr");
 }
 
-/** Node.js would abort at its exit, because it cannot restore a closed terminal. */
+/** Redirects the stream to /dev/null, because Node.js aborts at exit if it cannot restore a closed terminal. */
 function replaceByNothing(stream: number): void {
   closeSync(stream);
   openSync("/dev/null", "r+");

@@ -64,7 +64,6 @@ export class Survivor {
     return new Survivor(config, await openStorage({ directory: folder, founding }), known);
   }
 
-  /** The stores that are damaged or missing. */
   get losses(): readonly Repair[] {
     return this.#storage.repairs;
   }
@@ -80,7 +79,7 @@ export class Survivor {
     return this.#storage.journal.digestAt(instance);
   }
 
-  /** The log above `after`, as far as certificates prove it without a gap. They never prove its last batch. */
+  /** Yields the contiguous certified log after `after`. The log's last batch is never certified. */
   async *certifiedLog(after: number, chain: ViewChain): AsyncGenerator<MessageOf<"HISTORY">> {
     const { journal } = this.#storage;
     const source = {
@@ -123,8 +122,8 @@ export class Survivor {
   }
 
   /**
-   * A write may have been acknowledged although this replica has only accepted its batch, so that batch counts too. A membership change
-   * does not, because it has no view link.
+   * Includes a last batch that was only accepted, because its writes may have been acknowledged. An accepted membership change is excluded,
+   * because it has no view link.
    */
   async #executable(): Promise<{ decided: number; last: number }> {
     const { journal, state } = this.#storage;

@@ -1,6 +1,6 @@
 /**
  * The stage in which a replica fetches a state from the members of the newest known view (protocol section 6).
- * Meanwhile it gives others only what they need for their start: view links, and what it remembers of their votes.
+ * Meanwhile it serves only what peers need to start: view links and its records of their votes.
  */
 import { isRejection, type Rejection } from "../../protocol/base/errors.ts";
 import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
@@ -117,7 +117,7 @@ export async function transferStage(options: TransferStageOptions): Promise<Stag
     const accepted = await Promise.race([transfer.start(), retirement.retired, interrupted]);
     if (accepted === "retired") return { type: "retired" };
     if (!accepted) return { type: transfer.needless ? "needless" : "stopped" };
-    // A successful `install` has closed the staged state, which `transfer.stop` must then not do.
+    // A successful `install` closes the staged state, so `transfer.stop` must be skipped.
     await storage.install(accepted.certificate);
     installed = true;
     return { type: "installed" };

@@ -44,13 +44,13 @@ export class Facts {
   }
 
   /**
-   * The time to sign with the revision: `askedMs` if the revision has every change made before it and none made after it, or for null
-   * the earliest such time that is known. For the newest revision, the caller must check that agreed time has reached it.
+   * Returns the timestamp for a note about `revision`: `askedMs` if the revision was current at that time, or, if `askedMs` is null, the
+   * earliest known time at which it was current. For the newest revision, the caller must check that agreed time has reached the result.
    */
   timeOf(revision: number, askedMs: number | null): number | Decline {
     const untilMs = this.#replacedMs(revision);
     if (untilMs === null) return "BEFORE_STAMPS";
-    // Compaction may have removed the revision's own time. It was still the newest one when the next change was made.
+    // If compaction removed the revision's timestamp, use that of the next change, when the revision was still current.
     const sinceMs = this.#madeMs(revision) ?? (Number.isFinite(untilMs) ? untilMs : null);
     if (sinceMs === null) return "BEFORE_STAMPS";
     const timeMs = askedMs ?? sinceMs;
@@ -63,12 +63,12 @@ export class Facts {
   }
 
   /**
-   * Only the stamp of the next change is exact: the time that level 6 gives to the newest revision before it is later than its real time.
+   * When the revision was superseded. Uses the next change's stamp, because the time recorded for the last revision before level 6 is too late.
    */
   #replacedMs(revision: number): number | null {
     if (revision === this.#history.revision) return Number.POSITIVE_INFINITY;
     const [next] = this.#history.changes(revision);
-    // The entry behind the revision's own time cannot be measured from here, so it counts like this one.
+    // Doubled, as an estimate for the entry that is read to find the revision's own time.
     this.#openedBytes += 2 * (next?.version?.value().length ?? 0);
     return next?.stamp?.()?.timeMs ?? null;
   }

@@ -1,5 +1,5 @@
 /**
- * The changes loaded at startup for one tree, in order. Inserting them into the tree at once would lengthen startup by 50%, and a Map would fill the heap.
+ * Buffers the changes loaded at startup for one tree, in order. Inserting them directly would make startup 50% slower, and a Map would fill the heap.
  */
 import { type Digest, latin1Slice } from "../../protocol/base/bytes.ts";
 import { release } from "../../protocol/proofs/tree.ts";

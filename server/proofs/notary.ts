@@ -1,6 +1,6 @@
 /**
  * Answers `sign` requests (protocol section 12, "Signing notes"). Invariants:
- * 1. A note is true in the decided history, because it comes from an executed state that is settled. So nothing need be remembered.
+ * 1. A note is true in the decided history, because it comes from an executed state that is settled. The signer keeps no state.
  * 2. Its time is at most the agreed time of a state in the note's view, and so never after the end of that view.
  * 3. A client that may not read all keys of the ranges learns nothing that depends on them, not even from an error.
  */
@@ -35,7 +35,7 @@ import { Facts } from "./facts.ts";
 /** A signature takes about as long as two requests. */
 const SIGNATURE_COST = 2 * REQUEST_COST;
 
-/** The trees of the mirrored prefixes. Rights, readiness and the clock are checked before they are asked. */
+/** The trees of the mirrored prefixes. The notary checks rights, readiness and the clock first. */
 export interface Heads {
   /** `range` is that of a whole prefix. The revision must have been the newest one at `timeMs`. */
   head(
@@ -48,11 +48,10 @@ export interface NotaryParts {
   readonly crypto: Pick<Crypto, "sha256">;
   readonly cluster: Pick<Cluster, "genesis" | "view">;
   readonly self: ReplicaId;
-  /** Signs with the same key as the replica's votes. */
+  /** Uses the replica's voting key. */
   readonly signer: Signer;
   readonly executor: Pick<Executor, "applied" | "history" | "level" | "rightsOf" | "view">;
   readonly clock: Pick<Clock, "wallMs">;
-  /** Without it, no prefix is mirrored. */
   readonly heads?: Heads;
   keepsOtherHistory(): boolean;
 }
@@ -76,7 +75,7 @@ export class Notary {
     this.#replica = replica;
   }
 
-  /** Null unless the request is a valid `sign` alone, and the service is the store at level 6 or later. */
+  /** Null unless the request is a single valid `sign` command, and the service is the store at level 6 or later. */
   answer({ client, commands }: Pick<Request, "client" | "commands">, replier: number): Signed | null {
     const [command] = commands;
     if (!command || commands.length !== 1 || !hasSignTag(command)) return null;
@@ -93,7 +92,7 @@ export class Notary {
     return { result: encodeResults([encodeSignAnswer(answer)]), revision, cost };
   }
 
-  /** Why this replica signs nothing for this client now, whatever the store holds. */
+  /** A reason to decline this client that does not depend on the store's content, or null. */
   #obstacle(client: Digest, { ranges }: Question): Decline | "NOT_READY" | null {
     const { cluster, executor, self, keepsOtherHistory } = this.#parts;
     if (cluster.view.mode === "cft") return "CRASH_MODE";
@@ -132,7 +131,7 @@ export class Notary {
     return { note: { kind: "changes", after: question.after, revision, timeMs, entries, ...header }, values };
   }
 
-  /** If `timeMs` is after agreed time, further changes may still be made before it. */
+  /** A time after agreed time cannot be signed, because changes before it are still possible. */
   #unreached(timeMs: number): "TIME_AHEAD" | "NOT_READY" | null {
     const { clock, executor } = this.#parts;
     if (timeMs > clock.wallMs() + this.#replica.core.time.clockCorrectionMs + NOTE_AHEAD_MS_MAX) return "TIME_AHEAD";

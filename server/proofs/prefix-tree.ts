@@ -1,11 +1,9 @@
 /**
- * The tree of one mirrored prefix, which follows the store asynchronously (protocol section 12, "Trees and heads").
- *
- * 1. The tree, then the changes of the waiting cuts in order, then the open changes give the state of the prefix.
+ * The tree of one mirrored prefix, updated asynchronously (protocol section 12, "Trees and heads").
+ * 1. Applying the waiting cuts in order, then the open changes, to the tree gives the state of the prefix.
  * 2. A root is taken only when the tree has all changes up to its cut, and no later one.
- * 3. Only `read` and `work` touch the tree, so its depth delays neither a start nor a batch. At most `CUTS_MAX` cuts wait.
- * 4. While keys are read from the store, they may be newer than the changes that follow. So there is no cut meanwhile,
- *    and 1 holds from the end of the reading on.
+ * 3. Only `read` and `work` touch the tree, so its depth delays neither startup nor a batch. At most `CUTS_MAX` cuts wait.
+ * 4. Keys read from the store may be newer than queued changes. So no cut is made, and 1 does not hold, until reading ends.
  */
 import { type Digest, prefixEnd } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -16,11 +14,11 @@ import type { Scan } from "../service/store/contract.ts";
 import { type LeafChange, LoadedChanges } from "./loaded-changes.ts";
 
 export const HEADS_KEPT = 64;
-/** If more cuts wait, only those with a multiple of `MERGED_MS` get a head. Lagging replicas still have these in common. */
+/** With more waiting cuts, only multiples of `MERGED_MS` get a head, so lagging replicas still have heads in common. */
 const CUTS_BEFORE_MERGING = 8;
 const MERGED_MS = 8_000;
 const CUTS_MAX = 16;
-/** While cuts are merged, an older one gets no head: readers would refuse it anyway. */
+/** While cuts are merged, cuts older than this get no head, because readers would reject it as stale. */
 const MERGED_AGE_MS_MAX = 64_000;
 /** One call of `work` visits about this many nodes, or hashes that many. Either takes well under a millisecond. */
 const UNIT_STEPS = 4_096;
@@ -42,7 +40,6 @@ export interface Head extends Span {
 interface Cut {
   /** Null if the cut gets no head. */
   span: Span | null;
-  /** The size of the cut's Map. */
   readonly size: number;
   readonly changes: Iterator<LeafChange>;
 }
@@ -92,8 +89,8 @@ export class PrefixTree {
   }
 
   /**
-   * Reads one key; call it before `work`. False if none is left. The highest key is read first and ends the range, or
-   * a writer that appends keys could keep the reading from ending.
+   * Reads one key; call before `work`. False if none is left. The highest key is read first and bounds the range, so that appended keys
+   * cannot prolong the scan indefinitely.
    */
   read(first: (scan: Scan) => readonly [key: string, hash: Digest] | null): boolean {
     const unread = this.#unread;
@@ -111,7 +108,7 @@ export class PrefixTree {
     this.#open ??= new Map();
   }
 
-  /** Closes the open changes, unless too many cuts wait. */
+  /** Moves the open changes into a new cut, unless too many cuts are waiting. */
   cut(span: Span | null): void {
     assert(this.#open !== null, "a tree is cut only after its state is loaded");
     if (this.#unread !== null) return;

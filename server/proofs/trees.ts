@@ -34,7 +34,6 @@ export class Trees implements ChangeListener {
   #replica: TreesReplica | null = null;
   /** The trees that may have work, in round-robin order. */
   readonly #busy = new Set<PrefixTree>();
-  /** Null while no slice is planned. */
   #cancel: (() => void) | null = null;
   #pauseEndUs = Number.NEGATIVE_INFINITY;
   /** True once a batch was executed at level 6. */
@@ -153,7 +152,7 @@ export class Trees implements ChangeListener {
   #slice(replica: TreesReplica): void {
     const { clock } = replica;
     const endUs = clock.nowUs() + SLICE_US;
-    // A tree that is added again comes last in this loop.
+    // Re-adding a tree moves it to the end of this loop.
     for (const tree of this.#busy) {
       this.#busy.delete(tree);
       if (tree.read(this.#firstLeaf) || tree.work()) this.#busy.add(tree);

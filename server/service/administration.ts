@@ -7,9 +7,8 @@
  * (protocol section 11). Below level 6 there is no record, and every statement raises the floor.
  *
  * Invariants:
- * 1. The number that a subject's statements must exceed never falls: the floor only rises, and is at least the number
- *    of every entry that was cut from the record.
- * 2. A statement that is carried out raises this number to its own. So it takes effect at most once, and never after a
+ * 1. A subject's minimum number never decreases: the floor only rises, and covers every entry dropped from the record.
+ * 2. An executed statement raises this minimum to its own number. So it takes effect at most once, and never after a
  *    statement on the same subject with a higher number. Only statements without any effect are exempt (`usesUpNumber`).
  * 3. The statements in the record, and the one that set the floor, get the same answer again. So a client can ask for a
  *    lost reply.
@@ -74,7 +73,6 @@ export class Administration {
     return Math.max(this.#floor?.number ?? 0, this.#options.record.highest);
   }
 
-  /** Null until a statement has set it. */
   get floor(): number | null {
     return this.#floor?.number ?? null;
   }
@@ -123,7 +121,7 @@ export class Administration {
     const { record, level } = this.#options;
     if (level() < SINCE.statementRecord) {
       this.#raiseFloor({ number: statement.number, digest: this.#digestOf(statement), result: answer(result) });
-      // The state after the UPGRADE to level 6 is of that level, so its record can begin with this statement.
+      // The UPGRADE to level 6 is the first statement in the record.
       const upgraded = statement.type === "upgrade" && result.type === "executed";
       if (!upgraded || decodeUpgrade(statement.body) < SINCE.statementRecord) return;
     }
@@ -146,8 +144,8 @@ export class Administration {
   }
 
   /**
-   * The answer to a statement that is not new; null if it must be ordered. The answer changes only to `overtaken`, when
-   * the statement is forgotten. From level 7 on, a statement that has expired by `nowMs` is answered too.
+   * The stored result of an already executed statement; null if it must be ordered. The result becomes `overtaken` once the statement is
+   * dropped. From level 7 on, a statement that has expired by `nowMs` is answered too.
    */
   lookup(request: Request, nowMs = 0): Uint8Array | null {
     const signed = this.statementIn(request);

@@ -1,6 +1,6 @@
 /**
- * What each client owes for the last batch, beyond the cost of its requests (protocol section 8, "Work and results").
- * Charges only delay later requests: they are not replicated state, and no result depends on them.
+ * The extra cost charged to each client for the last batch (protocol section 8, "Work and results"). Charges only delay later requests:
+ * they are not replicated state, and no result depends on them.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 
@@ -11,7 +11,7 @@ export class Charges {
   work: Map<Digest, number> | null = null;
   /** Delays for wasting log space. They apply even if no other client waits. */
   pausesMs: Map<Digest, number> | null = null;
-  /** The newest executed statements and RESOLVEs. The client table does not prevent their repetition. */
+  /** Recently executed statements and RESOLVEs, which the client table does not deduplicate. */
   readonly #repeatable = new Set<Digest>();
 
   beginBatch(): void {

@@ -3,7 +3,7 @@
  *
  * Invariants, from level 7 on:
  * 1. After the REVOKE of a party, no client with its name has rights, except the one that the statement exempts.
- * 2. No statement that was made before that REVOKE was executed changes this, in whatever order they are sent.
+ * 2. Statements signed before that REVOKE was executed cannot undo this, in any delivery order.
  * 3. A GRANT with a name gives the rights and the name, or neither. Only a later NAME takes precedence.
  */
 import { bytesOf, type Digest, latin1 } from "../../protocol/base/bytes.ts";

@@ -42,7 +42,7 @@ export interface Tracked {
   live: boolean;
 }
 
-/** An executed or cancelled sequence. It is also the `Answer` to a duplicate. */
+/** An executed or cancelled sequence number, and the `Answer` for duplicates of its request. */
 export interface Executed extends Tracked, Answer {
   readonly session: Session;
   readonly sequence: number;
@@ -64,7 +64,7 @@ export interface Session extends Tracked {
   readonly number: number;
   /** Client id and session number, as keys contain them. */
   readonly name: string;
-  /** The highest `ackedBelow` of the session's judged requests, at least 1. */
+  /** The highest `ackedBelow` of the session's ordered requests, at least 1. */
   base: number;
   /** The last instance that opened the session or executed or cancelled one of its sequences, or `ENDED`. */
   lastInstance: number;
@@ -84,7 +84,7 @@ export interface Client extends Tracked {
   readonly sessions: Map<number, Session>;
   /** How many of these sessions have ended. If all have, the client is *finished*. */
   ended: number;
-  /** Executed and cancelled sequences in all sessions. */
+  /** The number of executed and cancelled requests in all sessions. */
   sequences: number;
   /** The cached replies form a linked list from `oldest` to `newest`. */
   cachedBytes: number;
@@ -163,13 +163,13 @@ const REPLIED = 1;
 const REPLY_GONE = 2;
 const CANCELLED = 3;
 
-/** One above the largest sequence: the first unused sequence of a session that has used them all. */
+/** One above the largest sequence number, for a session that has used them all. */
 const SEQUENCE_BOUND_MAX = 2 ** 53;
 const U32_VALUES = 2 ** 32;
 
 /**
- * A *sequence bound* is encoded like a u53, but may be `SEQUENCE_BOUND_MAX`. This holds at every level: releases that
- * cannot store that value compute it too, and halt when they write it, so no result differs.
+ * A *sequence bound* is encoded like a u53, but may be `SEQUENCE_BOUND_MAX`. No level is needed for this: older releases compute the same
+ * value and halt when they write it, so results cannot diverge.
  */
 export function writeSequenceBound(out: Writer, bound: number): Writer {
   return bound === SEQUENCE_BOUND_MAX ? out.u32(bound / U32_VALUES).u32(0) : out.u53(bound);
@@ -179,7 +179,7 @@ export function writeSequenceBound(out: Writer, bound: number): Writer {
 export function readSequenceBound(reader: Reader): number {
   const high = reader.u32();
   const low = reader.u32();
-  // V8 would box a small result of the formula below.
+  // Fast path: V8 would box the result of the general formula.
   if (high === 0) return low;
   if (high * U32_VALUES > SEQUENCE_BOUND_MAX - low) throw new Malformed("NUMBER_RANGE");
   return high * U32_VALUES + low;

@@ -37,8 +37,8 @@ const FLOOR_KEY = `${META_SPACE}floor`;
 /** These limits must be the same on every replica. */
 export interface ClientStoreLimits extends FormerClientLimits {
   /**
-   * A *light* client has at most this many records and bytes of cached replies; any other is *heavy*. If the total exceeds its limit, only
-   * heavy ones are evicted.
+   * A *light* client has at most this many records and bytes of cached replies; any other is *heavy*. Only heavy clients are evicted when
+   * the total exceeds its limit.
    */
   readonly lightRecordsMax: number;
   readonly lightRepliesBytesMax: number;
@@ -56,7 +56,6 @@ export class ClientStore {
   #changedSessions: Session[] = [];
   #changedExecuted: Executed[] = [];
   #deletedKeys: string[] = [];
-  /** True while loaded records still need `#finishLoading`. */
   #loading = false;
   /** Clients by last use, with ties broken by id (unlike `#clients`). Built at the first eviction. */
   #byUse: Ranking<Client> | null = null;
@@ -189,9 +188,7 @@ export class ClientStore {
     if (former) this.#former.add({ ...former, next: 0 }, nowMs);
   }
 
-  /**
-   * Removes a client from the former clients and returns its session `number`, resumed or new, for `open`. Null if it is not a former client.
-   */
+  /** Removes a client from the former clients, and returns its resumed or new session for `open`. Null if it is not a former client. */
   returning(id: Digest, number: number): Session | null {
     const former = this.#former.take(id);
     if (!former) return null;
@@ -339,7 +336,7 @@ export class ClientStore {
     client.sessions.set(number, readSession(client, number, value));
   }
 
-  /** Entries come in key order, but clients are needed by last use, and cached replies by age. */
+  /** Entries are loaded in key order, so sort clients by last use and cached replies by age. */
   #finishLoading(): void {
     this.#loading = false;
     const clients = [...this.#clients.values()].sort((a, b) => a.lastMs - b.lastMs);

@@ -1,4 +1,4 @@
-/** The first page of the console: one sentence, one table and two charts say whether the cluster works. */
+/** The console's overview page: shows the cluster's health as a headline, a table and two charts. */
 
 import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 import { shownName } from "../../../protocol/governance/names.ts";

@@ -18,7 +18,7 @@ const INDENTS_MAX = 16;
 export type Row =
   | {
       readonly type: "equal" | "removed" | "added";
-      /** The line's number or the bytes' offset; in the older value if it was removed, else in the newer one. */
+      /** The line number or byte offset: in the old value for a removed row, otherwise in the new value. */
       readonly place: string;
       /** The middle part differs from the line that it replaces. */
       readonly parts: readonly [before: string, changed: string, after: string];
@@ -47,7 +47,7 @@ export function differenceOf(from: Uint8Array, to: Uint8Array): Difference {
   return ofText(olderJson, newerJson, " The JSON is indented here.");
 }
 
-/** How many items are equal at the start, and how many of the others at the end. */
+/** The lengths of the common prefix and the common suffix, which never overlap. */
 function equalEnds<T>(a: ArrayLike<T>, b: ArrayLike<T>): { readonly start: number; readonly end: number } {
   const most = Math.min(a.length, b.length);
   let [start, end] = [0, 0];

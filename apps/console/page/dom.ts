@@ -1,6 +1,6 @@
 /** Creates elements of the page. Texts always become text nodes, never HTML. */
 
-/** The browser may read a file's address only after the click has returned. */
+/** The object URL must outlive the click, because the browser may read it later. */
 const DOWNLOAD_MS = 60_000;
 
 export type Child = Node | string | null;
@@ -63,7 +63,7 @@ export function download(name: string, text: string): void {
   setTimeout(() => URL.revokeObjectURL(href), DOWNLOAD_MS);
 }
 
-/** Leaves an equal text alone, so that screen readers and selections are not disturbed. */
+/** Skips unchanged text, so that screen readers and selections are not disturbed. */
 export function write(element: Element, text: string): void {
   if (element.textContent !== text) element.textContent = text;
 }
@@ -92,8 +92,8 @@ export function sync<T, E extends HTMLElement>(
 }
 
 /**
- * Gives `parent` these children, but keeps the nodes that are there already, and so the focus, the selection and which
- * `details` are open. A kept element keeps its old listeners. Siblings that can move need a `data-id`.
+ * Updates the children of `parent`, reusing existing nodes to preserve focus, selection and open `details`. A reused element keeps its old
+ * listeners. Siblings that can move need a `data-id`.
  */
 export function patch(parent: Element, children: readonly Child[]): void {
   const idOf = (node: Node): string | undefined => (node instanceof HTMLElement ? node.dataset.id : undefined);

@@ -5,8 +5,8 @@ import { isPolicyKey, RuleFinder } from "../../../protocol/governance/rules.ts";
 import { keyText } from "../../../protocol/store/refusal-text.ts";
 
 /**
- * `writer` is the party in the name of the key's last writer, "" without a name, and null if the key does not exist.
- * `offeredTo` is the value of an offer that is not older than the key.
+ * `writer` is the party of the key's last writer: "" if the writer has no name, null if the key does not exist.
+ * `offeredTo` is the value of the key's transfer offer, unless the offer is older than the key.
  */
 export function editsOf(me: Whoami, key: string, writer: string | null, offeredTo: string | null = null) {
   const rule = new RuleFinder(me.rules.map((each) => ({ ...each, prefix: latin1(each.prefix) }))).of(key);

@@ -25,11 +25,10 @@ const READ_AGAIN_MS = 1_000;
 const LATE = "The cluster did not respond in time. The change may still take effect, so check the key again later.";
 
 interface Context {
-  /** The text of the search field, with which a new key begins. */
+  /** The text of the search field, used as the prefix of a new key. */
   readonly prefix: string;
   /** The address to go to after a deletion. */
   readonly list: string;
-  /** Called after the view has written to the store. */
   changed(): void;
   /** Called when `unsaved` may have changed. */
   typed(): void;
@@ -92,7 +91,7 @@ export class EntryView {
   #editsAsked = 0;
   #reading = Promise.resolve(true);
 
-  /** With a null `key`, the view creates a new one. */
+  /** Pass a null `key` to create a new key. */
   constructor(store: Store, key: Uint8Array | null, context: Context) {
     this.#store = store;
     this.#key = key;
@@ -119,7 +118,7 @@ export class EntryView {
     });
     this.element = make("section", { class: "entry" }, title, this.#about, form, this.#versions?.element ?? null);
     if (key) {
-      // Text that was typed before the first read would be based on no version.
+      // Editing is disabled until the first read, because an edit needs a base version.
       this.#value.readOnly = true;
       set(this.#save, "disabled", true);
       void this.#follow(key);
@@ -188,7 +187,7 @@ export class EntryView {
     if (!key) return;
     const entry = await this.#store.kv.get(key, { stamps: true });
     if (this.#stop.signal.aborted) return;
-    // The new value may be the typed one: the user has saved it, and the answer is late.
+    // The new value may be the user's own, if the response to the save is late.
     const isTyped = entry !== null && shownValue(entry.value).text === this.#value.value;
     if (this.#edited && !isTyped && !replace) {
       if ((entry?.modRevision ?? 0n) !== this.#base.revision) this.#tellConflict();
@@ -211,7 +210,7 @@ export class EntryView {
     if (asked !== this.#editsAsked) return;
     const offeredTo = entry && offer && offer.modRevision >= entry.modRevision ? latin1(offer.value) : null;
     const { isJoint, mayEdit, mayTake, text } = editsOf(me, key, entry && partyOf(name ?? ""), offeredTo);
-    // Another party has chosen the key, so it goes into a command only if no shell interprets it.
+    // The key is untrusted, so it is shown in the command only if it has no shell metacharacters.
     const put = `put ${/^\w[\w./:@+-]*$/.test(key) ? key : "KEY"} VALUE --propose`;
     patch(this.#rule, [make("p", {}, text), isJoint ? command("To propose a change:", put) : null]);
     this.#allowed = { save: mayEdit || mayTake, delete: mayEdit };
@@ -250,7 +249,7 @@ export class EntryView {
     this.#about.replaceChildren(about, this.#store.stamps.line(entry) ?? "");
   }
 
-  /** Only the versions say which lease the key has. */
+  /** The key's lease is available only from its version history. */
   async #readVersions(): Promise<void> {
     const versions = await this.#versions?.read().catch((error: unknown) => {
       // Below level 2 there is no history, and there are no leases.
@@ -264,7 +263,7 @@ export class EntryView {
     }
   }
 
-  /** Reads the key, and again after each change. */
+  /** Reads the key now and after each change. */
   async #follow(key: Uint8Array): Promise<void> {
     while (!this.#stop.signal.aborted) {
       await this.#readWithRetries();
@@ -324,7 +323,6 @@ export class EntryView {
     });
   }
 
-  /** The first press asks for confirmation, the second deletes. */
   async #deletePressed(): Promise<void> {
     const key = this.#key;
     if (!key) return;

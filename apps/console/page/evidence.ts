@@ -19,7 +19,7 @@ export interface Contradiction {
   readonly kind: Kind;
   readonly lastMs: number;
   readonly count: number;
-  /** Empty if this page itself noticed it. */
+  /** The replicas that reported it; empty if this page observed it directly. */
   readonly witnesses: readonly number[];
   /** The number of an instance or the code of the newest fault; may be empty. */
   readonly what: string;
@@ -31,7 +31,7 @@ const FORGIVEN_MS = 10_000;
 /** A replica counts as answering for this long after its last reply to this page. */
 const ANSWERING_MS = 10_000;
 
-/** One replica's reply to a request for which all correct replicas return the same. */
+/** One replica's reply to a request that all correct replicas answer identically. */
 export interface Reply {
   readonly replica: number;
   readonly answer: string;
@@ -103,7 +103,7 @@ export class Evidence {
         const name = `${witness} ${replica} ${code}`;
         const before = this.#faults.get(name);
         this.#faults.set(name, count);
-        // A first report has all faults since the replica's start, which may be days old.
+        // Skip a replica's first report: it counts all faults since startup, which may be days old.
         if (before === undefined || count <= before || !DISHONEST.test(code)) continue;
         this.#add(replica, "messages", { nowMs, witness, what: code, count: count - before });
       }

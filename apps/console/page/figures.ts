@@ -7,7 +7,6 @@ export const POINTS = 120;
 /** Null is a gap: there was no answer. */
 export type Line = readonly (number | null)[];
 
-/** Keeps the last `POINTS` values. */
 export class Series {
   #values: (number | null)[] = [];
 
@@ -40,8 +39,8 @@ export class Throughput {
   #before: Totals | null = null;
 
   /**
-   * A read normally reaches all replicas, so the median of their counters is right even if one lies. The chart leaves
-   * out `ownReads`, those of this page.
+   * Uses the median of the replicas' read counters, which is correct even if one replica lies, because reads normally reach all replicas.
+   * `ownReads`, sent by this page, are excluded.
    */
   add(answers: readonly StatusAnswer[], ownReads: number, nowMs: number): void {
     const told = answers.flatMap(({ status }) => (status ? [status] : []));
@@ -76,7 +75,6 @@ export function roundUp(value: number): number {
   return [1, 2, 5, 10].map((factor) => factor * power).find((round) => round >= value * 0.999_999) ?? 10 * power;
 }
 
-/** For example 0.42, 31.4 or 1,234. */
 export function shortNumber(value: number): string {
   const digits = value >= 100 || value === 0 ? 0 : value >= 10 ? 1 : 2;
   return value.toLocaleString("en", { maximumFractionDigits: digits });

@@ -1,6 +1,6 @@
 /**
- * Lists the keys with a prefix as folders and keys. A folder stands for all keys that are equal up to the next slash.
- * Its keys are skipped, so the list is quick however many there are.
+ * Lists the keys with a prefix as folders and keys. A folder groups all keys that are equal up to the next slash. Its keys are skipped, so
+ * listing is fast regardless of their number.
  */
 import type { Entry, Kv } from "../../../client/browser.ts";
 import { prefixEndBytes } from "../../../protocol/base/bytes.ts";
@@ -14,7 +14,7 @@ const PAGE_KEYS = 50;
 /** Maximum requests per list. With large values the list may be incomplete; the user can then load more. */
 const PAGES_MAX = 60;
 
-/** Null if the list of this prefix shows the key itself. */
+/** The subfolder of `prefix` that contains the key; null if the key is a direct child. */
 export function folderOf(key: Uint8Array, prefix: Uint8Array): Uint8Array | null {
   const slash = key.indexOf(SLASH, prefix.length);
   return slash < 0 || slash === key.length - 1 ? null : key.slice(0, slash + 1);

@@ -1,4 +1,4 @@
-/** The second page of the console: the store as folders and keys. */
+/** The console's key browser: shows the store as folders and keys. */
 import { addressOf, type KeysRoute, routeIn } from "./address.ts";
 import { ChangesView } from "./changes-view.ts";
 import { button, make, set, sync, write } from "./dom.ts";
@@ -49,7 +49,7 @@ export class KeysView {
     this.#field.addEventListener("input", () => {
       const { hash } = location;
       clearTimeout(this.#typingTimer);
-      // The URL changes before its event fires. A user who has followed a link meanwhile stays there.
+      // The URL changes before `hashchange` fires, so check that the user has not followed a link meanwhile.
       this.#typingTimer = setTimeout(() => location.hash === hash && this.#typed(), TYPING_MS);
     });
     this.element = make(
@@ -80,7 +80,7 @@ export class KeysView {
       this.#wanted = STEP;
       const text = textIn(place.prefix);
       if (this.#field.value !== text) this.#field.value = text ?? "";
-      // A link can lead to a prefix that is not text. That cannot be typed, so it becomes the placeholder.
+      // A binary prefix cannot be edited as text, so it is shown as the placeholder.
       set(this.#field, "placeholder", text === null ? lineOf(place.prefix) : ALL_KEYS);
     }
     const address = place.type === "keys" || place.type === "changes" ? "changes" : addressOf(place);
@@ -160,7 +160,7 @@ export class KeysView {
     return view;
   }
 
-  /** Marks the key that is open at the right side. */
+  /** Highlights the open key in the list. */
   #mark(): void {
     for (const link of this.#list.querySelectorAll("a")) {
       set(link, "aria-current", link.getAttribute("href") === location.hash ? "true" : null);
@@ -250,6 +250,6 @@ function showItem(element: HTMLElement, item: Item): void {
   element.dataset.revision = revision;
   if (before === undefined || before === revision) return;
   element.classList.remove("changed");
-  // The animation begins again only if the browser has seen the element without the class.
+  // The animation restarts only after a frame without the class.
   requestAnimationFrame(() => element.classList.add("changed"));
 }

@@ -1,6 +1,6 @@
 /**
- * The page of `kv ui`. It connects to all replicas with the SDK, which checks each answer with a quorum. The local
- * server supplies the status reports, which the page compares with each other, and what it has read about governance.
+ * The page of `kv ui`. It connects to all replicas with the SDK, which verifies each response with a quorum. The local server supplies
+ * governance data and the status reports, which the page cross-checks.
  */
 import { bytes, connect, identityFromKeyFile, type Kv, type ViewStore } from "../../../client/browser.ts";
 import { isKeyRefused } from "../../../client/connections/refused-key.ts";
@@ -60,7 +60,7 @@ function viewStore({ views, addresses }: ClusterAnswer, server: Server, unsaved:
     loadAddresses: () => bytesOf(addresses),
     async save(stored) {
       await server.saveViews(stored);
-      // The content policy names only the members at the time of loading. So the page reloads, but not over typed text.
+      // The CSP lists only the members known at page load, so reload the page once it has no unsaved text.
       const reload = (): void => (unsaved() ? void setTimeout(reload, INTERVAL_MS) : location.reload());
       reload();
     },
@@ -103,7 +103,6 @@ class Page {
   /** True once the page has had replies, or has failed to connect. */
   #tried = false;
   #report: StatusReport | null = null;
-  /** Reads that this page has sent to measure the latency. */
   #reads = 0;
   /** Consecutive writes of this page without an answer; null before the first write. */
   #writesFailed: number | null = null;
@@ -134,7 +133,6 @@ class Page {
     });
     write(byId("name"), `cluster ${cluster.cluster.clusterId.slice(0, 8)}`);
     addEventListener("hashchange", () => this.#route());
-    // Makes the browser ask before it discards unsaved text.
     addEventListener("beforeunload", (event) => this.#keys?.unsaved && event.preventDefault());
     document.addEventListener("visibilitychange", () => void (document.hidden || this.#look()));
     this.#route();
@@ -201,7 +199,7 @@ class Page {
     void this.#stamps?.nameOf(this.#kv.clientId).then((name) => name && byId("name").prepend(`${name} · `));
     this.#governance.kv = this.#kv;
     this.#route();
-    // The first measurement is discarded, because the browser still compiles the code.
+    // The first measurement is discarded, because it includes JIT warm-up.
     this.#reads++;
     await measure(this.#kv);
     for (;;) {

@@ -18,7 +18,7 @@ export interface Row {
   readonly replica: number;
   readonly tone: Tone;
   readonly leads: boolean;
-  /** What the replica does, and how far it lags. */
+  /** The replica's activity and lag. */
   readonly state: string;
   readonly revision: string;
   /** Null unless `kv dev` runs the replica. */
@@ -29,7 +29,7 @@ export interface Note {
   /** A note with the same id is updated in place. */
   readonly id: string;
   readonly tone: Tone;
-  /** Null if the headline says it already. */
+  /** Null if it would repeat the headline. */
   readonly title: string | null;
   readonly text: string;
   readonly todo: string | null;
@@ -52,7 +52,6 @@ export interface Known {
   readonly contradictions: readonly Contradiction[];
   /** The replicas that have recently responded to this page directly. */
   readonly answering: ReadonlySet<number>;
-  /** Why this page cannot connect. */
   readonly problem: string | null;
   /** The replicas refuse the key of this page. */
   readonly refused?: boolean;
@@ -187,7 +186,6 @@ function rowsOf(known: Known, leader: number | null): Row[] {
   });
 }
 
-/** The leader that most replicas report. */
 export function leaderOf(answers: readonly StatusAnswer[]): number | null {
   const votes = new Map<number, number>();
   for (const { status } of answers)
@@ -245,7 +243,7 @@ export function pictureOf(known: Known): Picture {
     const others = notes.map((note) => (note.title === headline ? { ...note, title: null } : note));
     return { tone, headline, detail, serves, rows, notes: others };
   };
-  // This comes first, because replicas may also refuse to report to such a key.
+  // Checked first, because replicas may also deny status reports to a refused key.
   if (known.refused) {
     const detail =
       "It has no grant, or its grant was revoked or has expired. Ask an administrator for rights, or start kv ui with another --identity.";

@@ -9,7 +9,7 @@ import type { Reply } from "./evidence.ts";
 
 const QUESTION = encodeStoreCommand({ type: "noop", payload: new Uint8Array(), replyBytes: 8 });
 const ANSWER_MS_MAX = 4_000;
-/** How long slower replicas may reply after the quorum. */
+/** How long to wait for slower replicas after the quorum. */
 const LATE_REPLIES_MS = 50;
 
 export interface Measured {

@@ -31,7 +31,7 @@ export async function receiptOf({ kv, cluster }: Connection, wanted: WantedVersi
   const changes = type === "delete" ? { changesAfter: revision - 1n } : {};
   const exact = await unlessCompacted(kv.receipt({ key, revision, ...changes }));
   if (exact) return exact;
-  // A version can outlive its revision. A receipt of the last revision that had it shows it too, with its stamp.
+  // If the version's own revision is compacted, use a receipt for the last revision at which the version was current.
   const last = next === null ? {} : { revision: next - 1n };
   const later = type === "put" ? await unlessCompacted(kv.receipt({ key, ...last })) : null;
   if (later && verifyReceipt(later.text, { cluster }).get(key)?.modRevision === revision) return later;

@@ -11,7 +11,7 @@ export function tokenIn(hash: string): string | null {
   return /^#([\w-]{20,})$/.exec(hash)?.[1] ?? null;
 }
 
-/** Moves the token from the address to the tab's storage: it stays out of the history, and survives a reload. */
+/** Moves the token from the URL to session storage, so that it stays out of the history and survives a reload. */
 export function takeToken(): string {
   const inAddress = tokenIn(location.hash);
   if (inAddress !== null) {
@@ -77,7 +77,7 @@ export class Server {
   }
 }
 
-/** The address of this page has no token, or the token of an earlier `kv ui`. */
+/** The page's URL has no token, or a token from an earlier `kv ui`. */
 export class TokenMissing extends Error {
   constructor() {
     super("Open the full address that kv ui printed. It ends with a secret token.");

@@ -17,7 +17,7 @@ export interface Arrival {
   readonly from: number;
   readonly stage: Stage;
   readonly atUs: number;
-  /** The vote was for another batch than the decided one. */
+  /** The vote was not for the decided batch. */
   readonly other: boolean;
 }
 
@@ -27,7 +27,7 @@ export interface Lane {
   readonly bars: readonly Bar[];
   readonly arrivals: readonly Arrival[];
   readonly endUs: number;
-  /** The same as the bars, in words. */
+  /** A text description of the bars. */
   readonly text: string;
 }
 

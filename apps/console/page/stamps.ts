@@ -19,7 +19,7 @@ export class Stamps {
     return make("span", { class: "stamp" }, "by ", who, " · ", time(timeMs));
   }
 
-  /** Never fails: without a quorum, the page's headline says so. */
+  /** Never fails; the page's headline reports a missing quorum. */
   async nameOf(id: string): Promise<string | undefined> {
     const name = await this.#names.of(id).catch(() => this.#known.get(id));
     if (name) this.#known.set(id, name);

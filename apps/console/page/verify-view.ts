@@ -106,7 +106,7 @@ export class VerifyView {
     const show = (names: ReadonlyMap<string, string>): void => {
       if (check === this.#checks) this.#results.replaceChildren(...resultsOf(judged, files, names), quiet(against));
     };
-    // Names need a quorum, and the verdicts do not.
+    // Show the verdicts first, because looking up names needs a quorum.
     show(new Map());
     void this.#context.names(writersIn(judged)).then(show);
   }

@@ -29,7 +29,7 @@ export class VersionsView {
   #listed: bigint[] = [];
   /** Why the cluster gives no receipts, or null if it does. Empty until that is known. */
   #noReceipts: string | null = "";
-  /** Once the user works with the list, new versions do not move it. */
+  /** Set once the user interacts with the list; new versions then no longer shift it. */
   #isHeld = false;
   /** Numbers the comparisons, so that the results of older ones are ignored. */
   #comparing = 0;
@@ -56,7 +56,7 @@ export class VersionsView {
   /** Returns the newest versions. @throws QuorateError of `Kv.history` */
   async read(): Promise<readonly Version[]> {
     const versions = await this.#page({ limit: PAGE + 1 });
-    // The level never decreases.
+    // Once receipts are available they stay available, because the level never decreases.
     if (this.#noReceipts !== null) this.#noReceipts = await whyNoReceipts(this.#store);
     this.#newest = versions;
     if (this.#isHeld) set(this.#newer, "hidden", versions[0]?.revision === this.#listed[0]);

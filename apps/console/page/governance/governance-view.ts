@@ -1,4 +1,4 @@
-/** Shows one of the pages about governance, and reads it again while the user looks at it. */
+/** Shows a governance page, and refreshes it while it is visible. */
 import type { Kv } from "../../../../client/browser.ts";
 import { assertNever } from "../../../../protocol/base/errors.ts";
 import type { Read } from "../../api.ts";
@@ -13,7 +13,7 @@ import { recordPage } from "./record.ts";
 import { rulesPage } from "./rules.ts";
 
 const REFRESH_MS = 2_000;
-/** After a slow read, the pause is this many times as long, because large lists are work for every replica. */
+/** The pause after a slow read, as a multiple of the read's duration. Large lists put load on every replica. */
 const PAUSE_FACTOR = 5;
 
 const TITLES: Readonly<Record<GovernanceRoute["type"], string>> = {
@@ -44,7 +44,6 @@ export class GovernanceView {
     this.element.addEventListener("input", () => patch(this.element, this.#draw()));
   }
 
-  /** Null hides the view. */
   show(place: GovernanceRoute | null): void {
     if (place && this.#place && addressOf(place) === addressOf(this.#place)) return;
     const hadFocus = this.element.contains(document.activeElement);
@@ -53,7 +52,7 @@ export class GovernanceView {
     this.#draw = () => [];
     this.element.replaceChildren(...(place && TITLES[place.type] ? [heading(TITLES[place.type], "Reading…")] : []));
     if (!place) return;
-    // The link that the user followed is gone.
+    // Restore the focus, because the clicked link has been removed.
     if (hadFocus) this.element.focus({ preventScroll: true });
     if (place.type === "parties") this.#drawParties();
     else void this.#refresh(place);
@@ -99,7 +98,7 @@ export class GovernanceView {
         return { draw: await rulesPage(this.kv).catch(explained), failed: false };
       }
       case "pending":
-        // The first page does not explain why proposals cannot be read.
+        // The overview page hides errors from reading proposals.
         return drawn({ value: [], ...(await this.#server.proposals()), problem: null }, pendingList);
       case "proposals":
         return drawn(await this.#server.proposals(), (proposals) => proposalsPage(proposals, command));

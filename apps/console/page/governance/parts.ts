@@ -1,4 +1,4 @@
-/** The elements that several pages about governance share. Whatever other parties wrote becomes a text node. */
+/** Elements shared by the governance pages. Text from other parties is always rendered as a text node. */
 import type { Description, Field } from "../../../../client/governance/description.ts";
 import { shownName } from "../../../../protocol/governance/names.ts";
 import type { Named, ReadProblem } from "../../api.ts";
@@ -6,7 +6,7 @@ import { type Attributes, button, type Child, make, write } from "../dom.ts";
 
 const COPIED_MS = 2_000;
 
-/** Draws a command of `kv` for this cluster, with what it is for. */
+/** Renders a `kv` command for this cluster, with its purpose. */
 export type CommandOf = (purpose: string, words: string) => HTMLElement;
 
 export function commandsWith(options: string): CommandOf {
@@ -18,7 +18,7 @@ export function commandsWith(options: string): CommandOf {
   };
 }
 
-/** If the browser refuses, the command is selected, so that the user can copy it. */
+/** If clipboard access is denied, selects the command for manual copying. */
 async function copyBeside(copy: HTMLElement): Promise<void> {
   const code = copy.previousElementSibling as Element;
   try {
@@ -98,7 +98,7 @@ export function capital(text: string): string {
   return text.charAt(0).toUpperCase() + text.slice(1);
 }
 
-/** The first word stays as it is if it may be a name. */
+/** Capitalizes the first word only if it cannot be a name. */
 export function sentence(text: string): string {
   return `${/^(?:the|this|it|its|a|an|no|only|every|all|with|if) /.test(text) ? capital(text) : text}.`;
 }

@@ -60,7 +60,6 @@ export function proposalsPage(proposals: readonly ProposalLine[], command: Comma
   ];
 }
 
-/** The list shown on the console's first page. */
 export function pendingList(proposals: readonly ProposalLine[]): Child[] {
   const open = proposals.filter(isOpen).map(item);
   return open.length === 0 ? [] : [make("h2", {}, "Pending proposals"), make("ul", { class: "proposals" }, ...open)];
@@ -157,7 +156,7 @@ function signed({ id, review, steps, state }: ProposalInfo): Child[] {
   return [common, make("ol", { class: "steps" }, ...items), state === "pending" ? quiet(sharesText(parties)) : null];
 }
 
-/** Parties with equal shares are named together. */
+/** Groups parties that have equal shares. */
 function sharesText(parties: Review["parties"]): string {
   const holders = new Map<string, string[]>();
   for (const { party, replicas, administrators } of parties) {
@@ -172,7 +171,7 @@ function sharesText(parties: Review["parties"]): string {
   return `Afterwards ${parts.join("; ")}.`;
 }
 
-/** No command has --yes or --force, so `kv` shows the proposal again and asks. */
+/** The commands omit --yes and --force, so `kv` shows the proposal and asks for confirmation. */
 function commandsFor({ id, state, review }: ProposalInfo, command: CommandOf): Child[] {
   if (state === "approved" || state === "partly-done") {
     return [command("To execute the remaining steps:", `proposal finish ${id}`)];
