@@ -1,25 +1,23 @@
 /**
- * The replicated client table, which ensures exactly-once execution (protocol section 3). It *judges* each
- * ordered request: either the request is executed, or the table has its answer. It depends only on the decided batches.
+ * The replicated client table, which ensures exactly-once execution (protocol section 3). It *judges* each ordered request: the request is
+ * either executed or answered from the table. It depends only on the decided batches.
  *
  * Invariants:
- * 1. An executed or cancelled sequence is remembered until its session is removed or its *base* has passed the
- *    sequence. The base is the lowest sequence whose reply the client still needs.
- * 2. A removed session never opens again, because a new session's number must be above two bounds: the client's
- *    *watermark*, at least the highest of its removed sessions, and the *floor*, at least the highest session of all
- *    forgotten clients.
+ * 1. An executed or cancelled request is remembered until its session is removed or the session's *base* passes it. The base is the lowest
+ *    sequence number whose reply the client still needs.
+ * 2. A removed session never reopens. A new session's number must exceed the client's *watermark*, which covers its removed sessions, and
+ *    the *floor*, which covers the sessions of all forgotten clients.
  * 3. `ClientTableLimits` bounds the records and bytes of each client.
- * 4. From level 1 on, a full table refuses no client. It evicts the least recently used one (former-clients.ts).
- * 5. From level 6 on, a client can *end* a session, and ended sessions are evicted first. The end itself removes no
- *    session: that would raise the watermark above live sessions that have not written yet.
+ * 4. From level 1 on, a full table evicts the least recently used client instead of refusing a new one (former-clients.ts).
+ * 5. From level 6 on, a client can *end* a session, and ended sessions are evicted first. Ending does not remove the session, because that
+ *    would raise the watermark above live sessions that have not written yet.
  *
- * Details that the protocol's text leaves open:
- * - In a known session, `ackedBelow` raises the base before the request is judged, even if it is then refused.
- *   Otherwise a client with a full window could never raise its base: that request would be WINDOW_FULL. This is safe,
- *   because only the client can send `ackedBelow`. The base here lags behind the client's own until its next request,
- *   by at most one window.
+ * Details that the protocol leaves open:
+ * - In a known session, `ackedBelow` raises the base before the request is judged, even if it is then refused. Otherwise a client with a
+ *   full window would get WINDOW_FULL forever. This is safe, because only the client can send `ackedBelow`. The base lags behind the
+ *   client's own by at most one window.
  * - A new session stays open even if its first request gets WINDOW_FULL or DEADLINE.
- * - A client counts as *used* whenever one of its requests is judged in a known session, even a duplicate.
+ * - Any request in a known session, even a duplicate, counts as a *use* of the client.
  */
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../protocol/base/errors.ts";
@@ -66,7 +64,7 @@ export interface ClientTableLimits extends ClientStoreLimits {
   /** At level 0 a full table refuses a new client. From level 1 on it evicts another. */
   readonly maxClients: number;
   readonly sessionsMax: number;
-  /** Only sequences below base + `sessionWindow` are executed. */
+  /** Only sequence numbers below base + `sessionWindow` are executed. */
   readonly sessionWindow: number;
   /** How far a new session's number, a time in microseconds, may be ahead of agreed time. */
   readonly sessionAheadMsMax: number;
@@ -78,7 +76,7 @@ export interface ClientTableLimits extends ClientStoreLimits {
   readonly cachedReplyBytesMax: number;
   /** Reply cache size per client, at level 0. */
   readonly cachedRepliesBytesMax: number;
-  /** Limits per client, from level 1 on: the bytes of cached results, and the *records* (sessions and executed sequences). */
+  /** Limits per client, from level 1 on: the bytes of cached results, and the *records* (sessions and executed requests). */
   readonly clientRepliesBytesMax: number;
   readonly clientRecordsMax: number;
   /** Limits for all clients together. A light client's allowance is added for each slot in the table. */
@@ -185,7 +183,7 @@ export class ClientTable {
     }
   }
 
-  /** The limits leave room for `most` light clients, so a light client is never evicted for this reason. */
+  /** The limits leave room for `most` light clients, so only heavy clients are evicted because of them. */
   #hasTooMuch(most: number): boolean {
     const { repliesBytesMax, lightRepliesBytesMax } = this.#limits;
     return this.#hasTooManyRecords(most) || this.#store.cachedBytes > repliesBytesMax + lightRepliesBytesMax * most;
@@ -239,18 +237,13 @@ export class ClientTable {
   }
 
   /**
-   * Executes a RESOLVE, which asks what happened to an earlier request (the target), and cancels it permanently if it was
-   * not executed. It is idempotent, opens no session of its own and uses no sequence. Its `ackedBelow` counts if its
-   * session is known.
-   *
-   * - A target that was executed or cancelled is reported as such. Below the base it is `unknown`, because the client has
-   *   acknowledged it.
-   * - Any other target is cancelled if it is less than two windows above the base. The base may lag by one window, so
-   *   this covers all that a correct client can have sent. A higher one is `unknown`, to bound the memory for
-   *   cancellations.
-   * - A session that was never seen is opened, by the usual rules, so that a target that arrives later stays cancelled.
-   *   For a removed or expired session the answer is `unknown`.
-   * - The target `SESSION_END` ends the session of the RESOLVE, if it is known. The answer is `unknown`.
+   * Executes a RESOLVE, which asks for the outcome of an earlier request (the target), and cancels it permanently if it was not executed.
+   * It is idempotent, and uses no session or sequence number of its own. Its `ackedBelow` counts if its session is known.
+   * - An executed or cancelled target is reported as such. An acknowledged one (below the base) is `unknown`.
+   * - Any other target less than two windows above the base is cancelled. The base may lag by one window, so this covers every request of a
+   *   correct client. A higher target is `unknown`, to bound memory.
+   * - An unseen session is opened by the usual rules, so that a late target stays cancelled. A removed or expired session gives `unknown`.
+   * - The target `SESSION_END` ends the RESOLVE's session, if it is known. The answer is `unknown`.
    */
   resolve(request: Request, place: BatchPlace): Answer {
     const target = readTarget(request);
@@ -278,8 +271,8 @@ export class ClientTable {
   }
 
   /**
-   * The answer to a request that can no longer be executed, or null if it must be ordered. A request that has an answer keeps it, though
-   * the cached result may be dropped. Read-only.
+   * The answer to a request that can no longer be executed, or null if it must be ordered. The answer is final, though its cached result
+   * may be dropped. Read-only.
    */
   lookup(request: Request, instance: number): Answer | null {
     const client = this.#store.clients.get(request.client);
@@ -357,7 +350,7 @@ export class ClientTable {
     }
     const full = !known && this.size >= this.#maxClients();
     if (full && !this.#evictsClients) return { answer: this.refusal("CLIENTS_FULL", instance) };
-    // The returning client leaves the former clients first. Otherwise the eviction could push it out of that list.
+    // Remove the returning client from the former clients first, or the eviction below could push it out.
     const session = this.#store.returning(id, number) ?? newSession(known ?? newClient(id), number);
     if (full) this.#store.evictClient(timestampMs);
     this.#store.open(session, place);
@@ -367,9 +360,8 @@ export class ClientTable {
   }
 
   /**
-   * The highest session number that may be opened now. An evicted client must be remembered until agreed time reaches
-   * its newest session. So while the table or the list of former clients is full, a number may be only slightly ahead
-   * of agreed time or of the client's earlier sessions.
+   * The highest session number that may be opened now. An evicted client must be remembered until agreed time reaches its newest session
+   * number, so the limit is stricter while the table or the list of former clients is full.
    */
   #newestAllowed(timestampMs: number, watermark: number): number {
     const { sessionAheadMsMax, sessionAheadFullMsMax } = this.#limits;
@@ -378,7 +370,7 @@ export class ClientTable {
     return Math.min(most, Math.max(timestampMs * 1000, watermark) + sessionAheadFullMsMax * 1000);
   }
 
-  /** The next sequence with which an evicted client may continue this session, or null if it may not. */
+  /** The sequence number at which an evicted client may resume this session, or null. */
   #nextOfFormer(id: Digest, session: number): number | null {
     const former = this.#store.former(id);
     return former && former.next > 0 && former.watermark === session ? former.next : null;

@@ -1,6 +1,5 @@
 /**
- * Passes the commands of a request to the service. Every command goes through here, so this is where rights are checked,
- * replies are bounded and work is metered (protocol sections 2 and 8).
+ * Passes a request's commands to the service. Checks rights, bounds replies and meters work for every command (protocol sections 2 and 8).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -27,7 +26,7 @@ function replyBytesLeft(usedBytes: number, commandsLeft: number): number {
   return FRAME_BYTES_MAX - REPLY_FIELDS_BYTES - usedBytes - SMALL_RESULT_BYTES * commandsLeft;
 }
 
-/** Up to this size, forbidden writes are ordered, which makes their refusal final. Cancelling them would cost as much. */
+/** Forbidden writes up to this size are ordered, which makes their refusal final and costs no more than cancelling them. */
 const FORBIDDEN_BYTES_MAX = 1_024;
 /** A client's forbidden commands may lengthen the log by 20 kB/s. */
 const FORBIDDEN_BYTES_PER_MS = 20;
@@ -100,7 +99,7 @@ export class CommandRunner {
     context.client = request.client;
     context.allRights = rights === ALL_RIGHTS || mayDoAll(rights);
     context.readPrefixes = rights.read;
-    // Older releases would blame a leader for waits that they do not compute.
+    // Metering is gated by level, because older releases would suspect a leader for the delays that it causes.
     const meters = this.#level() >= SINCE.metering;
     const roomBytes = Math.min(batchRoomBytes, REQUEST_RESULTS_BYTES_MAX);
     const results: Uint8Array[] = [];
@@ -139,7 +138,7 @@ export class CommandRunner {
     return forbiddenBytes > FORBIDDEN_BYTES_MAX;
   }
 
-  /** The cost of the last command's state accesses, minus the part already charged for its request and result. */
+  /** The cost of the last command's state accesses, beyond that charged for its request and result. */
   #unpaidAccess(command: Uint8Array, result: Uint8Array | null): number {
     const cost = this.#state.accessCost - (command.length + (result?.length ?? 0)) / BYTES_PER_COST;
     return cost <= COMMAND_COST ? 0 : cost - COMMAND_COST * countCommands([command]);

@@ -106,8 +106,8 @@ export interface OrderedBatch {
   /** Agreed time, in milliseconds since 1970. */
   readonly timestampMs: number;
   /**
-   * How long the cluster has run since the previous batch, whatever the wall clocks show. Leaders state it from level 6
-   * on, while `wakeMs` is at most one second after the last batch.
+   * The cluster's running time since the previous batch, independent of wall clocks. Set from level 6 on, while `wakeMs` is at most one
+   * second after the last batch.
    */
   readonly elapsedMs?: number | undefined;
   /** The id of the cluster. A cluster that was founded from a snapshot has a new one. */
@@ -139,7 +139,7 @@ export interface Service {
   loadNamed?(name: string, value: Uint8Array): void;
   /** Only for the key-value service: called first, with the same function as the factory. */
   followLevel?(level: () => number): void;
-  /** @internal Only for the key-value service: called before any entry is loaded. Without it there are no rules or joint writes. */
+  /** @internal Only for the key-value service: called before any entry is loaded. Required for rules and joint writes. */
   joinParties?(parties: PartyClients): SharedStore;
   /** Only for the key-value service: called at most once, before the first batch. */
   listen?(listener: ChangeListener): void;
@@ -183,8 +183,7 @@ export interface Service {
   readonly accessRules?: AccessRules | undefined;
   /**
    * The agreed time by which the service needs the next batch, or null. It is read after each batch and at each start.
-   * If no request comes in time, the leader orders an empty batch: at once, if the time is before that of the last
-   * batch.
+   * If no request comes in time, the leader orders an empty batch. A time in the past requests one immediately.
    */
   readonly wakeMs?: number | null | undefined;
   /** Sent with the result of an unordered request. The default is the number of the last executed instance. */

@@ -13,7 +13,7 @@ export interface Founding {
   readonly cluster: Digest;
   /** The clients with all rights; "open" means every client. */
   readonly clients: "open" | ReadonlySet<Digest>;
-  /** The first view. Later views are in the replicated state. */
+  /** The initial view. */
   readonly view: View;
   readonly maxClients: number;
 }
@@ -25,7 +25,6 @@ export function foundingOf({ id, clients, view, maxClients }: Cluster): Founding
 export interface ExecutorOptions extends Founding {
   readonly crypto: Crypto;
   readonly stored: StoredState;
-  /** The last instance that the stored state contains. */
   readonly applied: Position;
   readonly service: ServiceFactory;
   /** Size of the value cache. The service may use the same amount for its own cache. */

@@ -97,9 +97,7 @@ export class Executor {
   readonly #grants: Grants;
   readonly #names: Names;
   readonly #parties: Parties;
-  /** The position and time of the request being executed. */
   place: BatchPlace | null = null;
-  /** Null for a service without rules. */
   readonly #shared: SharedStore | null;
   readonly #record: StatementRecord;
   readonly #membership: Membership;
@@ -113,7 +111,6 @@ export class Executor {
   /** The last instance whose changes `takeGroup` has returned. */
   #takenInstance: number;
   #revoked: Digest[] = [];
-  /** The clients that the current request has revoked. */
   readonly #unreleased: Digest[] = [];
   #move: ReplicaId | null = null;
 
@@ -233,10 +230,7 @@ export class Executor {
     this.#service.loadNamed(name, value);
   }
 
-  /**
-   * Whether the entries loaded so far show that this one was deleted and has reappeared (decision 050). It must not be
-   * loaded.
-   */
+  /** Whether this entry was deleted and has reappeared, judging by the entries loaded so far (decision 050). Do not load such an entry. */
   isStray(key: string): boolean {
     if (key.startsWith(SERVICE_SPACE) || isStoreEntry(key)) return false;
     const stray = decoded(() => this.#clients.isStray(key));
@@ -307,7 +301,7 @@ export class Executor {
     return this.#grants;
   }
 
-  /** The client that this client's usage is charged to: the main client that added it, or else itself. */
+  /** The client that is charged for this client's usage: its parent, or itself. */
   accountOf(client: Digest): Digest {
     return this.#parties.accountOf(client);
   }
@@ -390,8 +384,8 @@ export class Executor {
   }
 
   /**
-   * The answer to a request that need not be ordered: it was executed, cancelled or acknowledged, its session has
-   * expired, or another request has used its sequence. Otherwise null. Changes nothing.
+   * The answer to a request that need not be ordered: it was executed, cancelled or acknowledged, its session has expired, or its sequence
+   * number is used. Otherwise null. Read-only.
    */
   lookup(request: Request): OrderedReply | null {
     if (request.cluster !== this.#cluster) return null;
@@ -468,8 +462,8 @@ export class Executor {
   }
 
   /**
-   * Like `proven`, for a statement that comes directly from its signers. It also refuses weak signatures, which only
-   * some versions of Node.js accept (protocol/crypto/ed25519.ts).
+   * Like `proven`, for a statement received directly from its signers. Also rejects weak signatures, which only some Node.js versions
+   * accept (protocol/crypto/ed25519.ts).
    */
   takes(request: Request): boolean {
     const signatures = this.#administration.statementIn(request)?.signatures;
@@ -518,8 +512,7 @@ export class Executor {
   }
 
   #answer(request: Request, place: BatchPlace, context: Context, roomBytes: number): Answer {
-    // Correct replicas never vote for a batch with such a request. It still gets an answer, because a client's bytes must
-    // never fail an assertion.
+    // Correct replicas never vote for such a request, but it gets an answer because client input must never fail an assertion.
     if (request.cluster !== this.#cluster) return this.#clients.refusal("CLUSTER_MISMATCH", place.instance);
     if (request.kind === "unordered") return this.#clients.refusal("INVALID_ARGUMENT", place.instance);
     if (request.kind === "administer") return this.#clients.answerOf(this.#administer(request, place), place.instance);
@@ -554,7 +547,7 @@ export class Executor {
     this.#service.onClientsRevoked?.(ended);
   }
 
-  /** Opens no session and uses no sequence. A request that was executed before still gets its result. */
+  /** Uses no session or sequence number. An already executed request still gets its result. */
   #refuse(request: Request, reason: Refusal, instance: number): Answer {
     const known = request.kind === "ordered" ? this.#clients.lookup(request, instance) : null;
     return known ?? { ...this.#clients.answerOf(utf8(reason), instance), status: "REFUSED" };
@@ -567,7 +560,7 @@ export class Executor {
     this.#charges.chargeOnce(this.#repeatableId(request), request.client, cost);
   }
 
-  /** Any client can wrap a statement in a new request. */
+  /** A statement is identified by its own digest, because any client can wrap it in a new request. */
   #repeatableId(request: Request): Digest {
     const statement = statementOf(request);
     return statement ? statementDigest(this.#crypto, this.#cluster, statement) : request.digest;

@@ -3,7 +3,7 @@
  * client can become *regular*: regular clients have their own list, so short-lived clients cannot push them out.
  *
  * Invariants:
- * 1. A remembered client can open none of its old sessions, except that it may continue the newest from the sequence `next` on.
+ * 1. A remembered client can open none of its old sessions, except that it may resume the newest at sequence number `next`.
  * 2. Before a client is forgotten, `forget` raises the floor of the client table to its newest session, so these stay closed.
  * 3. No client is forgotten while its newest session is ahead of agreed time. So the floor is never ahead of agreed time.
  *
@@ -18,7 +18,6 @@ import { CLIENT_SPACE, type ReplicatedState } from "./state.ts";
 
 /** These limits must be the same on every replica. */
 export interface FormerClientLimits {
-  /** Does not count regular clients. */
   readonly formerClientsMax: number;
   readonly regularClientsMax: number;
   /** A client can become regular if its first and last use are this far apart. */
@@ -34,7 +33,7 @@ export interface Former {
   readonly watermark: number;
   readonly lastMs: number;
   readonly sinceMs: number;
-  /** The sequence at which the client may resume its newest session; 0 if it must open a new one. */
+  /** The sequence number at which the client may resume its newest session; 0 if it cannot. */
   readonly next: number;
   /** A client stays regular when it returns to the client table. */
   readonly regular: boolean;
@@ -42,7 +41,7 @@ export interface Former {
 
 type Remembered = { -readonly [Field in keyof Former]: Former[Field] };
 
-/** The length distinguishes this record from that of an active client, which has the same key. */
+/** Active clients use the same key, and are distinguished by record length. */
 export const FORMER_BYTES = 33;
 
 export class FormerClients {
@@ -50,7 +49,6 @@ export class FormerClients {
   /** Raises the client table's floor (invariant 2). */
   readonly #forget: (session: number) => void;
   readonly #clients = new Map<Digest, Remembered>();
-  /** Ranked by last use. */
   readonly #regular = new Ranking<Remembered>();
   /** Ranked by newest session. The lowest is forgotten first, so that the floor rises as little as possible. */
   readonly #others = new Ranking<Remembered>();
@@ -110,7 +108,7 @@ export class FormerClients {
       this.#drop(first);
   }
 
-  /** `isClient` identifies clients that are back in the table. Their keys are not deleted, because the table uses the same key. */
+  /** The keys of clients that are back in the table (`isClient`) are not deleted, because the table reuses them. */
   writeChanges(state: ReplicatedState, isClient: (id: Digest) => boolean): void {
     for (const id of this.#changed) {
       const former = this.#clients.get(id);

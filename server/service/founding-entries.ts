@@ -1,6 +1,6 @@
 /**
- * Builds the entries of an initial state with a preset level, grants, names and settings (protocol section 11). They equal the entries that
- * statements would have written, without a floor or a record.
+ * Builds an initial state with a preset level, grants, names and settings (protocol section 11). The entries are those that the equivalent
+ * statements write, except for the floor and the record.
  */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";

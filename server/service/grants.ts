@@ -41,13 +41,10 @@ const GRANTED = 1;
 const REVOKED = 2;
 const ADDED = 3;
 const FINAL = 4;
-/**
- * The keys of this many revoked clients stay in memory, to check a request that was sent before the revocation and
- * proposed after it.
- */
+/** How many revoked clients' keys are kept in memory, to verify requests that were in flight during the revocation. */
 const FORMER_KEYS_MAX = 1_024;
 
-/** `parent` is the main client that has added this one. */
+/** `parent` is the main client that added this client. */
 export interface HeldGrant extends Grant {
   readonly parent?: Digest | undefined;
 }
@@ -72,7 +69,6 @@ export class Grants {
   readonly #rightsInForce: GrantsOptions["rightsInForce"];
   readonly #records = new Map<Digest, Held>();
   readonly #changed = new Set<Digest>();
-  /** Permanently revoked clients (invariant 5). */
   readonly #final = new Set<Digest>();
   /** Incremented on each change, including while records are loaded. */
   changes = 0;
@@ -98,7 +94,6 @@ export class Grants {
     return held;
   }
 
-  /** Null unless a party has added the client. */
   parentOf(client: Digest): Digest | null {
     return this.#records.get(client)?.parent ?? null;
   }
@@ -112,20 +107,16 @@ export class Grants {
     return this.#final.has(client);
   }
 
-  /** Whether the client has a record, or is a founding client. */
   isListed(client: Digest): boolean {
     return this.#records.has(client) || this.isCounted(client);
   }
 
-  /** The public keys of a client that has or had a grant. A founding client without one sends its keys itself. */
+  /** The public keys of a client that has or had a grant. Founding clients without a grant send their own keys. */
   keysOf(client: Digest): Uint8Array | null {
     return this.#records.get(client)?.keys ?? this.#formerKeys.get(client) ?? null;
   }
 
-  /**
-   * Whether the client's public keys may be taken from its own messages. This includes a revoked founding client, whose
-   * keys `keysOf` may lack.
-   */
+  /** Whether the client may supply its own public keys. True for a revoked founding client, for which `keysOf` may return null. */
   knows(client: Digest): boolean {
     return this.#founding === "open" || this.#founding.has(client) || this.keysOf(client) !== null;
   }
@@ -259,14 +250,13 @@ export class Grants {
     return this.#sorted;
   }
 
-  /** Whether the client counts towards `maxClients`. */
   isCounted(id: Digest): boolean {
     const held = this.#records.get(id);
     if (held === undefined) return this.#founding !== "open" && this.#founding.has(id);
     return held !== null;
   }
 
-  /** A founding client keeps a record without rights, because without any it would have all rights again. */
+  /** An expired founding client keeps an empty record, because without one it would regain all rights. */
   #dropExpired(nowMs: number): void {
     for (const [id, held] of this.#records) {
       if (held === null || !expired(held, nowMs)) continue;
@@ -314,7 +304,6 @@ export class Grants {
 export const OPEN_CLUSTER =
   "this cluster is open: everybody may do everything; rights need a cluster made with --clients listed";
 
-/** The value of a granted client's entry. */
 export function storedGrant(grant: HeldGrant): Uint8Array {
   const head = grant.parent === undefined ? [GRANTED] : [ADDED, ...bytesOf(grant.parent)];
   return new Uint8Array([...head, ...encodeGrant(grant)]);

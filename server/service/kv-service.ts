@@ -58,7 +58,7 @@ function decodeAt(level: number, bytes: Uint8Array): StoreCommand | null {
   return isRejection(command) || levelOfCommand(command) > level ? null : command;
 }
 
-/** Writing an offer takes the right to write the offered key. */
+/** Writing an offer requires write access to the offered key. */
 function offeredIn(range: KeyRange): KeyRange {
   const isOffer = range.from.startsWith(OFFER_PREFIX) && isOneKey(range);
   return isOffer ? rangeOfKey(range.from.slice(OFFER_PREFIX.length)) : range;
@@ -90,7 +90,7 @@ export class KvService implements Service {
   readonly #parts: Parts;
   #leasesIndexed = false;
   #batch: Pick<OrderedBatch, "instance" | "timestampMs"> = { instance: 0, timestampMs: 0 };
-  /** The command whose rights were checked last. It is usually executed next, and need not be decoded again. */
+  /** The last command whose rights were checked, cached because it is usually executed next. */
   #checked: { readonly bytes: Uint8Array; readonly level: number; readonly command: StoreCommand | null } | null = null;
 
   /**
@@ -125,7 +125,7 @@ export class KvService implements Service {
   }
 
   followLevel(level: () => number): void {
-    // Later levels need these two calls, and a subclass that overrides them might not forward them.
+    // Stay at level 0 if a subclass overrides `beginBatch` or `endBatch`, because later levels depend on them.
     const { beginBatch, endBatch } = KvService.prototype;
     if (this.beginBatch === beginBatch && this.endBatch === endBatch) this.#levelSource ??= level;
   }

@@ -15,7 +15,6 @@ import type { StoredState } from "./contract.ts";
 import type { ReplicatedState } from "./state.ts";
 
 export class Level {
-  /** The highest level that this release can execute. */
   readonly newest: number;
   #inForce: number;
   #next: number;

@@ -1,6 +1,6 @@
 /**
- * The view in force (protocol section 7). A RECONFIGURE is alone in its batch, and the new view applies after it. That
- * view follows from the old one and the batch alone, so it can be computed from the chain of views.
+ * The view in force (protocol section 7). A RECONFIGURE is alone in its batch, and the new view applies after it. The new view depends only
+ * on the old view and that batch.
  *
  * After the first change, the entry `mview` has the view (`bytes`), the digest of the statement that made it (32
  * bytes), and the result of that statement (`bytes`).
@@ -30,7 +30,7 @@ const VIEW_BYTES_MAX = 64 * 1024;
 export class Membership {
   readonly #crypto: Crypto;
   #view: View;
-  /** The statement that made the view, and its result, for a client whose reply was lost. */
+  /** The statement that created the view, and its result, for retries. */
   #made: { readonly statement: Digest; readonly result: Uint8Array } | null = null;
   #dirty = false;
 

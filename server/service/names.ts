@@ -17,7 +17,7 @@ export const NAMES_FULL = administrationRefused("REFUSED", `there are ${NAMES_MA
 export class Names {
   readonly #state: Pick<ReplicatedState, "set" | "delete">;
   readonly #names = new Map<string, string>();
-  /** Any client may ask for pages, so the keys are sorted only once after a change. */
+  /** Cached until the next change, because any client can request pages. */
   #sorted: string[] | null = null;
   readonly #byParty = new Map<string, Set<string>>();
   readonly #renamed: (key: string) => void;
@@ -34,7 +34,6 @@ export class Names {
     return this.#names.get(key) ?? null;
   }
 
-  /** All names by key, unordered. */
   get all(): ReadonlyMap<string, string> {
     return this.#names;
   }
@@ -47,7 +46,7 @@ export class Names {
     return keys.map((each) => [each, this.#names.get(each) as string]);
   }
 
-  /** The party's keys, sorted. */
+  /** Sorted. */
   keysOf(party: string): string[] {
     return [...(this.#byParty.get(party) ?? [])].sort();
   }
@@ -64,7 +63,6 @@ export class Names {
     return this.#names.size * HELD_BYTES_EACH;
   }
 
-  /** Executes a NAME statement. */
   change(body: Uint8Array): AdministrationResult {
     const naming = decoded(() => decodeNaming(body));
     if (isRejection(naming)) return administrationRefused("INVALID_ARGUMENT", `the bytes are no name (${naming.code})`);

@@ -1,6 +1,6 @@
 /**
  * The parties, their clients, and the rights that follow from grants, names and shared prefixes (docs/internals/rules.md,
- * "Parties" and "A party's own clients"). It stores nothing of its own.
+ * "Parties" and "A party's own clients"). Stateless.
  *
  * Invariants
  * 1. An added client never has a right that its parent lacks, and has none unless its parent is a main client of its party.
@@ -185,7 +185,7 @@ export class Parties implements PartyClients {
     return null;
   }
 
-  /** The clients that this one has added. Sorted. */
+  /** The clients that `parent` added, sorted. */
   childrenOf(parent: Digest): Digest[] {
     return this.#names.keysOf(this.nameOf(parent) ?? "").filter((client) => this.#grants.parentOf(client) === parent);
   }

@@ -9,7 +9,6 @@ export type Refused = ResultOf<"refused">;
 
 export type Caller = { readonly client: Digest; readonly timestampMs: number };
 
-/** Reports whether a client has keys or leases. */
 export type Holders = { holdsAnything(client: Digest): boolean };
 
 export type ClientStanding = Pick<
@@ -24,7 +23,7 @@ export interface PartyDirectory {
   readonly parties: readonly string[];
   nameOf(client: Digest): string | null;
   partyOf(client: Digest): string | null;
-  /** The client that this client's usage is charged to: its parent, or else itself. */
+  /** The client that is charged for this client's usage: its parent, or itself. */
   accountOf(client: Digest): Digest;
   /** The caller's party, if it is a main client. */
   partyLedBy(caller: Caller): string | null;
@@ -33,7 +32,7 @@ export interface PartyDirectory {
 }
 
 export interface PartyClients extends PartyDirectory {
-  /** The cost of the three methods below is proportional to this count. */
+  /** The cost of the methods below is proportional to this count. */
   countNames(party: string): number;
   standingOf(caller: Caller): ClientStanding;
   /** Null on success. */
@@ -52,7 +51,7 @@ export interface SharedStore {
   report(): RulesReport;
 }
 
-/** The directory of a service that does not run directly in a replica. */
+/** The directory for a service that is not run directly by a replica. */
 export const NO_PARTIES: PartyDirectory = {
   isOpen: true,
   parties: [],

@@ -1,6 +1,5 @@
 /**
- * The record of statements that have used up their numbers (protocol section 11). Its entries stay on disk; memory has
- * only their results and the subjects' numbers.
+ * The change record: executed and refused statements (protocol section 11). Entries stay on disk; only results and the subjects' numbers are in memory.
  *
  * Invariants:
  * 1. The entries have consecutive *positions*, from `first` to below `next`. The newest entry is never cut.
@@ -31,12 +30,11 @@ const HELD_BYTES_EACH = 240;
 const EXECUTED = new Uint8Array(encodeAdministrationResult({ type: "executed" }));
 
 /**
- * Level 6 refuses the REVOKE of a party as malformed, and records it under this subject. So every refused one is
- * recorded there, and counts for all parties.
+ * Level 6 refuses a party REVOKE as malformed and records it under this subject. So all refused ones use this subject, which applies to every party.
  */
 const REFUSED_REVOCATIONS = "revoke";
 
-/** A statement that has used up its number. */
+/** A recorded statement. */
 export interface Judged {
   readonly number: number;
   readonly digest: Digest;
@@ -45,7 +43,7 @@ export interface Judged {
 
 /** An executed REVOKE of a party. */
 export interface Removal {
-  /** Statements up to this number were made before it was executed. */
+  /** The highest number of any statement signed before the removal was executed. */
   readonly horizon: number;
   readonly except: Digest | null;
 }
@@ -72,7 +70,7 @@ export class StatementRecord {
     this.#options = options;
   }
 
-  /** The position of the oldest entry, which is also how many were cut. */
+  /** The position of the oldest entry, which equals the number of dropped entries. */
   get first(): number {
     return this.#first;
   }
@@ -125,10 +123,7 @@ export class StatementRecord {
     throw new QuorateError("STORAGE_DAMAGED", message, { store: "state" });
   }
 
-  /**
-   * Returns the statements that were cut to make room, whose replay the record no longer prevents. A removal's number is its horizon, so
-   * that the floor blocks the same statements.
-   */
+  /** Returns the statements dropped to make room, which the floor must now block. A removal is returned with its horizon as its number. */
   append(entry: RecordEntry): Judged[] {
     const { state, limits } = this.#options;
     const value = encodeRecordEntry(entry);

@@ -1,6 +1,6 @@
 /**
  * The replicated settings, which administrators change with a statement of the same name (protocol section 2). A change applies from the
- * next request on. A setting has an entry only after its first change, and the entry holds the body of the statement.
+ * next request on. A setting's entry holds the body of the last such statement, if any.
  */
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -13,7 +13,7 @@ import { META_SPACE, type ReplicatedState } from "./state.ts";
 export interface Definition<T> extends StatementDefinition<T> {
   /** The entry's key. It exists only from the statement's level on. */
   readonly entry: string;
-  /** The error text for a body that cannot be decoded. Like every result text, it is fixed by its level. */
+  /** The error text for an undecodable body. Replicas agree on it, so it must not change. */
   readonly malformed: string;
   /** Why a statement may not set this value, or null. A stored value is not checked, because an earlier level may have allowed it. */
   readonly fault?: (value: T, level: number) => string | null;

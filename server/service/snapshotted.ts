@@ -42,7 +42,6 @@ class SnapshotKeeper implements Service {
   readonly #state: ServiceState;
   readonly #service: SnapshottedService;
   readonly #level: () => number;
-  /** The snapshot that the stored entries contain. */
   #stored: Uint8Array = new Uint8Array(0);
   /** Set if `#stored` may share memory with the service, and so may differ from the entries. */
   #shared = false;
@@ -138,7 +137,7 @@ class SnapshotKeeper implements Service {
   }
 
   #store(given: Uint8Array): void {
-    // `slice` does not copy a Buffer, so lower levels miss a service's in-place changes to it.
+    // Below this level, in-place changes to a Buffer are missed, because its `slice` does not copy.
     const copies = this.#level() >= SINCE.snapshotCopies;
     const snapshot = copies ? new Uint8Array(given) : given.slice();
     const before = this.#stored;

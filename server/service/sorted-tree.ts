@@ -26,7 +26,7 @@ export function sortedKeys(keys: readonly string[]): string[] {
   return [...keys].sort(byteOrder);
 }
 
-/** Deletes sorted keys, which must all exist. Adjacent keys take much less time than one search each. */
+/** Deletes sorted keys, which must all exist. Runs of adjacent keys are deleted in bulk. */
 export function deleteAll<V>(
   tree: Tree<V>,
   sorted: readonly string[],

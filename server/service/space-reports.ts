@@ -2,7 +2,7 @@
  * Which members are low on disk or memory, as part of the replicated state (protocol section 8, "Space").
  *
  * Invariants
- * 1. Only a member changes its own entry, and only with its next sequence, so no report takes effect twice.
+ * 1. Only a member changes its own entry, and only with its next sequence number, so no report takes effect twice.
  * 2. A request is refused only if more than f members of the current view are low on a resource that it needs.
  */
 import { Reader, Writer } from "../../protocol/base/layout.ts";

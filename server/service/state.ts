@@ -12,17 +12,17 @@ import { Arena, ValueCache } from "./value-cache.ts";
 export const SERVICE_SPACE = "k";
 /** The name spaces that level 2 adds for the key-value service, one letter each (store/entries.ts). */
 const STORE_SPACES = "lotv";
-/** The name space of clients and their sessions. */
+/** Clients and their sessions. */
 export const CLIENT_SPACE = "c";
-/** Executed sequences, with their cached replies. */
+/** Executed requests and their cached replies. */
 export const SEQUENCE_SPACE = "q";
 export const GRANT_SPACE = "g";
-/** The two name spaces that level 6 adds. */
+/** Added by level 6. */
 export const RECORD_SPACE = "a";
 export const NAME_SPACE = "n";
 /** Single values, such as the floor of the client table, the view and the level. */
 export const META_SPACE = "m";
-/** The one entry in that name space that belongs to the key-value service (store/stamps.ts). */
+/** The key-value service's only entry in `META_SPACE` (store/stamps.ts). */
 export const SINCE_ENTRY = "msince";
 
 const VALUE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
@@ -71,10 +71,7 @@ export class ReplicatedState {
     return stored;
   }
 
-  /**
-   * Runs one read command. Only the first values read from disk are cached, so a large range does not evict hot entries. A small range is
-   * cached after a few reads.
-   */
+  /** Runs one read command. Only its first few disk reads are cached, so a large range does not evict hot entries. */
   reading<T>(read: () => T): T {
     this.#cachedLeft = CACHED_PER_READ_MAX;
     try {
@@ -108,7 +105,7 @@ export class ReplicatedState {
     assert(group, "a group became durable that was not taken");
     if (this.#cache.isEmpty) return;
     for (const [key, value] of group) {
-      // The only other entries that are read from here are those of the record, which never change.
+      // Other name spaces are never cached, except for the record, whose entries are immutable.
       if (!key.startsWith(SERVICE_SPACE) && !isStoreEntry(key) && !key.startsWith(NAME_SPACE)) continue;
       if (value) this.#cache.refresh(key, value);
       else this.#cache.delete(key);

@@ -4,12 +4,12 @@
 
 const SLAB_BYTES = 64 * 1024;
 const PACKED_BYTES_MAX = 4 * 1024;
-/** Up to this length, an array of its own costs less than a view of a slab. */
+/** Up to this length, a separate array is cheaper than a view into a slab. */
 const TINY_BYTES_MAX = 16;
 
 /**
- * Copies small byte strings into *slabs*: one allocation serves many, and their network buffers can be freed. A slab
- * lives as long as any of its strings, so the strings of an arena should be released at about the same time.
+ * Copies small byte strings into shared *slabs*, which saves allocations and frees their network buffers. A slab lives as long as any of
+ * its strings, so an arena's strings should have similar lifetimes.
  */
 export class Arena {
   #slab = new Uint8Array(0);
@@ -33,7 +33,7 @@ export class Arena {
 const ENTRY_BYTES = 128;
 
 /**
- * An approximate LRU cache with two generations. When the young one has half of `bytesMax`, it replaces the old one.
+ * An approximate LRU cache with two generations. The young one replaces the old one at half of `bytesMax`.
  * Each has its own arena, so a dropped generation is freed completely.
  */
 export class ValueCache {

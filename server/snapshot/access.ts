@@ -62,7 +62,6 @@ export class SnapshotAccess {
     }
   }
 
-  /** The reason, or null if the request is allowed. */
   #refused(request: SnapshotRequest): string | null {
     const { crypto, cluster, mayRead } = this.#options;
     return refusalOf({ ...this.#options, cluster: cluster.id }, request, (keys) =>

@@ -27,10 +27,10 @@ import type { ServerConfig } from "../config.ts";
 import { foundingEntries } from "../service/founding-entries.ts";
 import type { Entry } from "./newest-entries.ts";
 
-/** Null if there is no such file. An error matters only to a replica that needs its first state. */
+/** Null if the file is missing. An error is raised only if the replica needs its initial state. */
 export type ReadCharter = Charter | QuorateError | null;
 
-/** @throws QuorateError CONFIG_INVALID if the cluster file names this charter, but does not follow from it */
+/** @throws QuorateError CONFIG_INVALID if the cluster file names this charter but does not match it */
 export function readCharter(
   crypto: Crypto,
   { cluster, clusterFile, clusterPath }: Pick<ServerConfig, "cluster" | "clusterFile" | "clusterPath">,

@@ -1,6 +1,6 @@
 /**
- * The ages of revisions, in periods of 10 seconds of agreed time. The first change in a period writes an entry with the revision before
- * it. So that revision, and all lower ones, were committed before the period began.
+ * The ages of revisions, in periods of 10 seconds of agreed time. The first change in a period stores the preceding revision, which is the
+ * last one committed before the period.
  *
  *   t, u53 number of the period -> u53 revision
  */
@@ -56,8 +56,7 @@ export class Ages {
   }
 
   /**
-   * The end of the revision's period: from this time on, `before` returns at least this revision. If that period is
-   * forgotten, the beginning of the oldest known one.
+   * The time from which `before` returns at least this revision: the end of its period or, if that was removed, the start of the oldest one.
    */
   passedMs(revision: number): number {
     const age = this.#ages[this.#countWhile((one) => one.revision < revision) - 1];
@@ -75,7 +74,7 @@ export class Ages {
     return low;
   }
 
-  /** Removes the entries up to `removed`. The newest stays, or the next change in its period would write it again. */
+  /** Removes the entries up to `removed`, except the newest, which the next change in its period would write again. */
   forget(removed: number): void {
     let count = 0;
     while (count < this.#ages.length - 1 && (this.#ages[count]?.revision ?? 0) <= removed) count += 1;

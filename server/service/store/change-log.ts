@@ -7,7 +7,6 @@
 import { Column, uint16, uint32 } from "./column.ts";
 
 export interface Change {
-  /** The key's slot (key-table.ts). */
   readonly slot: number;
   readonly revision: number;
   /** The position among the changes of the same revision. */
@@ -28,10 +27,7 @@ const SLOT = 2;
 /** The distances back to the key's previous change and to the target of the jump; 0 for none. */
 const PREVIOUS = 3;
 const JUMP = 4;
-/**
- * From the lowest bit on: the rank of the jump (7 bits), whether the change deletes (1 bit), and the length of its
- * entry. A jump of rank r goes back by 2^r - 1 changes of the key.
- */
+/** Bit fields, lowest first: jump rank (7 bits), deletion flag (1 bit), entry length. A jump of rank r skips 2^r - 1 changes of the key. */
 const KIND = 5;
 const WRITER = 6;
 const FIELDS = 7;
@@ -60,7 +56,6 @@ export class ChangeLog {
     return this.#end - this.#start;
   }
 
-  /** The total size of the changes' entries. */
   get bytes(): number {
     return this.#bytesSum;
   }
@@ -158,9 +153,8 @@ export class ChangeLog {
   }
 
   /**
-   * Skew-binary jumps. If the jump of `previous` and the next jump have the same rank, the new one spans both, with a
-   * rank one higher. Otherwise it goes to `previous`, with rank 1. So a key's first jumps go back by 1, 1, 3, 1, 1, 3
-   * and 7 changes.
+   * Skew-binary jump pointers. If the jump of `previous` and the following jump have equal rank, the new jump spans both. Otherwise it
+   * points to `previous`, with rank 1. A key's jump lengths are 1, 1, 3, 1, 1, 3, 7, and so on.
    */
   #jumpFrom(previous: number): { readonly target: number; readonly rank: number } {
     const rank = this.#changes.get(previous, KIND) & RANK;

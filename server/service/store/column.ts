@@ -22,7 +22,6 @@ export class Column {
   readonly #newPage: (length: number) => Page;
   readonly #fields: number;
   readonly #pages: (Page | undefined)[] = [];
-  /** The number of the first page in `#pages`. */
   #first = 0;
 
   constructor(newPage: (length: number) => Page, fields = 1) {

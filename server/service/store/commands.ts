@@ -1,6 +1,6 @@
 /**
- * The table of commands: for each command of the key-value service, the rights it needs and how it is executed. Its codec and its level are
- * in protocol/store/store-commands.ts, because clients need them too.
+ * The table of key-value commands, with the rights that each needs and its implementation. Codecs and levels are in
+ * protocol/store/store-commands.ts, which clients share.
  */
 import { EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
@@ -36,7 +36,7 @@ export interface Parts {
 export type Outcome = StoreResult | Uint8Array;
 
 interface Row<C> {
-  /** Every key that the command could touch, whatever the state, a condition or a limit. Null if it is invalid and will be refused. */
+  /** Every key that the command could touch in any state. Null if the command is invalid. */
   readonly access: (command: C, level: number) => Access | null;
   /** A result that can be large must be replaced by `REPLY_FULL` while `context.replyFull` is set. @throws Refusal */
   readonly execute: (parts: Parts, command: C, context: ExecutionContext) => Outcome;
@@ -81,7 +81,7 @@ function accessOfTransaction(command: StoreCommandOf<"txn">, level: number): Acc
 
 type Execution<C> = Omit<Row<C>, "access">;
 
-/** A query with a small result, which is the same if it is ordered. */
+/** A query with a small result, which runs the same way when ordered. */
 function smallQuery<C>(query: (parts: Parts, command: C) => Outcome): Execution<C> {
   return { query, execute: query };
 }
@@ -106,7 +106,7 @@ const PARTY_COMMAND: Execution<StoreCommandOf<"whoami" | "addClient" | "revokeCl
     context.replyFull ? REPLY_FULL : parties.execute(command, context, meter.inBatch(context.client)),
 };
 
-/** The library answers these itself if they come alone and unordered (server/requests/watches/). Any other use is invalid. */
+/** Valid only as the sole command of an unordered request, which the library handles itself (server/requests/watches/). */
 const WATCHING = smallQuery(() => NO_COMMAND);
 
 /** The heap has keys but no values, so a new value for a known key needs only disk space. */
@@ -144,7 +144,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   deleteRange: { access: writesRange, ...KEY_COMMAND },
   txn: { access: accessOfTransaction, ...KEY_QUERY },
 
-  // Access to a lease depends on its owner, so execution checks it. No lease command is a query, because a query has no sender.
+  // Lease access depends on the owner, so it is checked during execution. Queries have no sender, so lease commands are always ordered.
   grantLease: {
     access: noKeys,
     execute: ({ leases }, command, { client }) => leases.grant(command, client),

@@ -129,8 +129,8 @@ export interface StoreHistory {
   /** Only for reports to operators. A service may leave it out. */
   readonly kept?: KeptHistory | undefined;
   /**
-   * The agreed time of a revision; for `compacted` it may be any time from then until the next revision. Null if the
-   * revision is not reached, or older than the current revision when level 6 began.
+   * The agreed time of a revision; for `compacted`, any time before the next revision. Null for a future revision, or one that was
+   * superseded before level 6.
    */
   timeOf?(revision: number): number | null;
   /** @internal The writer and the size of a key's newest version. */
@@ -139,11 +139,11 @@ export interface StoreHistory {
   keysOf?(client: string): number;
   /** The changes above the revision `after`, oldest first. `after` must not be below `compacted`. */
   changes(after: number): Iterable<StoredChange>;
-  /** The kept changes of a key below the revision `below`, newest first. Of several at one revision, only the last. */
+  /** The kept changes of a key below the revision `below`, newest first. Yields only the last change of each revision. */
   changesOf(key: string, below: number): Iterable<StoredChange>;
   /**
-   * Like `scan`, but also yields, with a null version, the keys that are examined and did not exist at `at`. So the
-   * caller can bound its work. At the newest revision there are none.
+   * Like `scan`, but also yields examined keys that did not exist at `at`, with a null version, so that the caller can bound its work.
+   * There are none at the newest revision.
    */
   scanAll(range: Scan, at?: number): Iterable<readonly [key: string, version: Version | null]>;
 }

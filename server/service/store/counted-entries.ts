@@ -12,7 +12,7 @@ const KEY_CODE = KEY_SPACE.charCodeAt(0);
 const CHANGE_CODE = CHANGE_SPACE.charCodeAt(0);
 
 export class CountedEntries {
-  /** The tally of key versions, which are not read when starting from a saved index. */
+  /** Tallied separately, because versions are not read when starting from a saved index. */
   readonly versions = { count: 0, sum: 0 };
   readonly #state: ServiceState;
   readonly #others = { count: 0, sum: 0 };

@@ -31,8 +31,8 @@ export function requireDistinctKeys({ success, failure }: Transaction): void {
 function writesOf(steps: readonly Step[]): Write[] {
   const all = steps.flatMap((step, index) => writesOfStep(step).map((write) => ({ write, step: index })));
   all.sort((a, b) => order(a.write, b.write));
-  // A sweep over the sorted writes. A put need only be compared with the deletion that reaches `furthest`, or, if that
-  // is of the same step, with `second`, the furthest of the other steps.
+  // Sweep over the sorted writes. Each put is compared only with the deletion that reaches `furthest` or, if that is in the same step, with
+  // the furthest of the other steps (`second`).
   let furthest = NO_DELETION;
   let second = NO_DELETION;
   let before: (typeof all)[number] | null = null;

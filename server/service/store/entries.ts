@@ -13,7 +13,6 @@ import { numberName } from "../state.ts";
 export const KEY_SPACE = "k";
 export const CHANGE_SPACE = "l";
 export const LEASE_SPACE = "o";
-/** The ages of revisions (ages.ts). */
 export const AGE_SPACE = "t";
 /** The summary sorts last, so it is loaded last. */
 export const SUMMARY_SPACE = "v";
@@ -29,7 +28,7 @@ export const BASE_HEADER_BYTES = 24;
 /** A flag in the first byte of a `k` entry, which is otherwise 0. */
 const BASE_STAMPED = 1;
 
-/** The number after the name space. @throws Malformed */
+/** Parses the number after the name space. @throws Malformed */
 export function numberIn(name: string): number {
   if (name.length !== 1 + NUMBER_BYTES) throw new Malformed("STORED_NUMBER");
   return numberAtStart(name);
@@ -43,7 +42,7 @@ function numberAtStart(name: string): number {
   return value;
 }
 
-/** `index` is the position of the change in its revision. An index of 0 is left out. */
+/** `index` is the change's position in its revision; 0 is omitted. */
 export function changeName(revision: number, index: number): string {
   const name = CHANGE_SPACE + numberName(revision);
   return index === 0 ? name : name + String.fromCharCode(index >>> 8, index & 0xff);
@@ -63,7 +62,7 @@ export interface ChangeHeader {
   readonly key: string;
   readonly createRevision: number;
   readonly version: number;
-  /** Eight characters, or "" for none. */
+  /** The lease id, or "". */
   readonly lease: string;
 }
 
@@ -149,7 +148,7 @@ export function readBaseAuthorship(entry: Uint8Array): Authorship {
   return { valueBytes, writer: writerIn(entry, isStamped, valueBytes) };
 }
 
-/** Most entries have the same writer as the previous one, so reusing it saves a string and its hash. */
+/** Cached, because most entries have the same writer as the previous one. */
 let lastWriter = STORE_WRITER;
 
 function writerIn(entry: Uint8Array, isStamped: boolean, valueBytes: number): Digest {
@@ -214,7 +213,7 @@ export function readBaseHeader(entry: Uint8Array): BaseHeader {
   return header;
 }
 
-/** Most reads want only the value, so the header is read on demand. */
+/** The header is parsed lazily, because most reads need only the value. */
 export function readBase(entry: Uint8Array): Content {
   const isStamped = isStampedBase(entry);
   return {

@@ -61,12 +61,11 @@ export class Guard implements LeaseAccess {
     this.#policy = null;
   }
 
-  /** Sets the caller that the other methods check. */
   beginCommand(caller: Caller): void {
     this.#caller = caller;
   }
 
-  /** The writes must be committed unless this throws. @throws Refusal */
+  /** Unless this throws, the caller must commit the writes. @throws Refusal */
   check(writes: readonly StoreWrite[]): void {
     const { policy } = this;
     if (this.#caller.client === JOINT_WRITER) this.#policy = policy.after(writes, this.#store);
@@ -158,7 +157,7 @@ export class Guard implements LeaseAccess {
     return refuse("INVALID_ARGUMENT", `the value of an offer must be the name of a party; kv rule list shows them`);
   }
 
-  /** The party to which the existing key is offered. Any later change of the key voids an offer. */
+  /** The party to which the key is offered. Any later change of the key voids the offer. */
   #addresseeOf(key: string, owner: string | null): string | null {
     const offer = OFFER_PREFIX + key;
     const writer = this.#store.authorOf(offer)?.writer;
@@ -167,7 +166,7 @@ export class Guard implements LeaseAccess {
     return isCurrent ? this.#valueOfOffer(offer) : null;
   }
 
-  /** A key that predates the first rule may be large; if so, it is not read. */
+  /** Skips oversized values, which a key that predates the rules may have. */
   #valueOfOffer(offer: string): string | null {
     const version = (this.#store.authorOf(offer)?.valueBytes ?? 0) > NAME_LENGTH_MAX ? null : this.#store.find(offer);
     return version && latin1(version.value());

@@ -12,7 +12,7 @@ const LEASE_BYTES = 8;
 const WRITER_BYTES = 32;
 const PART_NAME_BYTES = 16;
 
-/** Raise it with any change of the parts or of the columns. It is stored in the machine's byte order, like the columns. */
+/** Increment on any change to the parts or columns. Stored in native byte order, like the columns. */
 const FORMAT = new Uint8Array(Uint32Array.of(2).buffer);
 
 const NUMBERS = [
@@ -39,7 +39,6 @@ export interface Head extends HeadNumbers {
 
 export interface Part {
   readonly bytes: Uint8Array;
-  /** See `Head.parts`. */
   readonly end: number;
 }
 

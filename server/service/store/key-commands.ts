@@ -28,10 +28,7 @@ export type KeyCommand = StoreCommandOf<"getAt" | "rangeAt" | "count" | "version
 /** A command that has passed all checks that do not depend on the state. */
 type ValidCommand = Exclude<KeyCommand, { type: "txn" }> | Transaction;
 
-/**
- * A transaction without reads and with at most this many operations has a small result, and is executed even if `replyFull` is
- * set.
- */
+/** A transaction with no reads and at most this many operations has a small result, so it runs even if `replyFull` is set. */
 const SMALL_OPERATIONS_MAX = 4;
 
 export interface LeaseRights {
@@ -92,7 +89,7 @@ export class KeyCommands {
     });
   }
 
-  /** A new value for an existing key needs no memory, unless the key enters the index of leases. */
+  /** Overwriting an existing key needs no memory, unless it attaches a lease. */
   grows(command: KeyCommand, resource: Resource): boolean {
     const adds = (operation: Operation): boolean => {
       if (operation.type !== "put" && operation.type !== "set") return false;
@@ -113,7 +110,7 @@ export class KeyCommands {
   }
 }
 
-/** Null for a read of a revision that this replica has not reached. It must be ordered. */
+/** Returns null for a read of a revision that this replica has not reached, so that the read is ordered. */
 export function unlessEarly(result: StoreResult | null): StoreResult | null {
   return result?.type === "refused" && result.code === "FUTURE_REVISION" ? null : result;
 }
@@ -136,7 +133,7 @@ function mayWrite(valid: ValidCommand): boolean {
   return valid.type === "transaction" ? !operationsOf(valid).every(isRead) : !isRead(valid);
 }
 
-/** The smaller results of earlier levels always fit, because `replyFull` leaves room for them. */
+/** At earlier levels results always fit, because they are smaller and `replyFull` reserves room. */
 function fits(
   { results }: StoreResultOf<"txn">,
   { replyBytesLeft = TXN_RESULTS_BYTES_MAX }: ExecutionContext,

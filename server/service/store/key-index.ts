@@ -15,7 +15,6 @@ export class KeyIndex {
   readonly keys = new KeyTable();
   readonly log = new ChangeLog();
   readonly usage = new Usage();
-  /** The number of keys that exist. */
   size = 0;
   /** The total size of the versions outside the log, and of all newest versions. */
   baseBytes = 0;
@@ -73,10 +72,7 @@ export class KeyIndex {
     usage.restored();
   }
 
-  /**
-   * Moves the oldest change from the log to the key table, as the oldest version of its key. A deletion leaves no such
-   * version.
-   */
+  /** Moves the oldest change from the log to the key table, as its key's base version. A deletion clears the base. */
   rebase(): void {
     const { keys, log } = this;
     const at = log.start;
@@ -92,7 +88,7 @@ export class KeyIndex {
     else keys.changes.set(slot, 0);
   }
 
-  /** Records the size of a key's version outside the log, and returns its growth. */
+  /** Sets the size of a key's base version, and returns the growth. */
   setBase(slot: number, bytes: number): number {
     const grown = bytes - this.keys.baseBytes.get(slot);
     this.keys.baseBytes.set(slot, bytes);

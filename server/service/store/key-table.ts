@@ -1,22 +1,20 @@
 /**
- * The keys of the store in byte order. Each has a number, its *slot*, which indexes the columns with its newest version
- * and the places of its versions. Recently used keys are also in a Map, which takes 1/4 of the time of a tree.
- *
- * A deleted key keeps its slot, with `version` 0, while older versions can be read. Such keys have a tree of their own,
- * so they do not slow down reads at the newest revision.
+ * The store's keys in byte order. Each has a *slot*: its row in the columns of version metadata. Recently used keys are also in a Map,
+ * which is four times faster than the tree.
+ * A deleted key keeps its slot, with `version` 0, while older versions are readable. Deleted keys are in a separate tree, so they do not
+ * slow down reads at the newest revision.
  */
 import { assert } from "../../../protocol/base/errors.ts";
 import { deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tree.ts";
 import { Column, Field, float64, uint16, uint32 } from "./column.ts";
 import type { Scan } from "./contract.ts";
 
-/** Without a limit, the Map could need 1/5 of the memory of all keys, or more. */
+/** Bounds the Map, which could otherwise add 20% or more to the keys' memory. */
 const RECENT_KEYS_MAX = 1 << 18;
 /** The approximate overhead of a key in the heap. */
 const KEY_ENTRY_BYTES = 100;
 
 export class KeyTable {
-  /** The keys that exist. */
   readonly #order = newTree<number>();
   readonly #deleted = newTree<number>();
   /** Deleted keys that are still in `#order`. `settle` moves them in bulk, which is faster. */
@@ -29,7 +27,7 @@ export class KeyTable {
   #lastKey = "";
   #lastSlot: number | undefined = undefined;
   readonly #numbers = new Column(float64, 4);
-  /** The `createRevision` and `version` of each key's newest version. */
+  /** Fields of each key's newest version. */
   readonly createRevisions = new Field(this.#numbers, 0);
   readonly versions = new Field(this.#numbers, 1);
   /**
@@ -45,7 +43,6 @@ export class KeyTable {
   /** The writer number (usage.ts) and value length of each key's newest version. */
   readonly writers = new Field(this.#authors, 0);
   readonly valueBytes = new Field(this.#authors, 1);
-  /** Lease ids by slot. */
   readonly leases = new Map<number, string>();
 
   get size(): number {
@@ -100,7 +97,7 @@ export class KeyTable {
     return slot;
   }
 
-  /** The key's slot, which may be new. Unlike `slot` and `add`, it searches the tree once for a new key. */
+  /** Finds or adds the key with a single tree search, and returns its slot. */
   load(key: string): number {
     const known = this.#recent.get(key) ?? this.#deleted.get(key);
     if (known !== undefined) return known;
@@ -145,7 +142,7 @@ export class KeyTable {
     this.#retired.push(slot);
   }
 
-  /** Runs at least once per batch, so that it never takes long. */
+  /** Moves the retired keys to `#deleted`. Runs at least once per batch, which bounds its work. */
   settle(): void {
     if (this.#retired.length === 0) return;
     const keys = sortedKeys(this.#retired.map((slot) => this.key(slot)));
@@ -153,7 +150,6 @@ export class KeyTable {
     deleteAll(this.#order, keys, (key, slot) => this.#deleted.set(key, slot));
   }
 
-  /** Reactivates a deleted key that is written again. */
   revive(slot: number): void {
     this.settle();
     const key = this.key(slot);

@@ -67,7 +67,7 @@ import { changeIn, Versions } from "./versions.ts";
 
 /** Below level 2, this entry holds the revision of the store. A client's key is never empty. */
 const REVISION_KEY = "";
-/** A batch removes at most about this many old changes, plus twice as many as it has made. */
+/** A batch removes about this many old changes at most, plus two for each new change. */
 const STEPS_MIN = 1_000;
 /** The maximum size of a change's entry, excluding key and value. */
 const CHANGE_HEADER_BYTES_MAX = 64 + STAMP_BYTES;
@@ -77,7 +77,6 @@ const ENTRY_DISK_BYTES = 32;
 export interface KvStoreOptions {
   readonly state: ServiceState;
   readonly level: () => number;
-  /** Called for each key that is written or deleted. */
   readonly written: (key: string) => void;
   /** Whether recent changes are kept even if the history exceeds its limits. */
   readonly protectsHistory?: () => boolean;
@@ -115,7 +114,6 @@ export class KvStore implements Store, StoreHistory {
   #lastRevision = 0;
   #lastEnd = 1;
   #compactions = 0;
-  /** True while the entries of a compaction are being removed. */
   #compacting = false;
 
   constructor({ state, level, written, protectsHistory = () => false }: KvStoreOptions) {
@@ -215,7 +213,7 @@ export class KvStore implements Store, StoreHistory {
     return { changes: this.#log.size, bytes: this.#log.bytes, most: this.#retention };
   }
 
-  /** The limits that the history exceeds while even its oldest change is protected (others are Infinity). Null if there are none. */
+  /** The limits that the history exceeds because its oldest change is protected (other limits are Infinity), or null. */
   exceededLimits(nowMs: number): Pick<Retention, "changes" | "bytes"> | null {
     const log = this.#log;
     const { changes, bytes } = this.#retention;
@@ -246,8 +244,8 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * Removes the history before `revision` at the end of the first batch in which it is `REMOVED_AGE_MS_MIN` old, unless a higher revision
-   * was already requested. Returns the oldest revision that will then be readable.
+   * Schedules removal of the history before `revision`, once that is `REMOVED_AGE_MS_MIN` old, unless a higher revision is already
+   * scheduled. Returns the oldest revision that will remain readable.
    */
   compact(revision: number): number {
     assert(revision <= this.#revision, "only what has happened can be forgotten");
@@ -270,8 +268,8 @@ export class KvStore implements Store, StoreHistory {
   }
 
   /**
-   * See `Service.wakeMs`. Old changes are removed only at the end of a batch, so the store must ask for one if nothing
-   * else is ordered, for example because the memory is full and new keys are refused.
+   * See `Service.wakeMs`. Old changes are removed only at the end of a batch, so an idle store must request one, for example when writes
+   * are refused for lack of memory.
    */
   get wakeMs(): number | null {
     const log = this.#log;
@@ -386,10 +384,7 @@ export class KvStore implements Store, StoreHistory {
     this.#tell(content.key, slot, revision, value);
   }
 
-  /**
-   * Checks that no entry is missing, and takes the changes up to `removed` out of the log: they are not history, but the
-   * oldest versions of their keys. @throws Malformed
-   */
+  /** Checks that no entry is missing, and turns the changes up to `removed` into base versions. @throws Malformed */
   #loadSummary(name: string, value: Uint8Array): void {
     numberIn(name);
     const { wanted, compacted, removed, entries, nameSum } = readSummary(value);
@@ -417,7 +412,7 @@ export class KvStore implements Store, StoreHistory {
   #removeSinceSaved(removed: number): void {
     const { revision } = this.saved;
     if (revision === null) return;
-    // In this case, a deletion that the index never saw may have been removed.
+    // The index is too old: a deletion that it never saw may have been removed.
     if (removed > revision) throw new Malformed("STORED_REVISION");
     const counted = { remove: (name: string) => this.#entries.exclude(name) };
     for (const end = this.#log.firstAbove(removed); this.#log.start < end; ) this.#removeReplaced(counted);
@@ -473,7 +468,7 @@ export class KvStore implements Store, StoreHistory {
     this.#compacted = this.#revision;
     this.#removed = this.#revision;
     this.#endLast();
-    // After a start at level 2 or later, `load` has counted them.
+    // If startup was at level 2 or later, `load` has already counted the entries.
     if (this.#entries.count > 0) return;
     if (this.#state.get(REVISION_KEY)) this.#entries.include(KEY_SPACE + REVISION_KEY);
     for (const [key] of this.#keys.range({ from: "", to: null, reverse: false }))
@@ -503,7 +498,7 @@ export class KvStore implements Store, StoreHistory {
     this.#tell(key, slot, revision, entry);
   }
 
-  /** Passes the key table's own string, so that the listener can keep it without using more memory. */
+  /** Passes the key table's own string, so that the listener can retain it at no memory cost. */
   #tell(key: string, slot: number, revision: number, entry: Uint8Array): void {
     if (!this.listener?.wants(key)) return;
     this.listener.changed(changeIn(this.#keys.key(slot), revision, readChange(entry, revision)));
@@ -537,7 +532,7 @@ export class KvStore implements Store, StoreHistory {
     this.#compactions++;
   }
 
-  /** The age up to which the log's oldest revision is kept. Null if it cannot be removed. */
+  /** How long the log's oldest revision is kept. Null if it cannot be removed. */
   #keptMs(oldest: number): number | null {
     const level = this.#level();
     const isNewest = oldest === this.#revision;

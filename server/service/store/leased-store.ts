@@ -46,7 +46,7 @@ export class LeasedStore implements Store {
 
   commit(writes: readonly StoreWrite[]): number {
     this.#check(writes);
-    // The same writes may put a key and then delete it, and the store does not show its lease in between.
+    // Track leases within this commit, because it may put a key and then delete it.
     const moved = writes.length > 1 ? new Map<string, string>() : null;
     for (const { key, value, lease } of writes) {
       const before = this.#keys.size === 0 ? "" : (moved?.get(key) ?? this.#store.find(key)?.lease ?? "");

@@ -43,7 +43,6 @@ import type { LeasedStore } from "./leased-store.ts";
 import { answered, refused } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
-/** The maximum number of keys that lease expiry deletes per batch (invariant 5). */
 export const ENDED_MAX = 2_048;
 /** How many keys of an expired lease are deleted at one revision. */
 export const ENDED_KEYS_MAX = 1_024;
@@ -156,7 +155,7 @@ export class Leases {
     this.#table.endBatch();
   }
 
-  /** A lease with keys runs until its TTL ends, because its holder may still rely on a lock. */
+  /** Leases with keys are left to expire, because the holder may still rely on a lock. */
   endEmpty(clients: ReadonlySet<Digest>): void {
     this.#table.removeAll(this.#table.ownedBy(clients).filter(({ id }) => !this.#store.hasKeys(id)));
   }
@@ -237,7 +236,7 @@ export class Leases {
     const leases = ids.map(find);
     if (leases.some((lease) => lease && !this.#mayUse(lease, sender))) return notYours(sender);
     const seconds = ids.map((id) => {
-      // An id may occur twice, and `move` replaces the object, so it is looked up again.
+      // Look the lease up again: ids may repeat, and `move` replaces the object.
       const lease = find(id);
       if (lease) this.#table.move(lease, this.#endAfter(lease.seconds));
       return lease?.seconds ?? 0;

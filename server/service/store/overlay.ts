@@ -18,7 +18,7 @@ export class Overlay {
   readonly #writes: StoreWrite[] = [];
   /** The version that each write creates; null for a deletion. */
   readonly #versions: (Version | null)[] = [];
-  /** The first `#indexed` versions by key. `#changed` adds the others lazily. */
+  /** The first `#indexed` versions by key; extended lazily by `#changed`. */
   #index: Tree<Version | null> | null = null;
   #indexed = 0;
 
@@ -32,7 +32,7 @@ export class Overlay {
     return this.#store.revision + (this.#writes.length > 0 ? 1 : 0);
   }
 
-  /** The store's revision, and the highest allowed `at`. */
+  /** The store's revision; the highest valid `at`. */
   get committed(): number {
     return this.#store.revision;
   }
@@ -85,7 +85,6 @@ export class Overlay {
     this.#versions.push(version);
   }
 
-  /** Null if nothing has changed. */
   get #changed(): Tree<Version | null> | null {
     if (this.#writes.length === 0) return null;
     this.#index ??= newTree();

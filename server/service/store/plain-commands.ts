@@ -1,6 +1,6 @@
 /**
- * Executes put, cas, delete, get and range outside of transactions. They work directly on the store, without an overlay. The only batch
- * work limit (work.ts) that applies is bytes read, for ranges from level 7 on.
+ * Executes put, cas, delete, get and range outside transactions, directly on the store. Of the batch work limits (work.ts), only bytes read
+ * applies, to ranges from level 7 on.
  */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
@@ -12,7 +12,7 @@ import type { Store } from "./contract.ts";
 import { conditionHolds, conflict, keyFault, valueFault } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
-/** Larger answers are not cached: finding and encoding them is a small part of their work. */
+/** Larger responses are not cached, because caching would save little of their cost. */
 const ANSWER_BYTES_MAX = 4 * 1024;
 
 export class PlainCommands {
@@ -48,7 +48,7 @@ export class PlainCommands {
     return { type: "deleted", revision: this.#store.commit([{ key, value: null, lease: "" }]) };
   }
 
-  /** A value that was found is returned encoded. */
+  /** Returns an encoded response if the key exists. */
   get(command: StoreCommandOf<"get">): Result | Uint8Array {
     const fault = keyFault(command.key);
     if (fault) return fault;

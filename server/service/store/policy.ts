@@ -35,11 +35,11 @@ export class Policy {
   /** Sorted by party. */
   readonly quotas = new Map<string, number>();
   readonly sharedPrefixes: readonly string[];
-  /** Without any rule or quota, all keys are ordinary ones. */
+  /** False if there are no rules or quotas. */
   readonly isActive: boolean;
   readonly finder: RuleFinder<StoredRule>;
   readonly #values: ReadonlyMap<string, string>;
-  /** Why the first invalid key is invalid. */
+  /** The first validation error. */
   readonly #fault: string | null = null;
 
   private constructor(values: ReadonlyMap<string, string>) {

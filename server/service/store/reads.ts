@@ -19,8 +19,7 @@ import { Refusal, refuse } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
 /**
- * Even a keys-only read loads the values of older versions. This share of their size counts towards
- * `RANGE_BYTES_MAX`.
+ * The fraction of an older version's value size that a keys-only read counts towards `RANGE_BYTES_MAX`, because the value is loaded anyway.
  */
 const OPENED_SHARE = 1 / 16;
 
@@ -30,7 +29,6 @@ interface PageOptions {
   readonly at: number | undefined;
   readonly limit: number;
   readonly keysOnly: boolean;
-  /** How many keys may be examined. */
   readonly keysMax: number;
 }
 
@@ -76,9 +74,7 @@ export class Reads {
     return { type: "entryAt", revision: at ?? this.#view.revision, entry };
   }
 
-  /**
-   * The result has no `next`: the client continues after the last entry. So a page must not be empty, and any number of keys may be examined.
-   */
+  /** The client continues after the last entry, so a page must not be empty and the number of examined keys is unlimited. */
   range(command: StoreCommandOf<"range">): ResultOf<"page"> {
     const { limit, keysOnly } = command;
     const { entries, next } = this.#page(scanOf(command), {

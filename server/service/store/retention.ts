@@ -5,7 +5,7 @@ import type { Retention } from "../../../protocol/ordering/settings.ts";
 import type { ChangeLog } from "./change-log.ts";
 
 /**
- * A younger change (in agreed time) is removed only if the history is too long or too large. This gives paginated reads and watches time to see it.
+ * Younger changes (in agreed time) are removed only if the history exceeds its limits. This gives paginated reads and watches time to see them.
  */
 export const REMOVED_AGE_MS_MIN = 30_000;
 /**
@@ -18,7 +18,7 @@ export function retainedMs({ seconds }: Retention): number {
   return Math.max(REMOVED_AGE_MS_MIN, seconds * 1000);
 }
 
-/** With a default quota, no limit removes a younger change. */
+/** With a default quota, changes younger than this are kept regardless of limits. */
 export function protectedMs(retention: Retention): number {
   return Math.min(PROTECTED_HISTORY_MS, retainedMs(retention));
 }

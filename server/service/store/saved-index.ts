@@ -3,9 +3,8 @@
  *
  * Invariants
  * 1. The *head* names the parts of the index after one instance. Every other part is deleted by the next update.
- * 2. A part that a stored head names is not overwritten: a name has the instance of its update, and an unusable head is
- *    deleted before anything is saved.
- * 3. An update keeps the parts of the log that exist. So its cost depends on the number of keys, and not on the history.
+ * 2. Parts of a stored head are never overwritten: their names include the instance, and an unusable head is deleted first.
+ * 3. An update reuses existing log parts, so its cost depends on the number of keys, not on the history.
  */
 import { Malformed } from "../../../protocol/base/errors.ts";
 import { numberName } from "../state.ts";
@@ -37,7 +36,7 @@ export class SavedIndex implements ServiceIndex {
   readonly #entries: CountedEntries;
   readonly #store: IndexedStore;
   #head: Head | null = null;
-  /** The parts that may be on disk, and that the head does not name. */
+  /** Unreferenced parts that may still be on disk. */
   readonly #unused = new Set<string>();
   #restoredParts = 0;
   /** The log's bounds at the last attempt to save it, even an abandoned one. */

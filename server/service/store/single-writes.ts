@@ -11,7 +11,7 @@ import { scanOf } from "./reads.ts";
 import { refuse } from "./refusal.ts";
 import type { Step, Transaction } from "./steps.ts";
 
-/** Everything that steps could write, in all branches of inner transactions. */
+/** All possible writes of some steps, in all nested branches. */
 interface Writes {
   readonly puts: ReadonlySet<string>;
   readonly deletions: KeyRangeUnion;
@@ -34,8 +34,8 @@ function writesOf(steps: readonly Step[]): Writes {
       puts.add(key);
     }
   };
-  // The order of these three loops is the rule: the steps' own deletions count for all puts, but those of an inner
-  // transaction only for the puts of later inner transactions and of the steps themselves.
+  // The loop order implements the rule: top-level deletions conflict with all puts, but nested deletions only with top-level puts and those
+  // of later nested transactions.
   for (const step of steps) {
     const range = deletedBy(step);
     if (range) deletions.add(range);

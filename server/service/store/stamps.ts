@@ -55,7 +55,7 @@ export class Stamps {
     return this.#since;
   }
 
-  /** Gives a time to a revision that has no stamped change in the log. */
+  /** Records the time of a revision that has no stamped change in the log. */
   date(since: RevisionTime): void {
     const value = new Writer(16).u53(since.revision).u53(since.timeMs).view();
     if (this.#since === null) this.#entries.add(SINCE_ENTRY, value);

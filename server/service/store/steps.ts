@@ -1,7 +1,4 @@
-/**
- * Decodes a transaction and its nested transactions, and runs the stateless checks. These cover both branches, so their result never
- * depends on stored data.
- */
+/** Decodes a transaction and its nested transactions, and runs the stateless checks on both branches. */
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { storeLimitsAt } from "../../../protocol/base/limits.ts";
 import {
@@ -26,7 +23,7 @@ export interface Transaction {
 
 export type Step = Operation | Transaction;
 
-/** Cached, because each transaction is needed twice: for the permission check and for execution. */
+/** Cached, because the permission check and execution both decode the transaction. */
 const decodedOf = new WeakMap<StoreCommandOf<"txn">, Transaction>();
 
 /** @throws Refusal if the transaction is invalid or too large */
@@ -42,7 +39,7 @@ export function decodeTransaction(command: StoreCommandOf<"txn">, level: number)
     conditions.forEach(requireComparison);
     const step = (bytes: Uint8Array): Step => {
       const inner = decoded(() => decodeStoreCommand(bytes));
-      // A command of a later level must get the answer that older releases give.
+      // Reject commands of later levels exactly as older releases do.
       if (isRejection(inner) || levelOfCommand(inner) > level) return refuse("INVALID_ARGUMENT", NO_OPERATION);
       return inner.type === "txn" ? decode(inner, depth + 1) : operationOf(inner, level);
     };

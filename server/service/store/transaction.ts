@@ -17,7 +17,6 @@ import type { WriteOptions } from "./writes.ts";
 /** A bound for the overhead of each result in the answer. */
 const RESULT_FRAME_BYTES = 32;
 
-/** The branch that the comparisons have chosen. */
 interface Branch {
   readonly type: "branch";
   readonly succeeded: boolean;
@@ -38,7 +37,7 @@ export function executeTransaction(
     const results = steps.map((step) => {
       const isBranch = step.type === "branch";
       const result = encodeStoreResult(isBranch ? run(step) : executed(operations, step));
-      // The results inside an inner transaction are counted already.
+      // A nested transaction's results are already counted.
       bytes += RESULT_FRAME_BYTES + (isBranch ? 0 : result.length);
       if (isBranch) options.work.copied(result.length);
       if (bytes > txnResultsBytes) {
@@ -64,7 +63,7 @@ function branchOf({ conditions, success, failure }: Transaction, comparisons: Co
   };
 }
 
-/** A standalone operation may return a conflict or a partial result. In a transaction, either one fails the whole transaction. */
+/** In a transaction, a conflict or a partial result fails the whole transaction. */
 function executed(operations: Operations, operation: Operation): StoreResult {
   const result = operations.execute(operation);
   if (result.type === "conflict") {

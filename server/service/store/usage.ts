@@ -42,7 +42,7 @@ export class Usage {
   readonly #numbers = new Map<Digest, number>();
   readonly #writers: (Writer | undefined)[] = [undefined];
   readonly #free: number[] = [];
-  /** Null means the clients without a party. */
+  /** The null key is for clients without a party. */
   readonly #parties = new Map<string | null, Sums>();
   /** The parties by which the writers are grouped. */
   #grouped: readonly string[] | null = null;
@@ -66,7 +66,7 @@ export class Usage {
     for (const number of [...this.#numbers.values()]) this.#releaseIfUnused(number);
   }
 
-  /** The caller must count something for the writer next. */
+  /** The caller must then add usage for the writer (invariant 2). */
   numberOf(id: Digest): number {
     if (id === STORE_WRITER) return 0;
     return this.#numbers.get(id) ?? this.#add(id, this.#free.pop() ?? this.#writers.length);
@@ -127,7 +127,6 @@ export class Usage {
     return this.#sumsOf(party);
   }
 
-  /** Call this when the client's name has changed. */
   regroup(client: Digest): void {
     const writer = this.#writers[this.#numbers.get(client) ?? 0];
     if (!writer) return;

@@ -123,7 +123,7 @@ function damaged(what: string, key: string, modRevision: number): QuorateError {
   return new QuorateError("STORAGE_DAMAGED", message, { store: "state", key, modRevision });
 }
 
-/** Parses an entry written before level 2. Every value read calls this, so it avoids a `Reader`. */
+/** Avoids a `Reader` for speed, because every read of a value from before level 2 calls this. */
 function modRevisionIn(stored: Uint8Array): number {
   let revision = 0;
   for (let at = MOD_REVISION_AT; at < MOD_REVISION_AT + 8; at++) revision = revision * 256 + (stored[at] ?? 0);
@@ -149,7 +149,7 @@ function stampOfNewest(this: NewestVersion): Stamp | null {
   return readStamp(this.content);
 }
 
-/** `stored` reads the change's own entry, which a deletion has too. */
+/** `stored` reads the change's entry, which exists for deletions too. */
 interface LoggedChange extends StoredChange {
   readonly stored: Version;
 }

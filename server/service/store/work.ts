@@ -3,8 +3,7 @@
  * measured, so all replicas refuse the same commands.
  *
  * Invariants
- * 1. A client must leave at least as much of each limit as it has used in the batch. So one client never uses a limit
- *    up.
+ * 1. A client may use at most as much of a limit as it leaves, so it cannot exhaust one.
  * 2. A command gets BUSY only if it can succeed in a later batch, and otherwise TXN_TOO_LARGE.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -25,7 +24,7 @@ import { refuse } from "./refusal.ts";
 /** Deleting a key takes about as long as examining this many. Levels below 4 use a higher number. */
 const DELETION_KEYS = 12;
 const DELETION_KEYS_BELOW = 20;
-/** Allows a client 12,500 renewals in a batch, which is about what the longest debt pays for. */
+/** Allows a client 12,500 renewals per batch, which roughly matches the maximum debt. */
 const RENEWAL_KEYS = 40;
 /** Lets a client skip `LEASES_MAX` leases in a batch. */
 const SKIPPED_LEASE_KEYS = 1 / 4;
@@ -38,7 +37,7 @@ interface Amounts {
   /** Keys that were examined in ranges. A deleted key counts as `DELETION_KEYS` more keys. */
   keys: number;
   readBytes: number;
-  /** Old values that a `set` without a value has written again. */
+  /** Bytes of old values rewritten by a `set` without a value. */
   keptBytes: number;
 }
 
@@ -50,7 +49,7 @@ const LIMITS: Readonly<Amounts> = {
 
 const none = (): Amounts => ({ keys: 0, readBytes: 0, keptBytes: 0 });
 
-/** Creates the work counter for each command, and reports the last command's cost. */
+/** Creates a work counter per command, and reports the last command's cost. */
 export class WorkMeter {
   readonly #level: () => number;
   #batch: { readonly level: number; readonly left: Amounts; readonly used: Map<Digest, Amounts> };
@@ -64,7 +63,7 @@ export class WorkMeter {
     this.#batch = this.#newBatch();
   }
 
-  /** 0 if the last command took no counter. */
+  /** 0 if the last command was not metered. */
   get cost(): number {
     return this.#command?.cost ?? 0;
   }
@@ -77,7 +76,7 @@ export class WorkMeter {
     this.#command = null;
   }
 
-  /** A counter that shares the limits with the other commands of the batch. A joint write has its own, so no client can make it fail. */
+  /** A counter that shares the batch's limits. A joint write gets separate limits, so that no client can make it fail. */
   inBatch(client: Digest): Work {
     if (client === JOINT_WRITER) return this.alone();
     const account = this.#accountOf(client);
@@ -88,7 +87,6 @@ export class WorkMeter {
     return this.#command;
   }
 
-  /** A counter with limits of its own. */
   alone(): Work {
     this.#command = new Work(this.#level(), { ...LIMITS }, none());
     return this.#command;
@@ -114,12 +112,11 @@ export class Work {
     this.#used = used;
   }
 
-  /** The cost in `REQUEST_COST` units. No result depends on it, so it is not part of a level. */
+  /** The cost in `REQUEST_COST` units. No result depends on it, so it can change without a new level. */
   get cost(): number {
     return this.#cost + this.#own.readBytes / READ_BYTES_PER_COST;
   }
 
-  /** Counts examined keys. */
   look(keys = 1): void {
     this.#use("keys", keys);
     this.#cost += keys * KEY_COST;
@@ -135,7 +132,6 @@ export class Work {
     this.look(PARTY_COMMAND_KEYS + names * KEYS_PER_NAME);
   }
 
-  /** Counts one signature check. */
   verify(): void {
     this.look(SIGNATURE_KEYS);
   }
@@ -160,7 +156,6 @@ export class Work {
     this.#cost += bytes / READ_BYTES_PER_COST;
   }
 
-  /** Counts one key deletion. */
   remove(): void {
     this.#use("keys", this.#deletionKeys);
     this.#cost += COMMAND_COST;

@@ -1,7 +1,4 @@
-/**
- * The writes of one command, made in an overlay. They share one revision, which a watch receives in one frame, so their
- * number and size are bounded.
- */
+/** The writes of one command, made in an overlay. Their number and size are bounded, because a watch receives a revision in one frame. */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import {
