@@ -24,7 +24,7 @@ import { digest } from "../../protocol/ordering/messages.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 import { type View, writeTag } from "../../protocol/ordering/view.ts";
 
-/** The file's name in the data directory of a replica whose initial state comes from a snapshot. */
+/** The name of the initial snapshot in a replica's data directory. */
 export const SNAPSHOT_FILE = "snapshot";
 
 const MAGIC = utf8("QSNAP1");
@@ -33,7 +33,7 @@ const SHA_BYTES = 32;
 const MIB = 1024 * 1024;
 const ROOTS_MAX = REPLICAS_MAX * 2 * ROOTS_KEPT;
 
-/** The record kinds, in file order. */
+/** In file order. */
 const RECORDS = [
   { kind: "cluster", code: 1, count: "one", bytesMax: 4 * MIB },
   { kind: "salvage", code: 9, count: "optional", bytesMax: 1024 },
@@ -64,12 +64,12 @@ export interface RootOfMember {
 const signature = bytes({ min: SIGNATURE_BYTES, max: SIGNATURE_BYTES });
 export const rootsSchema = list(record({ replica: u32, instance: u53, root: digest, signature }), { max: ROOTS_MAX });
 
-/** Marks a file as unproven: one member's signature on `salvageStatement`. */
+/** Marks a salvaged, unproven file: one member's signature on `salvageStatement`. */
 export const salvageSchema = record({ replica: u32, signature });
 
 /**
- * Differs from `rootStatement`, because a salvaged state may include an undecided batch. As a signed root, it would let
- * f faulty replicas prove a state that the cluster never had.
+ * Distinct from `rootStatement`, because a salvaged state may include an undecided batch. If it counted as a signed root, f faulty replicas
+ * could use it to prove a state that never existed.
  */
 export function salvageStatement(view: View, root: Digest): Uint8Array {
   return writeTag(new Writer(128), "quorate/salvage/1", view.cluster).u32(view.id).rawLatin1(root).finish();

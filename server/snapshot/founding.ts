@@ -3,7 +3,7 @@
  * "Founding"), from a charter (protocol section 11), or from a charter and the snapshot that it names.
  *
  * Guarantees:
- * 1. Every such *founder* verifies the whole file, and that it is the snapshot that cluster.json or the charter names.
+ * 1. Each replica verifies the whole file, and checks that it is the snapshot named by cluster.json or the charter.
  * 2. The new state has the newest version of each key without a lease, with its revisions. The store's revision rises
  *    by the `revisionOffset` in cluster.json. The level stays, unless a charter raises it.
  * 3. Sessions are not carried over. Grants, names and settings come only from a charter.
@@ -24,7 +24,7 @@ import { SNAPSHOT_FILE } from "./file.ts";
 import { type Entry, newestEntries } from "./newest-entries.ts";
 import { isOrigin, type SnapshotOptions, type VerifiedSnapshot, verifySnapshot } from "./verify.ts";
 
-/** The note in the state that holds the SHA-256 of the snapshot or charter with which it began. */
+/** The state note that holds the SHA-256 of the initial snapshot or charter. */
 const ORIGIN_NOTE = "origin";
 const CHUNKS_AT_ONCE = 8;
 
@@ -44,8 +44,8 @@ export interface OriginOptions {
 }
 
 /**
- * Founds the replica if necessary. "ready": nothing to do. "installed": the first state is in place. "gone": the
- * state must be fetched from the others, because a file is missing, or is damaged and the replica has run before.
+ * Builds the replica's initial state if necessary. "ready": nothing to do. "installed": the state was built. "gone": the state must be
+ * fetched from peers, because a file is missing, or is damaged after an earlier run.
  * @throws QuorateError SNAPSHOT_INVALID, CONFIG_INVALID (the charter), LEVEL_UNKNOWN
  */
 export async function foundOrigin(options: OriginOptions): Promise<"ready" | "installed" | "gone"> {
@@ -103,7 +103,7 @@ function isInvalid(error: unknown): error is QuorateError {
   return error instanceof QuorateError && error.code === "SNAPSHOT_INVALID";
 }
 
-/** True even if the data has since been lost or damaged. */
+/** Whether the replica has run before, even if its data is now lost or damaged. */
 function hasRun({ journal, repairs }: Storage): boolean {
   const { last, forgotten } = journal.summary;
   return last > 0 || forgotten !== null || repairs.length > 0;

@@ -1,8 +1,7 @@
 /**
- * The entries with which a cluster founded from a snapshot begins: the newest versions of all keys, in key order and in
- * the format of the levels below 2, with their stamps. It gets no history, no leases and no keys with a lease (docs/internals/store.md,
- * "History"). It gets the level and, from level 6 on, the number of lease ids that were counted below that level, so
- * that nobody can choose them.
+ * The initial entries of a cluster founded from a snapshot: the newest version and stamp of each key, in key order and in the format of
+ * levels 0 and 1. History, leases and leased keys are omitted (docs/internals/store.md, "History"). The level is included and, from level 6
+ * on, the old lease id counter, so that clients cannot choose those ids.
  */
 import { latin1Part } from "../../protocol/base/bytes.ts";
 import { Writer } from "../../protocol/base/layout.ts";
@@ -20,8 +19,8 @@ import type { ScratchState } from "./scratch-state.ts";
 export type Entry = readonly [key: string, value: Uint8Array];
 
 /**
- * `level` is the snapshot's, and is in the entries. `newLevel` is the one that the caller puts in its place. The first
- * entry is the store's revision, raised by `revisionOffset`. `hasQuota`: the caller sets the default quota.
+ * `level` is the snapshot's level, which the caller replaces with `newLevel`. The first entry is the store's revision plus
+ * `revisionOffset`. `hasQuota`: the caller sets the default quota.
  */
 export async function* newestEntries(
   state: Pick<ScratchState, "get" | "entries">,
@@ -61,7 +60,7 @@ export async function* newestEntries(
   if (!ids) return;
   counted.include(ids[0]);
   yield ids;
-  // With a lease entry, the store needs its summary.
+  // A store with a lease entry must also have a summary.
   const summary = {
     wanted: revision,
     compacted: revision,

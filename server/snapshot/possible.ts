@@ -1,7 +1,6 @@
 /**
- * Refuses entries that no replica can have (docs/internals/snapshot-format.md, "Standing"). A forged state
- * could otherwise show the founders one client and give the rights to another, or plant a counter that overflows at the
- * next write and stops every replica of the new cluster.
+ * Rejects entries that no correct replica writes (docs/internals/snapshot-format.md, "Standing"). A forged state could otherwise list one
+ * client but grant rights to another, or contain a counter whose overflow halts every replica of the new cluster.
  */
 import { bytesOf, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../protocol/base/limits.ts";

@@ -15,7 +15,7 @@ export type ScratchChange = readonly [key: string, value: Uint8Array | null];
 
 const ENTRIES_AT_ONCE = 1_000;
 
-/** LevelDB names the system's error only in its text. @throws QuorateError STORAGE_FAILED */
+/** LevelDB reports system errors only in the message text. @throws QuorateError STORAGE_FAILED */
 async function written(folder: string, writing: Promise<void>): Promise<void> {
   try {
     await writing;

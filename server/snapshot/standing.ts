@@ -1,7 +1,6 @@
 /**
- * Judges a snapshot by the views that the verifier knows (docs/internals/snapshot-format.md, "Standing"). Keys that a
- * view has replaced may be in anyone's hands, so they prove nothing that is dated after their view, and they never make
- * a snapshot current.
+ * Rates a snapshot against the views that the verifier knows (docs/internals/snapshot-format.md, "Standing"). Retired keys may have leaked,
+ * so they prove nothing after their view, and never make a snapshot current.
  */
 import { sameBytes } from "../../protocol/base/bytes.ts";
 import type { Position } from "../../protocol/base/position.ts";
@@ -60,13 +59,11 @@ export function hasPresentKey(replica: ReplicaId, { view, newest }: { view: View
 }
 
 export interface Proof {
-  /** The view in which the roots were signed. */
   readonly view: View;
   /** Each member with its last root that equals the computed one. */
   readonly signedBy: readonly RootHolder[];
-  /** The last instance of the snapshot. */
   readonly instance: number;
-  /** The certificate at the end of the log, which covers the whole log; null without a log. */
+  /** The certificate at the end of the log; null without a log. */
   readonly certificate: Certificate | null;
 }
 

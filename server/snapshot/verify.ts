@@ -66,7 +66,7 @@ export interface SnapshotOptions {
   readonly clusterFile: ClusterFile | null;
   /** The verified views of `clusterFile`. Without them, the view links in the snapshot are all that is known. */
   readonly known?: ViewChain | undefined;
-  /** Where a temporary directory may hold the state during the verification. */
+  /** The parent of the temporary directory used during verification. */
   readonly scratchParent: string;
   readonly onProgress?: (progress: { readonly bytes: number; readonly bytesTotal: number }) => void;
 }
@@ -82,9 +82,9 @@ export interface SnapshotSigner extends RootHolder {
 export interface SnapshotSummary {
   readonly clusterFile: ClusterFile;
   readonly standing: Standing;
-  /** The view in which the snapshot was signed. */
+  /** The view of the signatures. */
   readonly view: View;
-  /** The known views, and those that the snapshot's links add. Links prove them, even in an unproven file. */
+  /** The known views plus those proven by the snapshot's links, even in an unproven file. */
   readonly chain: ViewChain;
   /** The last instance, after the whole log was executed. */
   readonly instance: number;
@@ -107,7 +107,6 @@ export interface SnapshotSummary {
   readonly signedBy: readonly SnapshotSigner[];
   /** The members whose signed roots differ. */
   readonly contradictedBy: readonly RootHolder[];
-  /** The file's SHA-256. */
   readonly sha256: Uint8Array;
 }
 
@@ -168,7 +167,7 @@ function orInvalid<T>(what: string, decode: () => T): T {
 
 const BROKEN_CHAIN = "its view links do not form a chain";
 
-/** Reads the whole file once, which shows that it is complete and unchanged. */
+/** The first pass over the file, which checks its integrity. */
 async function readFrame(reader: SnapshotReader, options: SnapshotOptions): Promise<Frame> {
   const { crypto } = options;
   const found = new Map<string, Uint8Array>();
@@ -177,7 +176,7 @@ async function readFrame(reader: SnapshotReader, options: SnapshotOptions): Prom
   let next = await records.next();
   for (; !next.done; next = await records.next()) {
     const { kind, bytes } = next.value;
-    // Otherwise millions of empty records would be kept, each at many times its size.
+    // Reject invalid links early, so that millions of empty records cannot exhaust memory.
     if (kind === "link" && isRejection(decodeLink(bytes))) throw snapshotInvalid(BROKEN_CHAIN);
     if (kind === "link") links.push(bytes);
     else if (kind !== "chunk") found.set(kind, bytes);
@@ -251,14 +250,13 @@ class Replay {
   readonly #options: SnapshotOptions;
   readonly #frame: Frame;
   readonly #state: ScratchState;
-  /** Null until all chunks are read: the meaning of the entries depends on the level, which is one of them. */
+  /** Null until all chunks are read, because decoding entries requires the level entry. */
   #executor: Executor | null = null;
   #service: KvService | null = null;
   readonly #rootInstances: ReadonlySet<number>;
   readonly #signedBy = new Map<number, number>();
   readonly #contradictedBy = new Map<number, number>();
   #header: ImageHeader;
-  /** The certificate of the log's last segment. */
   #certificate: Certificate | null = null;
   #chunks = 0;
   #lastKey = "";
@@ -412,7 +410,7 @@ class Replay {
     const view = chain.newest;
     const { standing, holders } = this.#standing();
     if (standing !== "current") requirePossible(this.#options.crypto, contents, executor.revision);
-    // The only signer of an unproven file could give itself the name of another party.
+    // Names in an unproven file are ignored, because its signer could impersonate another party.
     const names = standing === "unproven" ? null : contents.names;
     const signedBy = holders.map(({ replica, instance }) => {
       const { signKey } = memberOf(view, replica) as Member;
@@ -442,7 +440,7 @@ class Replay {
 }
 
 /**
- * `read` decodes the entry with this key, or any if `key` is empty. A failure shows an entry that no replica writes.
+ * Runs `read`, which decodes the entry `key` (any entry if empty), and reports a failure as an invalid snapshot.
  * @throws QuorateError SNAPSHOT_INVALID, LEVEL_UNKNOWN
  */
 function orUnwritten<T>(key: string, read: () => T): T {

@@ -1,6 +1,6 @@
 /**
- * The sorted byte store, with atomic synced writes, on which the journal and the state are built. LevelDB
- * implements it in production and memory in the simulator, so both run the same `StoredJournal` and `StoredState`.
+ * The sorted byte store, with atomic synced writes, under the journal and the state. Production uses LevelDB, and the simulator an
+ * in-memory implementation.
  */
 import { systemCause } from "../../files/system-cause.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
@@ -56,9 +56,9 @@ export interface ByteStore {
    */
   write(changes: Iterable<Change>): Promise<void>;
   /**
-   * Flushes LevelDB's write-ahead log into tables, where damage to that log cannot reach the data, and frees the space
-   * of deleted entries in the range. Reads and writes continue. False if parts were skipped for lack of free space;
-   * `liveBytes`, a bound on the entries in the whole store, can show that less space suffices.
+   * Flushes LevelDB's write-ahead log into tables, and frees the space of deleted entries in the range. Reads and writes continue. False if
+   * parts were skipped for lack of free space. `liveBytes`, an upper bound on the store's live data, lowers the estimate of the space
+   * needed.
    */
   compact(range: KeyRange, liveBytes?: number): Promise<boolean>;
   /**
@@ -78,11 +78,11 @@ export interface ReadLimits {
 }
 
 /**
- * A store whose range reads must not overlap a write; `QuietStore` ensures this. For an iterator that is open during a
- * write, LevelDB keeps older versions of keys, and may later find one before the newest (decision 050).
+ * A store whose range reads must not overlap a write; `QuietStore` ensures this. An iterator open during a write makes LevelDB keep old
+ * versions, which later reads may return instead of the newest (decision 050).
  */
 export interface BareStore extends Omit<ByteStore, "chunks" | "shrink"> {
-  /** Rewrites one sparse value file. With `thorough`, even a little wasted space counts as sparse. It counts as a write. */
+  /** Rewrites one sparse value file, which counts as a write. `thorough` lowers the threshold for sparse. */
   rewriteSparse(thorough: boolean): Promise<"rewritten" | "none" | "noSpace">;
   /** The first entries of a range; empty only if the range is. @throws QuorateError */
   read(range: KeyRange, limits: ReadLimits): Promise<readonly Entry[]>;
@@ -105,7 +105,6 @@ export function numberedKey(kind: number, number: number): Uint8Array {
   return key;
 }
 
-/** The inverse of `numberedKey`. @throws Malformed */
 export function numberOf(key: Uint8Array): number {
   const reader = new Reader(key);
   reader.u8();

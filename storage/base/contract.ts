@@ -46,14 +46,14 @@ export type JournalRecord =
   /** Ends `forgotten`: the forgotten votes can no longer influence a decision. */
   | { readonly type: "remembered" }
   | { readonly type: "regency"; readonly view: number; readonly regency: number }
-  /** The replica asks for this regency. Synced before its STOP is sent. */
+  /** The regency that the replica requests. Synced before its STOP is sent. */
   | { readonly type: "wanted"; readonly view: number; readonly regency: number }
   /**
-   * Written at a normal stop: the replica's own PROPOSE, WRITE and SYNC messages that still count, to be resent exactly
-   * after the next start. Valid only as the newest record.
+   * Written at a clean stop: the replica's still-valid PROPOSE, WRITE and SYNC messages, to be resent unchanged after a restart. Valid only
+   * as the newest record.
    */
   | { readonly type: "cleanStop"; readonly messages: readonly Uint8Array[] }
-  /** Removes the clean-stop record. Synced before a new vote is sent, which that record would lack. */
+  /** Invalidates the clean-stop record. Synced before any new vote is sent. */
   | { readonly type: "started" };
 
 /** The journal's contents at open, as far as startup needs them. Batches are not included. */
@@ -70,9 +70,7 @@ export interface JournalSummary {
   readonly keptCertificate: Certificate | null;
   /** See the record type `forgotten`. */
   readonly forgotten: { readonly until: number | null; readonly regency: number } | null;
-  /**
-   * The newest view, its newest regency, and the highest regency that was asked for in it. All are 0 in a new journal.
-   */
+  /** The newest view, its newest regency, and the highest regency requested in it. All are 0 in a new journal. */
   readonly regency: JournaledRegency;
   /** The messages saved at a clean stop, possibly none. Null without a valid record, as after a crash. */
   readonly cleanStop: readonly Uint8Array[] | null;
@@ -92,7 +90,7 @@ export interface JournalBase {
 
 export interface Journal {
   readonly summary: JournalSummary;
-  /** The base as it is on disk. */
+  /** The base on disk. */
   readonly base: JournalBase;
   /** The newest instance with a record on disk, or `base.instance`. */
   readonly last: number;
@@ -101,11 +99,9 @@ export interface Journal {
   /** The first instance of the longest tail of records that fits in `bytesMax`, but at most `last`. */
   tailFrom(bytesMax: number): number;
   /**
-   * Writes the records in one synced write, in the order of the calls; waiting calls share a write. The records must
-   * not change until the promise settles. After one failure every call is refused, because an fsync must not be
-   * retried.
-   * @throws QuorateError STORAGE_FAILED, STORAGE_FULL (rejections); InvariantViolation at once for a gap between
-   * instances
+   * Appends the records atomically and syncs them, in call order; queued calls share a write. The records must not change until the promise
+   * settles. After a failure all calls are refused, because an fsync must not be retried.
+   * @throws QuorateError STORAGE_FAILED, STORAGE_FULL (rejections); InvariantViolation synchronously for a gap between instances
    */
   append(records: readonly JournalRecord[]): Promise<void>;
   /** @throws QuorateError STORAGE_DAMAGED */
@@ -137,7 +133,7 @@ export interface StateStore {
   /**
    * Writes one group (null deletes a key), in a write of its own and in the order of the calls. The journal records of
    * its instances must be on disk already. Failures are treated as in `Journal.append`.
-   * @throws QuorateError STORAGE_FAILED, STORAGE_FULL (rejections); InvariantViolation at once if instances do not rise
+   * @throws QuorateError STORAGE_FAILED, STORAGE_FULL (rejections); InvariantViolation synchronously if instances do not increase
    */
   write(group: { changes: ReadonlyMap<string, Uint8Array | null>; applied: Position }): Promise<void>;
   /**
@@ -161,7 +157,6 @@ export interface StateStore {
 /** The entries exactly as they were after one instance. It is closed with its store. */
 export interface StateSnapshot {
   readonly applied: Position;
-  /** Like `StateStore.chunks`. */
   chunks(options: { from: string; to: string }): AsyncIterable<readonly (readonly [key: string, value: Uint8Array])[]>;
   close(): Promise<void>;
 }
@@ -182,8 +177,7 @@ export interface StagedState {
    */
   add(chunks: readonly StagedChunk[]): Promise<boolean>;
   /**
-   * Makes a state store of the chunks, which must all be present. If that store is closed without `Storage.install`,
-   * the next staged state begins empty.
+   * Turns the chunks, which must all be present, into a state store. Closing it without `Storage.install` discards it.
    * @throws like `StateStore.write`
    */
   complete(applied: Position): Promise<StateStore>;
@@ -214,10 +208,7 @@ export interface Repair {
 /** An open, locked and checked data directory. `close` closes all its stores. */
 export interface Storage {
   readonly journal: Journal;
-  /**
-   * If `state.applied.instance < journal.base.instance`, the journal cannot continue the state, which must then be
-   * transferred.
-   */
+  /** If `state.applied.instance < journal.base.instance`, there is a gap, and the state must be transferred. */
   readonly state: StateStore;
   readonly repairs: readonly Repair[];
   /** Opens or creates the staged state. Only one can be open at a time. */
@@ -243,8 +234,8 @@ export interface Storage {
   keptHistory(): Promise<KeptHistory | null>;
   diskUse(): Promise<DiskUse>;
   /**
-   * Frees the space of deleted entries and records, except what an open snapshot holds. Reads and writes continue.
-   * With `thorough`, it does so even where that takes much rewriting. False if parts were skipped for lack of free space.
+   * Frees the space of deleted data that no snapshot pins. Reads and writes continue. `thorough` allows more rewriting. False if parts were
+   * skipped for lack of free space.
    */
   shrink(thorough: boolean): Promise<boolean>;
   /** The store whose files were deleted or moved (the journal, if both), or null. Never rejects. */

@@ -4,9 +4,8 @@
  * deletes it.
  */
 
-/** The note's file name in `aside/`. */
 export const KEPT_HISTORY_NOTE = "other-history.json";
-/** How many damaged stores of one kind stay in `aside/`: the oldest, and the newest of the others. */
+/** The number of damaged stores of each kind kept in `aside/`: the oldest, and the most recent ones. */
 const ASIDE_MAX = 4;
 
 export interface KeptHistory {
@@ -35,9 +34,7 @@ export function parseKeptHistory(text: string): KeptHistory {
   }
 }
 
-/**
- * Which of the stores of one kind (such as `journal-7`) to delete, so that `aside/` does not fill the disk. Those in `kept` are never deleted.
- */
+/** The stores of one kind (such as `journal-7`) to delete from `aside/`. Never includes those in `kept`. */
 export function surplusAside(names: readonly string[], kept: KeptHistory | null): string[] {
   const numberOf = (name: string): number => Number(name.slice(name.lastIndexOf("-") + 1));
   const damaged = names.filter((name) => !kept?.stores.includes(`aside/${name}`));

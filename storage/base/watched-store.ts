@@ -1,4 +1,4 @@
-/** Reports every operation of a store while it runs, so that one that never returns is noticed (server/health/disk-latency.ts). */
+/** Reports running store operations, so that hangs are detected (server/health/disk-latency.ts). */
 import type { BareStore, ByteSnapshot, Entry, StoreName } from "./byte-store.ts";
 
 export type DiskOperation = "write" | "read" | "checkpoint" | "compaction" | "stat" | "sync";

@@ -1,6 +1,5 @@
 /**
- * Copies the stores of a stopped replica. Opening a store changes its files, so read-only tools open a copy. The original is only read, and
- * may be on a read-only file system.
+ * Copies the stores of a stopped replica for read-only tools, because opening a store modifies it. The original may be on a read-only file system.
  */
 import { constants } from "node:fs";
 import { chmod, copyFile, link, mkdir, readdir, stat, symlink } from "node:fs/promises";
@@ -33,15 +32,15 @@ export async function copyStores({ from, to }: { readonly from: string; readonly
 }
 
 /**
- * Takes the journal's lock through an empty database whose lock file is a link to it, so no server can start meanwhile.
- * Null if this user may not lock the file; then only changing files reveal a running server.
+ * Takes the journal's lock, through an empty database whose lock file links to it, so that no server can start meanwhile. Null if this user
+ * cannot lock it; a running server is then detected only by file changes.
  */
 async function holdLock(directory: string, probe: string): Promise<Level | null> {
   const lock = resolve(directory, "journal", LOCK);
   if (!(await exists(lock))) return null;
   await mkdir(probe);
   try {
-    // Windows lets only some users make symbolic links.
+    // On Windows, symbolic links need a privilege.
     await symlink(lock, join(probe, LOCK)).catch(() => link(lock, join(probe, LOCK)));
     const level = new Level(probe);
     await level.open();
@@ -59,7 +58,7 @@ async function filesIn(directory: string): Promise<Map<string, string>> {
     if (!(await exists(join(directory, place)))) continue;
     for (const name of (await readdir(join(directory, place))).sort()) {
       const found = await stat(join(directory, place, name));
-      // Closing the lock file after copying it would release the lock.
+      // Skip the lock file: opening and closing it would release the lock.
       if (found.isFile() && name !== LOCK) files.set(join(place, name), `${found.size} ${found.mtimeMs}`);
     }
   }

@@ -1,6 +1,6 @@
 /**
- * The data directory on a file system, with stores on LevelDB (protocol section 6; docs/internals/formats.md). Every
- * write is synced, or LevelDB could lose one between two others. LevelDB's lock keeps a second server out.
+ * The data directory on a file system, with stores on LevelDB (protocol section 6; docs/internals/formats.md). Every write is synced,
+ * because a crash could otherwise leave a gap between writes. LevelDB's lock keeps a second server out.
  */
 import { chmod, mkdir, open, readdir, readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -150,16 +150,14 @@ class DataDirectory implements Directory {
     }
   }
 
-  /** A repair renames the store, so it must not run while another server has it open. The holder of the journal's lock owns all stores. */
+  /** A repair renames the store, so no other server may have it open. The journal's lock covers all stores. */
   async #refuseLocked(place: StoreName): Promise<void> {
     // If the lock cannot be tested, as without hard links, the repair goes ahead.
     const locked = place === "journal" && (await isLocked(this.#path, place).catch(() => false));
     if (locked) throw lockedError(place, join(this.#path, place));
   }
 
-  /**
-   * A path that is still missing afterwards is unreadable, not damaged: it may be a link to a disk that is not mounted.
-   */
+  /** A path that mkdir reports as missing is unreadable, not damaged: it may link to an unmounted disk. */
   async #make(): Promise<void> {
     try {
       await mkdir(this.#path, { recursive: true, mode: 0o700 });
@@ -182,7 +180,7 @@ class DataDirectory implements Directory {
     });
     await this.#rename(place, name);
     await this.#try("written", () => syncPath(aside));
-    // The next `setAside` tries again.
+    // Best effort: the next `setAside` retries.
     await this.#thinOut(place).catch(() => undefined);
     return name;
   }

@@ -33,7 +33,7 @@ export async function openDirectory(directory: Directory, options: OpenOptions):
     await opening.close();
     const { repairs } = opening;
     if (repairs.length === 0 || !(error instanceof QuorateError)) throw error;
-    // The next open could not report these repairs: it only finds a store missing.
+    // Attach the repairs, because the next open only sees that a store is missing.
     throw new QuorateError(error.code, error.message, { ...error.detail, repairs }, error.cause);
   }
 }
@@ -185,8 +185,8 @@ class Opening {
   }
 
   /**
-   * The state is written after the journal. So the journal must have the state's last instance with the same digest, or
-   * begin after it. `scan` is null if the journal was set aside, and `sound` is false if the state was.
+   * The state is written after the journal, so the journal must contain the state's last instance with the same digest, or begin after it.
+   * `scan` is null if the journal was set aside; `sound` is false if the state was.
    */
   async #checkTogether(scan: Scan, state: StoredState): Promise<{ scan: Scan | null; sound: boolean }> {
     const { instance, digest } = state.applied;

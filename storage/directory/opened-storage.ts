@@ -86,11 +86,11 @@ export class OpenedStorage implements Storage {
     const directory = this.#directory;
     try {
       const earlier = await directory.keptHistory();
-      // The note comes first, or a crash could leave moved stores and no alarm.
+      // Write the note first, so that a crash cannot leave moved stores without an alarm.
       if (!earlier) await directory.keepHistory({ detail, sinceMs, stores: [] });
       await this.state.close();
       const stores: string[] = [];
-      // The journal goes first, so that after a crash the replica knows that it has forgotten its votes.
+      // Move the journal first, so that after a crash the replica treats its votes as lost.
       for (const store of ["journal", "state"] as const) stores.push((await directory.setAside(store)) ?? "");
       const kept = { detail, sinceMs, stores: stores.filter((store) => store !== "") };
       // The note keeps the names of the earliest stores, which best show how the fault began.

@@ -1,7 +1,6 @@
 /**
- * Finds the stores that `kv recover` has set aside since the last start, by an empty file next to them in
- * `aside/recover-N` (docs/internals/formats.md). The next open deletes that file, so a store that is lost later is not
- * attributed to `kv recover`.
+ * Finds the stores that `kv recover` has set aside since the last start, using an empty marker file in `aside/recover-N`
+ * (docs/internals/formats.md). The next open deletes the marker, so later losses are not attributed to `kv recover`.
  */
 import { readdir, rm, stat } from "node:fs/promises";
 import { join } from "node:path";
@@ -11,9 +10,7 @@ export const NOT_REPORTED = "not-reported";
 /** The directory of each such store, relative to the data directory. */
 export type Recovered = Readonly<Partial<Record<"journal" | "state", string>>>;
 
-/**
- * `reported` deletes the empty files. An unreadable directory gives no stores: opening it then fails with the reason.
- */
+/** `reported` deletes the markers. An unreadable directory yields no stores; opening it reports the error. */
 export async function recoveredIn(directory: string): Promise<{ stores: Recovered; reported(): Promise<void> }> {
   const stores: { journal?: string; state?: string } = {};
   const notes: string[] = [];

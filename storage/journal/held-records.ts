@@ -43,7 +43,7 @@ export class HeldRecords {
     this.#accepted[at] = record.accepted ? 1 : 0;
   }
 
-  /** The number of the write with this instance's record. */
+  /** The number of the write that stored this instance. */
   write(instance: number): number {
     return this.#writes[instance - this.#base - 1] as number;
   }
@@ -77,8 +77,8 @@ export class HeldRecords {
   }
 
   /**
-   * Summarizes the writes before `next`, the write that will delete the records below `instance`. `writesFrom` is the lowest
-   * write that keeps a record, and `superseded` lists, ascending, the later ones that keep none.
+   * Computes the bookkeeping for write `next`, which deletes the records below `instance`. `writesFrom` is the lowest write with a
+   * remaining record; `superseded` lists the later writes without one, ascending.
    */
   accountFrom(instance: number, next: number): { writesFrom: number; superseded: number[] } {
     const writes = this.#writes.subarray(instance - this.first, this.#count);

@@ -1,12 +1,11 @@
 /**
- * The journal (protocol sections 4 and 6): the batches that were accepted or decided, each synced before another
- * replica learns of it. It is also the log from which others fetch what they missed.
+ * The journal (protocol sections 4 and 6): the batches that were accepted or decided, each synced before another replica learns of it. It
+ * is also the log from which peers catch up.
  *
  * Invariants:
  * 1. The instances have no gaps, and the first follows the base.
  * 2. Writes are numbered from 0, and every record has the number of its write. A write lists the writes whose records
- *    it deletes or replaces, and a truncation stores the lowest number that must still exist. So the next open notices
- *    a lost write between two others.
+ *    it deletes or replaces, and a truncation stores the lowest number that must still exist. So the next open detects any lost write before the newest.
  * 3. A clean-stop record is valid only while it is the newest write.
  * 4. The write with the first UPGRADE raises the format number. So releases without levels refuse the journal, instead
  *    of reporting that batch as damage. The UPGRADE to level 5, or the first batch of that level, raises it again; no
@@ -45,7 +44,6 @@ import {
 } from "./records.ts";
 import { orDamaged, readRecord, type Scan } from "./scan.ts";
 
-/** The maximum size of one group commit. */
 const GROUP_BYTES_MAX = 8 * 1024 * 1024;
 /** From this size on, a record is encoded in a reused buffer, because large allocations are slow. */
 const LARGE_BYTES = 64 * 1024;
@@ -76,10 +74,7 @@ export interface Beginning {
   readonly format: number;
 }
 
-/**
- * Creates a journal in an empty store, and flushes its first records to a table, where damage to LevelDB's own log
- * cannot reach them.
- */
+/** Creates a journal in an empty store, and flushes its first records to a table, so that they survive damage to LevelDB's log. */
 export async function foundJournal(store: ByteStore, crypto: Crypto, beginning: Beginning): Promise<Scan> {
   const { founding, base, keptCertificate, forgotten, format } = beginning;
   // A new replica has not voted, so an empty clean-stop record lets it vote at once. A replica that lost its journal may have voted.
@@ -347,7 +342,7 @@ export class StoredJournal implements Journal {
     group.changes.push([FOUNDING_KEY, encodeFounding(this.#crypto, this.summary.founding, format)]);
   }
 
-  /** The earlier writes that this one takes records from, for its control record (invariant 2). */
+  /** The earlier writes whose records this write removes, for its control record (invariant 2). */
   #accountedBy({ touched, bared }: Group): { superseded: number[]; bared: number[] } {
     const left = (write: number) => this.#held.cameWith(write);
     return { superseded: touched.filter((write) => !left(write)), bared: bared.filter(left) };
@@ -435,11 +430,10 @@ export class StoredJournal implements Journal {
   }
 }
 
-/** The content of one write. */
 class Group {
   readonly changes: Change[] = [];
   readonly instances: (readonly [key: Uint8Array, record: InstanceRecord])[] = [];
-  /** The earlier writes that lose a record, and those that a deleted control record had listed. */
+  /** The earlier writes that lose a record, and those listed in a deleted control record. */
   readonly touched: number[] = [];
   /** The `touched` writes whose control record was deleted. */
   readonly bared: number[] = [];

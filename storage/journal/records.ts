@@ -18,8 +18,7 @@ import type { Founding, InstanceRecord, JournalBase, JournalSummary } from "../b
 /** A new format takes the next free number, `JOURNAL_FORMAT_FILES` + 1. */
 export const JOURNAL_FORMAT = 2;
 /**
- * The format after the first UPGRADE. The layout is the same; the number keeps out releases without levels, which would report
- * that batch as damage.
+ * The format after the first UPGRADE. The layout is unchanged; the number locks out releases without levels, which would report that batch as damage.
  */
 const JOURNAL_FORMAT_LEVELS = 3;
 /** The format after the UPGRADE to level 5, or a batch or state of that level: large records may be in value files. */
@@ -33,17 +32,16 @@ const STOP_MESSAGES_MAX = 1_000_000;
 export const KIND = { founding: 0, control: 1, instance: 2 } as const;
 
 /**
- * All journal data except the instances and the founding record. The newest one is valid; of older ones only
- * `superseded` and `bared` count. One is written at creation, when a field changes, at a normal stop and the start
- * after it, and when an instance record is replaced or deleted.
+ * The journal's metadata. The newest record is valid; older ones contribute only `superseded` and `bared`. Written at creation, when a
+ * field changes, at a clean stop and the next start, and when an instance record is replaced or deleted.
  */
 export interface ControlRecord {
   readonly view: number;
   readonly regency: number;
-  /** The highest regency that was asked for in this view. */
+  /** The highest regency requested in this view. */
   readonly wanted: number;
   readonly base: JournalBase;
-  /** Lower writes no longer have records, which is not damage. */
+  /** The records of lower writes were deleted on purpose. */
   readonly writesFrom: number;
   /** Lower writes no longer have control records. */
   readonly controlsFrom: number;
@@ -182,7 +180,7 @@ export function decodeControl(crypto: Crypto, key: Uint8Array, value: Uint8Array
   const messages: Uint8Array[] = [];
   const messageCount = counted(reader, STOP_MESSAGES_MAX);
   for (let index = 0; index < messageCount; index++) messages.push(reader.bytes(FRAME_BYTES_MAX));
-  // The records of earlier releases end here.
+  // Records of earlier releases lack this field.
   const wanted = reader.left > 0 ? reader.u32() : regency;
   reader.end();
   const cleanStop = stopped ? messages : null;

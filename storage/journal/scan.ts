@@ -39,7 +39,7 @@ export interface Scan {
   readonly held: HeldRecords;
 }
 
-/** The numbers of the writes that were found, from the lowest that must exist. The set is complete if it has no gaps. */
+/** The write numbers found so far, from the lowest that must exist. Complete if there are no gaps. */
 class WriteSet {
   readonly #from: number;
   #bits = new Uint8Array(1024);
@@ -180,7 +180,7 @@ class Pass {
       keptCertificate,
       forgotten,
       regency: { view, regency, wanted },
-      // After a later write, the replica may have sent votes that these messages lack.
+      // A later write invalidates the clean stop, because the replica may have voted since.
       cleanStop: this.#controls.has(write) ? control.cleanStop : null,
     };
     return { summary, format, write, control, controls: this.#controls, stop: this.#stop, held };
@@ -264,8 +264,7 @@ class InstancePass {
 }
 
 /**
- * The record must exist. It is read as a range, which gives the newest version even if an earlier release has left
- * older ones (decision 050).
+ * The record must exist. Uses a range read, which returns the newest version even if an earlier release left stale ones (decision 050).
  * @throws QuorateError STORAGE_DAMAGED
  */
 export async function readRecord(store: ByteStore, crypto: Crypto, instance: number): Promise<InstanceRecord> {
@@ -276,7 +275,6 @@ export async function readRecord(store: ByteStore, crypto: Crypto, instance: num
   throw damaged("journal", `instance ${instance} is missing`, { instance });
 }
 
-/** Turns Malformed into STORAGE_DAMAGED. */
 export function orDamaged<T>(detail: Readonly<Record<string, unknown>>, decode: () => T): T {
   try {
     return decode();

@@ -31,7 +31,7 @@ export function levelsIn(listing: string): Levels {
     );
 }
 
-/** The end of a slice of the range in which about `bytes` of tables begin. */
+/** The end key of a slice of the range that covers about `bytes` of tables. */
 export function sliceEnd(levels: Levels, { from, to }: KeyRange, bytes: number): Uint8Array {
   const inside = levels.flat().filter(({ first }) => first.compare(from) > 0 && first.compare(to) < 0);
   let taken = 0;
@@ -42,7 +42,7 @@ export function sliceEnd(levels: Levels, { from, to }: KeyRange, bytes: number):
   return to;
 }
 
-/** Estimates the most that a single step of compacting the range writes. */
+/** Estimates the maximum bytes written by one step of compacting the range. */
 export function spaceNeeded(levels: Levels, range: KeyRange, tableBytes: number): number {
   let most = 0;
   /** The bytes that earlier steps have moved into this level. */

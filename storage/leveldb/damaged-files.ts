@@ -24,7 +24,7 @@ class Damage extends Error {}
 class FileBuffer {
   #bytes = Buffer.alloc(0);
 
-  /** The whole file, valid until the next call. It is opened at once, so that the read overlaps the caller's work. */
+  /** Reads the whole file; valid until the next call. Opens synchronously, so that the read overlaps the caller's work. */
   async read(path: string): Promise<Buffer> {
     const file = openSync(path, "r");
     try {
@@ -72,7 +72,7 @@ async function namesIn(directory: string): Promise<string[]> {
 
 async function checkTables(directory: string): Promise<void> {
   const tables = [...(await tablesOf(directory))];
-  // The next table is read while one is checked. Allocating a buffer for each would cost as much as the check.
+  // Double buffering: the next table is read while one is checked. Allocating per table would cost as much as the check.
   const [even, odd] = [new FileBuffer(), new FileBuffer()];
   const begin = (at: number): Promise<Buffer | null> | null => {
     const table = tables[at];
@@ -87,7 +87,7 @@ async function checkTables(directory: string): Promise<void> {
     const bytes = await next;
     next = begin(at + 1);
     if (bytes && tableIntact(bytes)) continue;
-    // A server that runs in this directory may just have taken the table off the file list and deleted it.
+    // A running server may have just deleted the table and removed it from the file list.
     if (!bytes && !(await tablesOf(directory)).has(table)) continue;
     // Windows cannot move the store while one of its files is open.
     await next?.catch(() => undefined);

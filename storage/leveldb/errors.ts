@@ -10,11 +10,9 @@ import { damaged, failed, type StoreName } from "../base/byte-store.ts";
 import { textOf } from "../base/files.ts";
 
 const MIB = 1024 * 1024;
-/** With less free space, a failed write means a full disk. */
+/** Below this much free space, a failed write is attributed to a full disk. */
 const SPACE_BYTES = 64 * MIB;
-/**
- * At a quota the system may still report free space, so a file is written that is as large as LevelDB's largest write.
- */
+/** The size of a test write, equal to LevelDB's largest. Needed because free space does not reflect disk quotas. */
 const TRIED_MIB = 16;
 /** LevelDB ignores this name. */
 const TRIED_FILE = "room";
@@ -95,7 +93,7 @@ export function accessError(at: { store: StoreName; path: string; what: string }
   if (cause instanceof RangeError || isUnreadable(cause, path)) {
     return damaged(store, `a table cannot be read (${text})`, {}, cause);
   }
-  // The file existed when the store was opened, so it has been deleted.
+  // The file existed at open, so the store was deleted.
   if (!existsSync(join(path, "CURRENT"))) return damaged(store, `its files are gone (${text})`, {}, cause);
   return systemError(at, cause);
 }

@@ -34,7 +34,6 @@ const TAG = {
 } as const;
 
 export interface FileList {
-  /** The tables, by file number. */
   readonly tables: Map<number, { readonly level: number; readonly smallest: Buffer }>;
   /** The log files from this number on have the writes that are not in a table yet. */
   logFrom: number;

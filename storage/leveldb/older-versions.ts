@@ -1,9 +1,8 @@
 /**
- * Repairs a state store in which LevelDB finds an older version of a key before the newest, as releases up to the
- * commit 3b6550c could leave it (decision 050). The newest versions are written again.
- *
- * The search reads all tables, so a *note* in the store records the name of the file list afterwards. If another
- * release opens the store, that name changes, and the tables are read again.
+ * Repairs a state store in which LevelDB returns a stale version of a key, as releases up to commit 3b6550c could cause (decision 050), by
+ * rewriting the newest versions.
+ * The check reads all tables, so a *note* file records the MANIFEST name afterwards. If another release opens the store, that name changes
+ * and the check runs again.
  */
 import { readFile, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -17,10 +16,7 @@ import { tableName } from "./tables.ts";
 const NOTE = "versions-in-order";
 const LOWEST = new Uint8Array(0);
 
-/**
- * The newest versions of the affected keys. The store must be closed, and they must be written again before its first
- * read.
- */
+/** The newest versions of the affected keys. The store must be closed; rewrite them before its first read. */
 export async function misplacedVersions(directory: string): Promise<readonly PlainChange[]> {
   if (await isNoted(directory)) return [];
   const current = await currentOf(directory).catch(() => null);
@@ -32,7 +28,7 @@ export async function misplacedVersions(directory: string): Promise<readonly Pla
   return found.filter(([key]) => !newer.has(latin1(key)));
 }
 
-/** Notes that LevelDB finds every newest version first. */
+/** Records in a file that the store has no stale versions, so that the next open can skip the check. */
 export async function noteOrder(directory: string): Promise<void> {
   await writeFile(join(directory, NOTE), await currentOf(directory), { mode: 0o600 });
 }
@@ -61,7 +57,7 @@ function runsOf(directory: string, { tables }: FileList): Runs {
   return runs;
 }
 
-/** Orders by key, then newest version first. The last 8 bytes are the mark, which is higher for a newer version. */
+/** Orders by key, then newest first. The last 8 bytes hold LevelDB's sequence number and type. */
 function compareMarked(a: Buffer, b: Buffer): number {
   const order = Buffer.compare(a.subarray(0, -8), b.subarray(0, -8));
   if (order !== 0) return order;

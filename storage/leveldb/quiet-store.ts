@@ -29,7 +29,7 @@ export class QuietStore implements ByteStore {
     const read = (start: Uint8Array): Promise<readonly Entry[]> => {
       const limits = { ...PIECE, entries: Math.min(PIECE.entries, left) };
       const piece = this.#inTurn(() => this.#store.read({ from: start, to }, limits));
-      // If the reader stops early, nobody awaits this piece, and its failure would be an unhandled rejection.
+      // Avoids an unhandled rejection if the reader stops early.
       piece.catch(() => undefined);
       return piece;
     };

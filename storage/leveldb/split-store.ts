@@ -1,16 +1,14 @@
 /**
- * Keeps each `FileValue` in a plain file, and all else in LevelDB (docs/internals/formats.md, "Value files"). For such
- * a value LevelDB has an empty value under the key, and a *pointer* under a second key. Checksums are the caller's
- * task.
+ * Stores each `FileValue` in a plain file, and everything else in LevelDB (docs/internals/formats.md, "Value files"). For such a value,
+ * LevelDB has an empty value under the key, and a *pointer* under a second key. The caller handles checksums.
  *
  * Invariants:
- * 1. A value and the name of its file are synced before LevelDB's write of the pointer begins. So that one write makes
- *    all changes visible, or none.
+ * 1. A value and its file name are synced before the pointer is written, so the LevelDB write commits all changes atomically.
  * 2. A key has an empty value in LevelDB exactly if it has a pointer. Both change in the same write.
  * 3. A file is deleted only after the write that removed its last pointer is synced.
  * 4. Bytes in a file never change, so a snapshot needs only hard links.
- * 5. After each write, the files need at most twice the space of the values in use, plus two files. This may not hold on a nearly
- *    full disk: a rewrite needs space first, and a snapshot can keep the old file.
+ * 5. After each write, the files use at most twice the size of the live values, plus two files. This may not hold on a nearly full disk: a
+ *    rewrite needs space first, and a snapshot can pin the old file.
  * 6. Opening changes no value file, so a store that is refused or set aside keeps them all.
  */
 import { join } from "node:path";
@@ -71,9 +69,7 @@ export class SplitStore implements BareStore {
   #written = false;
   #closed = false;
   #copies = 0;
-  /**
-   * The maximum number of entries that the next `read` takes from LevelDB, which sees values in files as empty and would return far too many.
-   */
+  /** Limits the entries of the next `read`. LevelDB sees file values as empty, so its byte limit is not enough. */
   #reach = Number.POSITIVE_INFINITY;
 
   private constructor(parts: { directory: ValueDirectory; level: Tables; files: ValueFiles; fileBytes: number }) {
@@ -140,8 +136,7 @@ export class SplitStore implements BareStore {
       await this.#directory.system.remove(to);
     };
     try {
-      // If a rewrite could not be flushed, the tables point to a deleted file. LevelDB reports this only at the next
-      // write.
+      // If flushing a rewrite failed, the tables point to a deleted file. A dummy write makes LevelDB report that failure.
       if (this.#rewritten) await this.#level.write([[POINTERS.from, null]]);
       this.#rewritten = false;
       if (this.#used.size > 0) await this.#files.link(this.#used.keys(), to);
@@ -155,7 +150,7 @@ export class SplitStore implements BareStore {
 
   async write(changes: Iterable<Change>): Promise<void> {
     if (!this.#written) {
-      // A crash or a full disk may have left files without pointers. This write may need their space.
+      // Delete files orphaned by a crash or a full disk, because this write may need the space.
       this.#written = true;
       this.#removeUnused();
       await this.#files.removed();
@@ -230,7 +225,7 @@ export class SplitStore implements BareStore {
     }
   }
 
-  /** One write with `plain` and the pointers for `large`, which must be complete when `plain` has been read. */
+  /** Writes `plain` and the pointers for `large` atomically. Iterating `plain` may still fill `large`. */
   async #commit(plain: Iterable<PlainChange>, large: FileChanges): Promise<void> {
     await this.#level.write(plain, () => this.#append(large));
     for (const [name, pointer] of this.#coming) this.#point(name, pointer);
@@ -238,7 +233,7 @@ export class SplitStore implements BareStore {
     this.#removeUnused();
   }
 
-  /** Returns the changes of the pointers. */
+  /** Returns the pointer changes. */
   async #append(large: FileChanges): Promise<PlainChange[]> {
     const appended = await this.#files.append([...large.values()].filter((value) => value !== null));
     let next = 0;
@@ -290,7 +285,7 @@ export class SplitStore implements BareStore {
     return surplus > 0 ? emptiest : null;
   }
 
-  /** Moves the values in use to the newest file, in a write of its own. The old file is then deleted. */
+  /** Moves a file's live values to the newest file in a separate write, then deletes the file. */
   async #rewrite(file: number): Promise<void> {
     const moved: FileChanges = new Map();
     const names = [...(this.#used.get(file)?.names ?? [])];

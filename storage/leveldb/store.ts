@@ -25,9 +25,8 @@ import { NODE_SYSTEM } from "./value-system.ts";
 
 const MIB = 1024 * 1024;
 /**
- * No compression: CPU time is scarcer than disk space, and tables.ts can check blocks directly. The journal is written
- * in key order, so its large tables are only moved, and it is rarely read, so it has almost no cache. The staged state
- * is read once, so a cache does not help.
+ * No compression: CPU time is scarcer than disk space, and tables.ts can check blocks directly. The journal has large tables, which
+ * compactions only move because it is written in key order. It and the staged state are rarely read, so they need little cache.
  */
 const OPTIONS = {
   journal: { compression: false, maxFileSize: 32 * MIB, cacheSize: 1 * MIB },
@@ -36,8 +35,8 @@ const OPTIONS = {
 } as const;
 
 /**
- * All replicas write the same data. With memtables of equal size, all would flush at the same moment, and every quorum
- * would be slow. So eight consecutive ids get 16, 11, 14, 9, 12, 15, 10 and 13 MiB, with neighbours far apart.
+ * Memtable sizes differ by replica, because with equal sizes all replicas would flush at once and stall every quorum. Eight consecutive ids
+ * get 16, 11, 14, 9, 12, 15, 10 and 13 MiB.
  */
 const MEMTABLE_MIB_MAX = 16;
 const MEMTABLE_SIZES = 8;
@@ -51,15 +50,14 @@ export function memtableBytes(replica: number): number {
 const SLICE_CHANGES = 256;
 const DELETION = 1 / 4;
 
-/** A slice of a compaction has this share of the free space, and at most `SLICE_TABLES_MAX` tables. */
+/** A compaction slice covers this fraction of the free space, and at most `SLICE_TABLES_MAX` tables. */
 const SLICE_SHARE = 1 / 16;
 const SLICE_TABLES_MAX = 32;
 /** A compaction leaves room for this many memtables: logs and flushes continue meanwhile. */
 const SPARE_MEMTABLES = 2;
 
 /**
- * LevelDB's own compactions write up to 25 tables before they free any. The sizes above fit the default reserve, and are scaled by this
- * factor for a smaller one.
+ * Scales the sizes above down for a reserve below the default, because LevelDB's own compactions write up to 25 tables before freeing any.
  */
 export function scaleFor(reserveBytes: number): number {
   if (reserveBytes === 0) return 1;
@@ -78,8 +76,7 @@ async function removeCopies(path: string): Promise<void> {
 }
 
 /**
- * A chained batch of `level`. Every backend has `_put` and `_del`. `put` and `del` first apply options, hooks and
- * encodings, which are not needed here and take longer than LevelDB's own work.
+ * A chained batch of `level`. The internal `_put` and `_del` skip options, hooks and encodings, which cost more than LevelDB's own work.
  */
 interface WriteBatch {
   readonly length: number;
@@ -91,7 +88,7 @@ interface WriteBatch {
 }
 
 function add(batch: WriteBatch, key: Uint8Array, value: Uint8Array | null): void {
-  // Only `put` and `del` count changes, and `level` does not write a batch that it considers empty.
+  // The first change uses the public API, because `level` counts only those and skips an empty batch.
   if (batch.length === 0) {
     if (value === null) batch.del(key);
     else batch.put(key, value);
@@ -252,7 +249,7 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
     try {
       return (await inodeOf(this.#path)) === this.#inode && (await exists(join(this.#path, "CURRENT")));
     } catch {
-      // If the disk does not respond, the files may still exist. The next write will detect any loss.
+      // On a disk error, assume that the files exist. The next write detects any loss.
       return true;
     }
   }

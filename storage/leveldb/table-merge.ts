@@ -1,6 +1,5 @@
 /**
- * A k-way merge of tables that finds the newest version of each key in any table. LevelDB searches level by level, and
- * can find an older one first (decision 050).
+ * A k-way merge that finds the newest version of each key in any table. LevelDB's level-by-level search can return a stale one (decision 050).
  */
 import type { Entry, KeyRange } from "../base/byte-store.ts";
 import { type Table, TableRun } from "./table-run.ts";
@@ -63,12 +62,11 @@ export class Versions {
       if (more) this.#insert(this.#all[place] as TableRun);
   }
 
-  /** The run with the next version, or undefined at the end. */
   get next(): TableRun | undefined {
     return this.#runs[0];
   }
 
-  /** Goes to the next version. If it returns false, blocks are needed first, and `read` must make the step. */
+  /** Advances to the next version. If this returns false, call `read` instead, which loads more blocks. */
   step(): boolean {
     const run = this.#runs[0];
     const second = this.#runs[1];

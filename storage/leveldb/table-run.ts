@@ -11,7 +11,7 @@ const PIECE_BYTES_MAX = 512 * 1024;
 const MARK_BYTES = 8;
 const DELETION = 0;
 
-/** The blocks of a table in key order. `highest` has an upper bound for the keys of each. */
+/** The blocks of a table in key order, and an upper bound for each block's keys. */
 interface TableIndex {
   readonly blocks: readonly BlockHandle[];
   readonly highest: readonly Buffer[];
@@ -20,7 +20,6 @@ interface TableIndex {
 /** A table file, with metadata cached by earlier reads. */
 export interface Table {
   readonly path: string;
-  /** An upper bound for its keys. */
   highest?: Uint8Array | undefined;
   /** Kept for the last table that was read and its neighbours, because the next range often begins there. */
   index?: TableIndex | undefined;
@@ -35,7 +34,7 @@ export class TableRun {
   #next = 0;
   #file: FileHandle | null = null;
   #blocks: readonly BlockHandle[] = [];
-  /** The open table's blocks from `#block` to before `#blocksEnd` are not read yet. */
+  /** The range of the open table's unread blocks. */
   #block = 0;
   #blocksEnd = 0;
   /** True if no later block of the run can have an entry of the range. */
@@ -87,7 +86,7 @@ export class TableRun {
   /** Reads the next blocks; false at the end of the run. @throws RangeError for an invalid table */
   async read(): Promise<boolean> {
     while (this.#block === this.#blocksEnd) {
-      // LevelDB shortens the bound of a table's last block, often to one byte. Later ranges could then skip no table.
+      // Remember the actual last key, because LevelDB shortens a table's last bound, often too much to skip the table later.
       if (this.#readToEnd) this.#readToEnd.highest = new Uint8Array(this.key);
       this.#readToEnd = undefined;
       await this.close();
@@ -119,8 +118,7 @@ export class TableRun {
     this.#blocks = blocks;
     this.#block = firstAtOrAbove(highest, this.#from);
     const lastBlock = this.#to ? firstAtOrAbove(highest, this.#to) : blocks.length;
-    // The bound of the last block may exceed the first keys of the next table. So a range that ends in this block may
-    // continue there.
+    // The last block's bound may overlap the next table, so a range that ends in this block may continue there.
     this.#last = lastBlock < blocks.length - 1;
     this.#blocksEnd = Math.max(this.#block, Math.min(blocks.length, lastBlock + 1));
   }

@@ -1,7 +1,7 @@
 /**
  * Checks the block checksums of LevelDB's tables (`*.ldb`), because classic-level does not offer `verify_checksums`.
- * One wrong bit in a key or a Bloom filter can hide an entry or bring an old version back, which the digests in the
- * values cannot show. It can also fail an assertion in LevelDB, which aborts the process.
+ * A bit flip in a key or a Bloom filter can hide an entry or expose an old version, which value digests cannot detect. It can also abort
+ * the process in a LevelDB assertion.
  *
  * @see https://github.com/google/leveldb/blob/main/doc/table_format.md
  */
@@ -87,7 +87,6 @@ export class Cursor {
     throw new RangeError("varint too long");
   }
 
-  /** Reads a length-prefixed byte string. */
   bytes(): Buffer {
     const length = this.varint();
     this.at += length;

@@ -28,14 +28,14 @@ export function valueFileName(file: number): string {
   return `${String(file).padStart(6, "0")}.values`;
 }
 
-/** Keeps no file open, so the number of files does not matter. */
+/** Keeps no file open, so any number of files is supported. */
 export class ValueReader {
   readonly #store: StoreName;
   readonly #path: string;
   readonly #system: ValueSystem;
   readonly #closed: () => boolean;
 
-  /** Once `closed` is true, the files may be gone: a read then fails, but reports no damage. */
+  /** Once `closed` returns true, a missing file is an ordinary failure, not damage. */
   constructor({ store, path, system }: ValueDirectory, closed: () => boolean) {
     this.#system = system;
     this.#closed = closed;
@@ -115,7 +115,7 @@ export class ValueFiles {
   #newest = 0;
   /** The file that is appended to. Files from an earlier open are never appended to. */
   #handle: WritableFile | null = null;
-  /** Resolves when all files that were given to `remove` are deleted. */
+  /** Resolves when all pending deletions finish. */
   #removed: Promise<void> = Promise.resolve();
 
   private constructor({ store, path, system }: ValueDirectory, fileBytes: number, sizes: Map<number, number>) {
@@ -183,7 +183,7 @@ export class ValueFiles {
     }
   }
 
-  /** Whether there is space for a rewrite; pass `movedBytes` if it frees its file at once. True if the free space is unknown. */
+  /** Whether there is space for a rewrite; pass `movedBytes` if the old file is freed immediately. True if the free space is unknown. */
   async hasSpace(movedBytes?: number): Promise<boolean> {
     const free = await this.#system.freeBytes(this.#path).catch(() => null);
     return free === null || free >= (movedBytes === undefined ? REWRITE_SPACE_BYTES : movedBytes + this.#fileBytes);
@@ -254,7 +254,7 @@ export class ValueFiles {
   }
 }
 
-/** When the disk fills up, the system first writes only some bytes, and then reports the error. */
+/** Loops, because a full disk first causes a short write, and only then an error. */
 async function writeAll(
   handle: WritableFile,
   parts: Uint8Array[],

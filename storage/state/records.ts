@@ -23,10 +23,7 @@ import { CERTIFICATE_BYTES_MAX, decodeCertificate, encodeCertificate } from "../
 
 /** A new format takes the next free number, `STATE_FORMAT_FILES` + 1. */
 const STATE_FORMAT = 1;
-/**
- * The format from level 1 on. The layout is the same; the number keeps out releases without levels, which would execute by the
- * rules of level 0.
- */
+/** The format from level 1 on. The layout is unchanged; the number locks out releases without levels. */
 const STATE_FORMAT_LEVELS = 2;
 /** The format from level 5 on: entries may have a CRC-32, and may be in value files. */
 export const STATE_FORMAT_FILES = 3;
@@ -36,7 +33,7 @@ export const FILED_ENTRY_BYTES_MIN = 16 * 1024;
 
 const KIND = { group: 0, entry: 1, note: 2, install: 3, index: 4 } as const;
 const DIGEST_BYTES = 8;
-/** This mark and a CRC-32 can replace the digest of an entry. */
+/** Marks an entry that has a CRC-32 instead of a digest. */
 const CRC_MARK = 0x4352_4331; // "CRC1"
 
 export const RANGE = {
@@ -92,14 +89,11 @@ export function nameIn(key: Uint8Array): string {
   return latin1Slice(bufferOver(key), 1, key.length);
 }
 
-/**
- * One buffer for sealing all records, to save allocations. It fits the largest entry of the key-value service; the
- * system provides only the pages that are used.
- */
+/** A shared buffer for sealing records, sized for the largest key-value entry. Unused pages take no memory. */
 const scratch = Buffer.allocUnsafeSlow(VALUE_BYTES_MAX + 4 * KEY_BYTES_MAX);
 const scratchNumbers = new DataView(scratch.buffer, scratch.byteOffset, scratch.length);
 
-/** A view of `scratch`. It is reused while the length stays the same, as it mostly does. */
+/** A view of `scratch`, reused while its bounds stay the same. */
 class ScratchPart {
   #from = 0;
   #part = scratch.subarray(0, 0);
@@ -122,10 +116,7 @@ function scratchFor(key: Uint8Array, value: Uint8Array): Buffer {
   return length <= scratch.length ? scratch : Buffer.allocUnsafeSlow(length);
 }
 
-/**
- * The first 8 bytes of SHA-256(u32 key length, key, value). It leaves this input in `bytes`, after the space for the
- * digest.
- */
+/** The first 8 bytes of SHA-256(u32 key length, key, value). The hashed input remains in `bytes`, after the digest's space. */
 function digestIn(bytes: Buffer, crypto: Crypto, key: Uint8Array, value: Uint8Array): string {
   const end = DIGEST_BYTES + 4 + key.length + value.length;
   bytes.writeUInt32BE(key.length, DIGEST_BYTES);
@@ -175,14 +166,13 @@ export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | 
 export function unseal(crypto: Crypto, key: Uint8Array, stored: Uint8Array): Uint8Array {
   if (stored.length < DIGEST_BYTES) throw new Malformed("TRUNCATED");
   const value = stored.subarray(DIGEST_BYTES);
-  // A digest can begin like the mark by chance, so a wrong CRC is not yet damage.
+  // A digest can start with the mark by chance, so on a CRC mismatch try the digest.
   if (readU32(stored, 0) === CRC_MARK && readU32(stored, 4) === crcOf(key, value)) return value;
   const digest = digestIn(scratchFor(key, value), crypto, key, value);
   for (let at = 0; at < DIGEST_BYTES; at++) if (stored[at] !== digest.charCodeAt(at)) throw new Malformed("CHECKSUM");
   return value;
 }
 
-/** Turns Malformed into STORAGE_DAMAGED. */
 export function orDamagedState<T>(store: StoreName, what: string, decode: () => T): T {
   try {
     return decode();
@@ -245,10 +235,7 @@ function readApplied(reader: Reader): Position {
   return { instance: reader.u53(), digest: reader.rawLatin1(32), timestampMs: reader.u53() };
 }
 
-/**
- * A state gets this note just before it replaces the current one. The next open adapts the journal to `applied`, and
- * deletes the note.
- */
+/** Written to a staged state just before it is installed. The next open aligns the journal with `applied`, and deletes the note. */
 export interface InstallNote {
   readonly applied: Position;
   readonly certificate: Certificate | null;

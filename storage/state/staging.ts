@@ -3,8 +3,8 @@
  * disk"). Each chunk is written atomically. The key ranges of chunks never overlap, even if a manifest is wrong, so
  * deleting one never deletes entries of another.
  *
- * Entries are written in key order, so LevelDB only moves its tables. No list of chunks is stored: after a restart the
- * entries are cut again, which gives the same chunks, because a chunk's end depends only on its entries
+ * Entries are written in key order, so LevelDB only moves its tables. The chunk list is recomputed after a restart, because chunk
+ * boundaries depend only on the entries
  * (protocol/ordering/image.ts).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -107,7 +107,7 @@ export class StoredStaging implements StagedState {
     assert(this.#state === null, "a state is completed once");
     await this.#queue.push(async () => {
       if (formatOf(this.#store, this.#crypto, "staging") < STATE_FORMAT_FILES) await this.#sealWithDigests();
-      // A table with the last entries and the group record would overlap all others, and LevelDB would rewrite them.
+      // Flush first: a table with both the last entries and the group record would overlap all others and force a rewrite.
       await this.#store.compact(NO_KEYS);
       const parts = { store: this.#store, crypto: this.#crypto, name: "staging" } as const;
       this.#state = await StoredState.begin(parts, { applied, changes: [] });
@@ -116,7 +116,6 @@ export class StoredStaging implements StagedState {
     return this.#state as unknown as StoredState;
   }
 
-  /** Once this is true, another staged state may be opened. */
   get closed(): boolean {
     return this.#closed;
   }
@@ -167,7 +166,7 @@ export class StoredStaging implements StagedState {
     }
   }
 
-  /** Chunks are written in the newest format, because the level is known only at the end. This converts them back. */
+  /** Converts the entries to the older format. Chunks are written in the newest one, because the level is known only at the end. */
   async #sealWithDigests(): Promise<void> {
     for await (const entries of this.#store.chunks({ ...RANGE.entries, entriesMax: Number.POSITIVE_INFINITY })) {
       await this.#store.write(this.#withDigests(entries));
@@ -182,7 +181,7 @@ export class StoredStaging implements StagedState {
   }
 }
 
-/** Reads a snapshot, because LevelDB would keep each table that it reads mapped into memory. */
+/** Reads through a snapshot to save memory: a direct LevelDB read leaves every table memory-mapped. */
 async function* entriesOf(store: ByteStore): AsyncIterable<readonly Entry[]> {
   const snapshot = await store.snapshot();
   try {
@@ -192,7 +191,7 @@ async function* entriesOf(store: ByteStore): AsyncIterable<readonly Entry[]> {
   }
 }
 
-/** Entries that form no whole chunk of an image give chunks that no image has, and `retain` deletes these. */
+/** Recomputes the chunks from the entries. Leftover entries form chunks with unknown digests, which `retain` deletes. */
 async function chunksIn(store: ByteStore, crypto: Crypto): Promise<Map<Digest, ChunkNote>> {
   const notes = new Map<Digest, ChunkNote>();
   const builder = new ChunkBuilder();

@@ -4,11 +4,10 @@
  *
  * Invariants:
  * 1. `applied` is written atomically with its changes.
- * 2. Every group writes a numbered *group record* and deletes that of the previous group, so there is exactly one. If
- *    LevelDB loses a group between two others, there are two.
+ * 2. Every group writes a numbered *group record* and deletes that of the previous group, so there is exactly one. Finding two shows that
+ *    LevelDB lost a group.
  * 3. Every value has a digest of key and value, which every read checks.
- * 4. The write with the first level above 0 raises the format number. So releases without levels, which would execute
- *    by the rules of level 0, refuse the store.
+ * 4. The write with the first level above 0 raises the format number. So releases without levels refuse the store.
  * 5. The write with level 5 raises it again. From then on entries have a CRC-32 instead of the digest, and large ones
  *    are in value files. The group record always has a digest, so that every release can read the format number.
  */
@@ -71,7 +70,6 @@ interface Write {
 interface Parts {
   readonly store: ByteStore;
   readonly crypto: Crypto;
-  /** The store's name in error messages. */
   readonly name: StoreName;
   readonly group: number;
   readonly applied: Position;
@@ -235,8 +233,7 @@ export class StoredState implements StateStore {
     const opened = (chunk: readonly Entry[]) => this.#opened(chunk);
     if (!(await holdsGroup(snapshot, group))) {
       await snapshot.close();
-      // LevelDB could not flush the newest group to a table. It gives the reason only at the next write, so the group
-      // record is written again to get it.
+      // LevelDB failed to flush the newest group. Rewrite the group record, because only a write reports the cause.
       await this.#store.write([
         [groupKey(group), seal(this.#crypto, groupKey(group), encodeApplied(applied, this.#format))],
       ]);
@@ -326,10 +323,7 @@ export class StoredState implements StateStore {
     }
   }
 
-  /**
-   * Seals each change only when the store asks for it, so that other work can run in between. The last two changes
-   * replace the group record.
-   */
+  /** Seals changes lazily, so that other work can run in between. The last two changes replace the group record. */
   *#batch({ changes, applied }: Group): Iterable<Change> {
     const level = changes.get(LEVEL_ENTRY);
     if (level) this.#format = formatAt(level);
