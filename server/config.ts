@@ -368,7 +368,7 @@ export function newestViewBeside({ cluster, clusterPath, addresses }: ServerConf
   const file = `${clusterPath}${VIEWS_SUFFIX}`;
   const listed = addresses?.chain.newest ?? cluster.view;
   if (!existsSync(file)) return listed;
-  const chain = decodeChain(nodeCrypto, cluster.view, readConfigBytes(file, "the views that kv has followed"));
+  const chain = decodeChain(nodeCrypto, cluster.view, readConfigBytes(file, "the views file that kv wrote"));
   return isRejection(chain) || chain.newest.id < listed.id ? listed : chain.newest;
 }
 

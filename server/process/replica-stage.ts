@@ -64,7 +64,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   if (views.chain.newest.id < reached && !(await linksFetched(options, view, reached))) return { type: "stopped" };
   await views.store(storage.state);
   if (views.chain.newest.id > view.id + 1 && needless === 0) {
-    return { type: "transfer", reason: "the members of this replica's view are not those of the newest one" };
+    return { type: "transfer", reason: "the newest view has different members than this replica's view" };
   }
   const forgotten = await options.rollback.write(storage, recovered.start.forgotten);
   const replica = driverOf(options, recovered, startIn(options, recovered, forgotten), trees);

@@ -144,7 +144,7 @@ export class Administration {
   }
 
   /**
-   * The stored result of an already executed statement; null if it must be ordered. The result becomes `overtaken` once the statement is
+   * The stored result of a replayed statement; null if it must be ordered. The result becomes `overtaken` once the statement is
    * dropped. From level 7 on, a statement that has expired by `nowMs` is answered too.
    */
   lookup(request: Request, nowMs = 0): Uint8Array | null {

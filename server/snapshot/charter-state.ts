@@ -38,7 +38,7 @@ export function readCharter(
   if (!isChartered(cluster)) return null;
   const file = join(dirname(clusterPath), CHARTER_FILE);
   const wrong = (why: string): QuorateError => {
-    const todo = "run kv party found again, or copy the file of another party";
+    const todo = "run kv party found again, or copy another party's file";
     return new QuorateError("CONFIG_INVALID", `${file} ${why}; ${todo}`, { file });
   };
   let bytes: Uint8Array;
@@ -55,7 +55,7 @@ export function readCharter(
     return wrong(`is not the charter that ${clusterPath} names`);
   if (clusterOf(crypto, founded).genesis === cluster.genesis) return charter;
   const why = `${clusterPath} does not match its charter: ${editsOf(founded, clusterFile)}`;
-  throw new QuorateError("CONFIG_INVALID", `${why}; restore it, or copy the file of another party`, { file });
+  throw new QuorateError("CONFIG_INVALID", `${why}; restore it, or copy another party's file`, { file });
 }
 
 /** Level, grants, names, settings and default quota, in key order. `revision` is the first. @throws QuorateError LEVEL_UNKNOWN */

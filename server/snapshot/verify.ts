@@ -347,7 +347,7 @@ class Replay {
     for (const { instance, digest, bytes: batchBytes } of proven) {
       const batch = orInvalid(`batch of instance ${instance}`, () => decodeBatch(crypto, batchBytes));
       if (batch.instance !== instance || batch.timestampMs < executor.applied.timestampMs) {
-        throw snapshotInvalid(`the batch of instance ${instance} is not one that a replica would execute`);
+        throw snapshotInvalid(`the batch of instance ${instance} is not valid for execution`);
       }
       executor.execute(batch, digest);
       if (!this.#rootInstances.has(instance)) continue;

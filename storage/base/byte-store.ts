@@ -105,6 +105,7 @@ export function numberedKey(kind: number, number: number): Uint8Array {
   return key;
 }
 
+/** @throws Malformed */
 export function numberOf(key: Uint8Array): number {
   const reader = new Reader(key);
   reader.u8();

@@ -91,7 +91,7 @@ async function readGroups(
     }
   }
   const [only, second] = found;
-  if (second) throw damaged(name, "a group between two others is missing", { instance: second.applied.instance });
+  if (second) throw damaged(name, "a write before the newest one is missing", { instance: second.applied.instance });
   return only ?? null;
 }
 
