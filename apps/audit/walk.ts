@@ -308,7 +308,7 @@ class Walk {
       !isRejection(batch) && batch.instance === instance && batch.timestampMs >= executor.applied.timestampMs;
     // An earlier batch may have replaced the view whose keys certify this batch.
     if (!isPossible || executor.view.digest !== this.#chain.at(instance).digest) {
-      this.#find("contradiction", `no correct member has voted for the batch of instance ${instance}`);
+      this.#find("contradiction", `no correct member could have voted for the batch of instance ${instance}`);
       await this.#interrupt();
       return false;
     }
@@ -326,7 +326,7 @@ class Walk {
     const [from, to] = [this.#unexecutedFrom, this.#at?.instance ?? 0];
     this.#unexecutedFrom = null;
     if (from !== null)
-      this.#find("unexecuted", `the archive has no state on which to execute ${instancesText(from, to)}`, { from, to });
+      this.#find("unexecuted", `the archive has no base state to replay ${instancesText(from, to)}`, { from, to });
     if (!this.#running) return;
     this.#executed = momentOf(this.#running.replay);
     this.#visitor.end?.({ ...this.#running.start, last: this.#executed });

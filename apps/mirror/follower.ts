@@ -220,7 +220,7 @@ class Following {
 }
 
 function otherRoot({ revision }: Head): QuorateError {
-  const message = `the mirror's keys do not match the head of revision ${revision}; reloading them`;
+  const message = `the mirror's keys do not match the signed tree head at revision ${revision}; reloading them`;
   return new QuorateError("REFUSED", message, { reason: "OTHER_ROOT" });
 }
 

@@ -38,7 +38,7 @@ export function answerOf(served: Served, target: string): Answer {
   const query = queryOf(mark < 0 ? "" : target.slice(mark + 1));
   if (query === null) return refusal(400, "the query has a duplicate parameter or invalid percent-encoding");
   const { head } = served.keys;
-  if (head === null) return refusal(503, "the mirror has no head yet; try again later");
+  if (head === null) return refusal(503, "the mirror has no signed tree head yet; try again later");
   const min = numberIn(query, "min", 0);
   if (min === null) return refusal(400, "min must be a non-negative integer");
   // A response older than `min` must not be cached, or retries would get the same stale response.

@@ -323,7 +323,7 @@ export function nameStep({ key, name }: { readonly key: string; readonly name: s
   if (!/^[0-9a-f]{64}$/.test(key)) {
     throw new QuorateError(
       "INVALID_ARGUMENT",
-      "a name belongs to a signing key or a client id of 64 hexadecimal digits",
+      "the key to name must be a signing key or a client id of 64 hexadecimal digits",
     );
   }
   if (name !== "" && !isName(name)) throw new QuorateError("INVALID_ARGUMENT", NAME_RULE);

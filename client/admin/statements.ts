@@ -46,7 +46,8 @@ export function notAdministrators(
   const need = view.administratorThreshold;
   const keys = new Map(given.map((identity) => [latin1(identity.signKey), identity]));
   const strange = [...keys.values()].filter((identity) => !areAdministrators(view, [identity])).length;
-  const which = strange === 0 ? "" : `, and ${strange} of them ${strange === 1 ? "is" : "are"} not an administrator's`;
+  const which =
+    strange === 0 ? "" : `, and ${strange} of them ${strange === 1 ? "does" : "do"} not belong to an administrator`;
   const message = `${need} of the cluster's administrators must sign; keys given: ${keys.size}${which}`;
   const todo =
     strange === 0 && keys.size > 0

@@ -79,7 +79,7 @@ export function refusal(result: StoreResult): QuorateError {
   if (result.type !== "refused") return unexpected(`"${result.type}" to another command`, NOT_THE_STORE);
   const { code } = result;
   // Released levels fix this text, but its advice works only for administrators.
-  const message = result.message.replace("kv client list shows", "an administrator can see with kv client list");
+  const message = result.message.replace("kv client list shows", "an administrator can run kv client list to see");
   if (REFUSAL_CODES.has(code)) return new QuorateError(code as ErrorCode, message);
   return new QuorateError("REFUSED", `${message} (${code})`, { reason: code });
 }

@@ -173,7 +173,7 @@ async function entryBefore(
       return result.entry;
     },
   );
-  if (entry === null && version > 0) throw unexpected("a change without the entry before it");
+  if (entry === null && version > 0) throw unexpected("a change without its previous entry");
   return entry;
 }
 

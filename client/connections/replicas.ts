@@ -153,7 +153,7 @@ export class Replicas {
     if (this.#lacksGrant) return NO_GRANT_TEXT;
     if (have < need) return this.#unavailable("QUORUM_UNAVAILABLE", need).message;
     const ids = this.#connections.filter(({ answers, serves }) => answers && !serves).map(({ member }) => member.id);
-    return `too few replicas can serve: replica ${ids.join(", ")} cannot reach a quorum or must catch up; see kv status`;
+    return `too few replicas can serve requests: replica ${ids.join(", ")} cannot reach a quorum or must catch up; see kv status`;
   }
 
   /**

@@ -49,7 +49,7 @@ export function accessWarnings(crypto: Crypto, { steps, before, after, level, ot
   const [revoked, granted] = [revokedParties(changes), grantedParties(changes, before)];
   const staying = partiesIn(after);
   const unrevoked = partiesIn(before).filter((party) => !staying.includes(party) && !revoked.includes(party));
-  const advice = isolates ? "" : "; from level 7 on, a removal revokes them all (kv view upgrade)";
+  const advice = isolates ? "" : "; at level 7 or higher, removing a party revokes its clients (kv view upgrade)";
   return [
     ...unrevoked.map(
       (party) =>
@@ -77,7 +77,7 @@ function returningNames(before: NamedView, after: NamedView): string[] {
   const former = new Set([...before.names.values()].map(partyOf));
   return joining
     .filter((party) => former.has(party))
-    .map((party) => `the name ${party} was used before, so this party gets the keys that its former clients wrote`);
+    .map((party) => `the name ${party} was used before, so this party inherits the keys of its former clients`);
 }
 
 /** A party exists only while an administrator key has its name, and whoever submits the steps can skip a NAME. */
@@ -89,7 +89,7 @@ function unnamedSuccessors(before: NamedView, after: NamedView): string[] {
     .filter((party) => administering(after).includes(party) && !certain.includes(party))
     .map(
       (party) =>
-        `if the step that names the new administrator's key of ${party} is left out, ${party} loses its keys and added clients until that key is named; kv name set can name it first`,
+        `if the step that names the new administrator key of ${party} is skipped, ${party} loses its keys and added clients until that key is named; to prevent this, name it first with kv name set`,
     );
 }
 
@@ -119,7 +119,7 @@ function separableNames(changes: readonly AccessChange[], before: NamedView, aft
     if (party === null || party === certain) return [];
     const client = shownName(null, change.key);
     return [
-      `client ${client} can get its rights without its name, and would then keep them if ${party} is removed; propose it again with this release at level 7`,
+      `client ${client} would keep its rights after ${party} is removed if the step that names it is skipped; recreate the proposal with this release, on a cluster at level 7`,
     ];
   });
 }

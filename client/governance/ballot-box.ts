@@ -55,7 +55,7 @@ const UNKEPT: Readonly<Record<Exclude<Receipt, "kept" | "approved">, string>> = 
   forged: "rejects the signature as invalid",
   expired: "says that the proposal has expired",
   ahead: "says that the proposal is valid for more than 30 days; check the clocks",
-  quota: "has reached its quota of newer ballots from this administrator; wait until some expire",
+  quota: "has reached its quota of ballots from this administrator; wait until some expire",
   busy: "is busy with other ballots from this administrator",
   disk: "cannot write to its disk",
 };
@@ -104,7 +104,7 @@ export class BallotBox {
    * @throws QuorateError QUORUM_UNAVAILABLE, NOT_PERMITTED, ABORTED
    */
   async post(ballots: readonly Ballot[], wait: WaitOptions, { carried = false } = {}): Promise<void> {
-    const outcome = "the ballot is not confirmed, but it counts if any replica has it; check again, or retry";
+    const outcome = "the ballot is not confirmed, but it counts if any replica received it; check again, or retry";
     await this.#fromEnough(outcome, wait, async (member) => {
       for (const page of pagesOf(ballots)) {
         const failure = await this.#postTo(member, page, wait.timeoutMs, carried);

@@ -60,7 +60,7 @@ function whoIs(names: DescriptionContext["names"], key: Uint8Array | Digest): st
 }
 
 const MAIN_CLIENT =
-  "a client with exactly a party's name may add and revoke that party's clients, and use shared prefixes";
+  "a client that has the same name as a party may add and revoke that party's clients, and use shared prefixes";
 
 const field = (label: string, value: string | number): Field => ({ label, value: `${value}` });
 
@@ -142,7 +142,7 @@ function partyRevocationWords({ names }: DescriptionContext, { party, except }: 
     access: { party, except: except && hex(except) },
     fields: [field("party", party), ...(except === null ? [] : [field("except", hex(except))])],
     notes: [
-      `this covers every client named ${party} or ${party}/LABEL at execution, and the grants that are pending for them`,
+      `this covers every client named ${party} or ${party}/LABEL at the time of execution, including their pending grants`,
       "clients without a name keep their rights",
     ],
   };
@@ -197,7 +197,7 @@ function nameWords(context: DescriptionContext, body: Uint8Array): Words {
   const keys = partyOf(names.get(digits) ?? "") === partyOf(name) ? 0 : (context.present?.keysOf(digits) ?? 0);
   const notes = [
     ...(keys > 0
-      ? [`the ${keys} keys that it wrote last, and their use of the quota, move to ${partyOf(name) || "no party"}`]
+      ? [`the ${keys} keys last written by this client, and their quota usage, move to ${partyOf(name) || "no party"}`]
       : []),
     ...(roles.length === 0 && isPartyName(name) ? [`from level ${SINCE.rules} on, ${MAIN_CLIENT}`] : []),
   ];
@@ -217,7 +217,7 @@ function reconfigurationWords(context: DescriptionContext, { expected, resulting
     field("view after", hex(resulting)),
   ];
   const title = `change the view (${change.type})`;
-  if (!view) return { title, fields, fault: "it was signed for a view other than those known here" };
+  if (!view) return { title, fields, fault: "it was signed for a view other than those this client knows" };
   let plan: Plan;
   try {
     plan = planOf(context.crypto, view, change);

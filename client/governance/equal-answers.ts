@@ -178,7 +178,8 @@ class Poll<Q, P> {
 }
 
 function forbidden(): QuorateError {
-  const message = "this key may not read that; use an administrator's key, or that of a client that may read every key";
+  const message =
+    "this key does not have permission to read this data; use an administrator's key, or that of a client that may read every key";
   return new QuorateError("NOT_PERMITTED", message);
 }
 

@@ -182,7 +182,7 @@ export class Finisher {
     });
     if (knowing.size >= quorum) return;
     const replicas = members.map(({ id }) => id).filter((id) => !knowing.has(id));
-    const message = `${quorum} replicas must support level ${level}, and replica ${replicas.join(", ")} does not report that; start the new release there, and finish the proposal again`;
+    const message = `${quorum} replicas must support level ${level}, but replica ${replicas.join(", ")} does not report support for it; start the new release there, and finish the proposal again`;
     throw new QuorateError("LEVEL_UNKNOWN", message, { level, replicas });
   }
 

@@ -44,7 +44,7 @@ import { idPrefix, Tallies, type Tally } from "./tally.ts";
 
 const NOT_ASKED: MemberProblem = { problem: "was not asked", cause: "timeout" };
 const TOO_MANY_CLIENTS =
-  "; below level 7 each client of the party takes a step, so run kv view upgrade --propose first, or revoke some clients";
+  "; below level 7 each of the party's clients needs a separate step, so run kv view upgrade --propose first, or revoke some clients";
 const OF_PARTIES = ["addParty", "replaceParty", "removeParty"];
 const NO_CLIENTS: ClientList = { open: false, clients: [] };
 

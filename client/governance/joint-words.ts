@@ -37,7 +37,7 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
     warnings:
       unguarded.length === 0
         ? []
-        : [`no comparison guards ${listed(unguarded)}, so later changes would be overwritten`],
+        : [`no comparison guards ${listed(unguarded)}, so changes made in the meantime would be overwritten`],
     fault: meanings.find(({ fault }) => fault)?.fault ?? (isRepeated ? "it changes a key twice" : null),
   };
 }
@@ -114,8 +114,8 @@ function ruleWords(context: DescriptionContext, prefix: string, value: string | 
     rule.shared && "every party's main client may read and write these keys",
     found?.writers.length &&
       `there are ${keysIn(context, rangeOfPrefix(prefix))}${rule.kind === "owned" ? "; each belongs to the party of its writer" : ""}`,
-    found?.leased && `${found.leased} of them have a lease, and the rule is refused until none has`,
-    other !== undefined && `rules cannot be nested, so it is refused while ${text(other)} has one`,
+    found?.leased && `${found.leased} of them have a lease; the rule is refused while any key has one`,
+    other !== undefined && `rules cannot be nested, so this one is refused while ${text(other)} has a rule`,
   ];
   return {
     title: `set the rule for ${text(prefix)} to ${ruleValue(rule)}`,

@@ -53,7 +53,7 @@ export function concentrations(before: NamedView, after: NamedView): string[] {
       found.push(`${party} would have ${administrators} administrators' keys`);
     }
     if (replicas - most(after.view) > Math.max(0, was.replicas - most(before.view))) {
-      found.push(`${party} would have ${replicas} of the replicas, and the cluster would tolerate ${f} faulty ones`);
+      found.push(`${party} would have ${replicas} of the replicas, but the cluster tolerates only ${f} faulty ones`);
     }
     return found;
   });
@@ -80,7 +80,7 @@ export function newlyUnnamed(before: NamedView, after: NamedView): string[] {
       ...view.administrators.map((key) => ["administrator's", hex(key)] as const),
     ]
       .filter(([, key]) => !names.has(key))
-      .map(([role, key]) => `the ${role} key ${key} would have no name, so it could be any party's`);
+      .map(([role, key]) => `the ${role} key ${key} would have no name, so it could belong to any party`);
   const known = new Set(unnamed(before));
   return unnamed(after).filter((text) => !known.has(text));
 }
@@ -101,5 +101,5 @@ export function weakThreshold({ view: before }: NamedView, { view }: NamedView):
   const same = threshold === before.administratorThreshold && keys === before.administrators.length && f === before.f;
   if (same || (f < threshold && threshold <= keys - f)) return [];
   const then = threshold <= f ? "make" : "block";
-  return [`${threshold} of ${keys} administrators would sign, so ${f} faulty among them could ${then} any change`];
+  return [`${threshold} of ${keys} administrators would have to sign, so ${f} faulty ones could ${then} any change`];
 }

@@ -160,7 +160,7 @@ function notesOn(
     notes.push(`${after.n} replicas can tolerate ${most} faulty ones: kv view set-f ${most}${how}`);
   }
   if ("member" in change && change.member.id > view.idsBelow + IDS_SKIPPED_MAX) {
-    notes.push(`ids are never reused: afterwards only ${REPLICA_ID_MAX - change.member.id} are left for later replicas`);
+    notes.push(`replica ids must increase, so only ${REPLICA_ID_MAX - change.member.id} will remain for new replicas`);
   }
   if (change.type === "setAddress") notes.push(moveNote(view, reached, change));
   if (change.type === "administrators") notes.push(...administratorNotes(view, change));

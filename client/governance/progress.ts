@@ -89,7 +89,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
   }
 }
 
-const LATER_CHANGE = "a later change came first, and below level 6 that voids all earlier ones";
+const LATER_CHANGE = "a newer change was executed first, which below level 6 voids all older ones";
 
 /** Also done if another proposal produced the same view. */
 function viewChangeInfo({ body }: Step, chain: ViewChain): StepInfo {
@@ -97,7 +97,9 @@ function viewChangeInfo({ body }: Step, chain: ViewChain): StepInfo {
   if (isRejection(signed)) return voided("it is not a membership change");
   for (let id = 0; id < chain.newest.id; id++) {
     if (chain.of(id)?.digest !== signed.expected) continue;
-    return chain.of(id + 1)?.digest === signed.resulting ? DONE : voided(`another change of view ${id} came first`);
+    return chain.of(id + 1)?.digest === signed.resulting
+      ? DONE
+      : voided(`another change to view ${id} was executed first`);
   }
   return WAITING;
 }

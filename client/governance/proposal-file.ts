@@ -178,7 +178,7 @@ export function withApproval(crypto: Crypto, file: ProposalFile, voting: Voting)
 export function casterIn(crypto: Crypto, view: View, { administrator, nowMs }: Voting): Caster {
   const { signKey, signSeed } = administrator;
   if (!administers(view, signKey)) {
-    const message = `key ${hex(signKey).slice(0, 8)} is not an administrator's in view ${view.id}; specify an administrator key file with --admin-key`;
+    const message = `key ${hex(signKey).slice(0, 8)} is not an administrator key in view ${view.id}; specify an administrator key file with --admin-key`;
     throw new QuorateError("NOT_ADMINISTRATOR", message);
   }
   return { cluster: view.cluster, administrator: { signKey, sign: crypto.signer(signSeed) }, nowMs };

@@ -48,8 +48,8 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
     } else if (voids) {
       const why = global
         ? "below level 6, a change voids all earlier ones"
-        : "it is an earlier change to the same subject";
-      found.push({ code: "VOIDS", text: `it voids ${which}, unless that is finished first: ${why}` });
+        : "that proposal is an earlier change to the same subject";
+      found.push({ code: "VOIDS", text: `it voids ${which}, unless that proposal is finished first: ${why}` });
     }
     if (undoes)
       found.push({ code: "UNDONE_BY", text: `${which} is a later change to the same subject, and could undo it` });

@@ -66,7 +66,8 @@ export abstract class PartyCalls {
     const offer = this.#offerKey(key);
     // Without any rule, the offer would be stored as an ordinary key, and become valid once a rule is added.
     const { hasPolicy } = await this.whoami({ signal: options.signal, timeoutMs: options.timeoutMs });
-    if (!hasPolicy) throw invalid("only a key under an owned rule can be offered, and this cluster has no rules");
+    if (!hasPolicy)
+      throw invalid("only a key covered by a rule of kind owned can be offered, and this cluster has no rules");
     const command = { type: "put", key: offer, value: utf8(party), ifRevision: null } as const;
     return this.#parts.commands.write(options, () => command, writtenOf);
   }

@@ -39,7 +39,7 @@ export function declinedError(reason: Reason, oldest = 0): QuorateError {
     case "NOTE_TOO_LARGE":
       return new QuorateError(
         reason,
-        `a receipt has at most ${SIZES}, out of ${NOTE_LOOKS_MAX} keys or changes that are examined; ask for fewer keys or revisions at a time`,
+        `a receipt is limited to ${SIZES}, and to scanning ${NOTE_LOOKS_MAX} keys or changes; ask for fewer keys or revisions at a time`,
       );
     case "LEVEL_TOO_LOW":
       return levelTooLow(SINCE.receipts);
@@ -50,15 +50,15 @@ export function declinedError(reason: Reason, oldest = 0): QuorateError {
         `the cluster's time is more than ${NOTE_AHEAD_MS_MAX / 1_000} s ahead of the replicas' clocks, so they sign nothing; see kv status`,
       );
     case "OTHER_HISTORY":
-      return refused("too many replicas have the alarm OTHER_HISTORY, and sign nothing until it ends; see kv status");
+      return refused("too many replicas have the alarm OTHER_HISTORY, and sign nothing until it clears; see kv status");
     case "CRASH_MODE":
       return refused("a cluster in crash mode cannot issue receipts, because one lying replica could falsify them");
     case "NOT_MIRRORED":
       return refused(
-        "too few replicas maintain a tree for this prefix; a quorum must name it under mirrored in node.yaml",
+        "too few replicas maintain a tree for this prefix; a quorum must list it in the mirrored setting of node.yaml",
       );
     case "HEAD_GONE":
-      return refused("too few replicas have the head of this second; ask for a newer one");
+      return refused("too few replicas still have the tree head for this timestamp; request a newer one");
     default:
       return assertNever(reason);
   }

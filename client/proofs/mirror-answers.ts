@@ -63,7 +63,7 @@ export class MirrorAnswers {
     const text = decoder.decode(answer);
     const parts = parseReceipt(text);
     if (parts.proof === null || parts.links.length + parts.values.length > 0) {
-      throw refusal("FORM", "the response must contain only a head and a proof");
+      throw refusal("FORM", "the response must contain only a signed tree head and a proof");
     }
     const head = this.#headOf(text.slice(text.indexOf("\n\n")), parts);
     checkCover(head.note, asked.range);
@@ -77,7 +77,7 @@ export class MirrorAnswers {
     const known = this.#heads.get(signed);
     if (known) return known;
     const opened = openNote(this.#trust, parts);
-    if (opened.note.kind !== "tree") throw refusal("FORM", "the signed note in the response is not a head");
+    if (opened.note.kind !== "tree") throw refusal("FORM", "the signed note in the response is not a signed tree head");
     const head = { ...opened, note: opened.note };
     if (this.#heads.size >= HEADS_KEPT) this.#heads.clear();
     this.#heads.set(signed, head);
@@ -96,7 +96,7 @@ export class MirrorAnswers {
     if (-ageMs > this.#maxAgeMs) throw stale("FUTURE", `is ${seconds} ahead, ${allowed}; set this machine's clock`);
     if (!current) throw stale("OLD_VIEW", `is signed with keys of view ${note.view} that the cluster has retired`);
     if (note.revision < minRevision) {
-      throw stale("BEHIND", `has revision ${note.revision}, and ${minRevision} is needed; try again later`);
+      throw stale("BEHIND", `has revision ${note.revision}, but at least ${minRevision} is required; try again later`);
     }
   }
 }
@@ -110,7 +110,7 @@ function checkCover({ ranges }: TreeNote, { from, to }: KeyRange): void {
   const [own] = ranges as [KeyRange];
   if (from >= own.from && (own.to === null || (to !== null && to <= own.to))) return;
   const prefix = quotedBytes(bytesOf(own.from));
-  throw new QuorateError("NOT_MIRRORED", `its head covers only the keys that begin with ${prefix}`);
+  throw new QuorateError("NOT_MIRRORED", `its signed tree head covers only the keys that begin with ${prefix}`);
 }
 
 function provenPage({ crypto }: Trust, proof: Uint8Array, { root }: TreeNote, range: KeyRange): ProvenPage {

@@ -51,7 +51,7 @@ export function requestOf(options: Omit<MirrorPageOptions, "minRevision" | "sign
   const next = continuation === undefined ? start : latin1(continuationKey(continuation).key);
   if (next < start) throw invalid("the continuation belongs to another range");
   const range = { from: next, to: end };
-  if (end !== null && end <= range.from) throw invalid("the range is empty: it must end above its first key");
+  if (end !== null && end <= range.from) throw invalid("the range is empty: its end must be after its start");
   const bounds = `from=${escaped(range.from)}${end === null ? "" : `&to=${escaped(end)}`}`;
   return { range, limit: most, target: `range?${bounds}&limit=${most}` };
 }

@@ -87,10 +87,13 @@ function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
     throw invalid("ranges must be a list of keys and of { prefix } or { from, to }");
   const asked: readonly (Key | Bounds)[] = ranges ?? [key ?? options];
   if (asked.some(lacksItsKey)) {
-    throw invalid('key has no value, or ranges has { key } instead of the key itself; for all keys, use prefix: ""');
+    throw invalid(
+      'the key option is undefined, or ranges contains { key } instead of the key itself; for all keys, use prefix: ""',
+    );
   }
   const joined = joinedRanges(asked.map((one) => rangeOf(scope, one)));
-  if (joined.length === 0) throw invalid("the range is empty, so a receipt would prove nothing; from must be below to");
+  if (joined.length === 0)
+    throw invalid("the range is empty, so a receipt would prove nothing; from must be less than to");
   if (joined.length <= NOTE_RANGES_MAX) return joined;
   throw invalid(
     `a receipt has at most ${NOTE_RANGES_MAX} separate ranges, not ${joined.length}; use prefixes, or several receipts`,

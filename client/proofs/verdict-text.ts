@@ -66,7 +66,7 @@ function receiptBlock(path: string, { receipt, signers }: Extract<Verdict, { typ
 }
 
 function claimsOf({ ranges, entries, after, revision }: VerifiedReceipt): string[] {
-  if (ranges.length === 0) return ["nothing about any key: it is a head without a proof"];
+  if (ranges.length === 0) return ["nothing about any key: it is a signed tree head without a proof"];
   const keys = entries.map(({ keyBytes }) => latin1(keyBytes));
   return ranges.map((range) => {
     const [from, to] = [latin1(range.from), range.to && latin1(range.to)];
@@ -124,7 +124,7 @@ export function contradictionRows({ why, culprits, dissenters }: Contradicted, n
   const faulty = [
     ...culprits.map((signer) => `${signerText(signer, names)}: signed both notes`),
     ...dissenters.map(
-      (signer) => `${signerText(signer, names)}: signed against a quorum (unless that whole quorum lies)`,
+      (signer) => `${signerText(signer, names)}: contradicts a quorum (faulty unless the whole quorum is lying)`,
     ),
   ];
   return [
@@ -134,13 +134,14 @@ export function contradictionRows({ why, culprits, dissenters }: Contradicted, n
 }
 
 function voteRows({ signer, view, regency, instance, keyKnown }: DoubleVote, names: Names): Row[] {
-  const unknown = "only the view links in the file identify this as its key; compare it with kv view show";
+  const unknown =
+    "not independently verified: only the file says that this key belongs to the replica; check with kv view show";
   return [
     ["faulty", signerText(signer, names), ...(keyKnown ? [] : [unknown])],
     ["ballot", `view ${view}, regency ${regency}, instance ${instance}`],
     [
       "cause",
-      "malice or an accident: a restored disk, a second process with this key,",
+      "an attack, or an accident such as a restored disk, a second process with this key,",
       "or a journal that was lost or set aside while more than f replicas were faulty",
     ],
   ];

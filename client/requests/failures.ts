@@ -26,7 +26,7 @@ export function timedOut(call: Call, reach: Reach, blockedMs = 0): QuorateError 
     return new QuorateError("TIMEOUT", message, { have });
   }
   if (call.lane === "administer" && call.entry !== null) {
-    const message = `${timedOut}: no quorum answered; the change may still be made; check that before you sign another one`;
+    const message = `${timedOut}: no quorum answered; the change may still take effect, so check whether it did before you sign another one`;
     return new QuorateError("UNKNOWN_OUTCOME", message, { have, need, outcome: "unknown" });
   }
   const short = have < need;
@@ -84,7 +84,8 @@ export function resultGone(call: Call): QuorateError {
 }
 
 const ENDED: Readonly<Record<EndStatus, string>> = {
-  SEQUENCE_CONFLICT: "another process used the same session and sequence; it was not executed: try again",
+  SEQUENCE_CONFLICT:
+    "another process used the same session and sequence number, so this request was not executed; try again",
   DEADLINE: "its deadline passed (in the cluster's time) before it was ordered, so it was not executed",
   CANCELLED: "outcome() cancelled it before it was executed, so it will never be executed",
   WINDOW_FULL: "too many unresolved requests in this session",

@@ -88,7 +88,7 @@ export class RevisionFloor {
   #require(revision: number, floor: number): void {
     if (revision >= floor || this.#error) return;
     const what = `the cluster was rolled back from revision ${floor} to ${revision}, so acknowledged writes are lost`;
-    const message = `${what}; tell its operators, and connect again only if the older data is intended`;
+    const message = `${what}; notify its operators, and reconnect only if the rollback was intentional`;
     this.#error = new QuorateError("CLUSTER_MISMATCH", message, { seen: BigInt(floor), revision: BigInt(revision) });
     this.#options.onBroken(this.#error);
   }

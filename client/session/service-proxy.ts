@@ -190,7 +190,7 @@ export class ServiceProxy implements AsyncDisposable {
     if (!Number.isSafeInteger(session) || session < 1 || !Number.isSafeInteger(sequence) || sequence < 1) {
       throw new QuorateError(
         "INVALID_ARGUMENT",
-        "a request id must have a session and a sequence, both positive integers",
+        "a request id must have a session and a sequence number, both positive integers",
       );
     }
     const { timeoutMs = this.#timeoutMs, signal } = options;

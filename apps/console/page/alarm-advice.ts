@@ -7,14 +7,14 @@ export const ALARM_ADVICE: Readonly<Record<string, string>> = {
   CONNECTIONS_FULL: "raise the limit: see docs/operating/sizing.md",
   CONTRADICTION: "check the file with `kv verify`, and keep it: see docs/operating/recovery.md",
   DISK_FULL: "free up disk space; keys cannot be deleted in this state",
-  DISK_LOW: "free up disk space, or delete keys and then run `kv compact`; parties add `--propose`",
+  DISK_LOW: "free up disk space, or delete keys and then run `kv compact`; in a multi-party cluster, add `--propose`",
   DISK_SLOW: "check the device, its I/O limits, and what else uses it",
   DISK_STALLED: "check the device, its mount and the kernel log. The replica resumes when the disk responds",
   DUPLICATE_REPLICA:
-    "stop the copy, and never start it again. If there is none, check the network between the two; the reporter may also be faulty",
+    "stop the duplicate permanently. If there is none, check the network between the two replicas; the reporting replica may also be faulty",
   MEMORY_LOW: "see docs/operating/sizing.md",
   NOT_VOTING:
-    "if it is fetching a large checkpoint, wait as long as `recovery` says; otherwise check its log, links and clock",
+    "if it is fetching a large checkpoint, wait, and follow its progress in `recovery`; otherwise check its log, links and clock",
   OTHER_HISTORY: "see docs/operating/recovery.md",
   QUOTAS_TOO_LARGE: "give the replica more disk or memory, or lower the quotas with `kv rule quota`",
   REPAIRED: "check the disk; delete the old store when you know the cause",

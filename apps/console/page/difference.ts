@@ -102,7 +102,7 @@ function ofBytes(from: Uint8Array, to: Uint8Array, { start, end }: ReturnType<ty
   };
   const isCut = Math.max(from.length, to.length) - end > first + HEX_BYTES_MAX;
   const summary =
-    `${from.length} bytes became ${to.length}. The first ${start} and the last ${end} are equal.` +
+    `Old size: ${from.length} bytes; new size: ${to.length}. The first ${start} and the last ${end} bytes are unchanged.` +
     (isCut ? ` Only ${HEX_BYTES_MAX} bytes are shown, starting at the first difference.` : "");
   const { runs } = runsOf(linesOf(from), linesOf(to));
   return { summary, rows: rowsOf(runs, (index) => String(first + index * ROW_BYTES)) };

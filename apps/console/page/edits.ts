@@ -17,6 +17,6 @@ export function editsOf(me: Whoami, key: string, writer: string | null, offeredT
   const hasRight = me.write.some((prefix) => key.startsWith(latin1(prefix)));
   const mayEdit = hasRight && !isJoint && !isTaken;
   const mayTake = hasRight && !mayEdit && owner !== null && offeredTo !== null && offeredTo === me.party;
-  const advice = mayTake ? "It is offered to your party: saving makes it yours." : "You may not change this key.";
+  const advice = mayTake ? "This key is offered to your party: save to own it." : "You may not change this key.";
   return { isJoint, mayEdit, mayTake, text: mayEdit ? about : about + advice };
 }

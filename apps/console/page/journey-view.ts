@@ -20,7 +20,7 @@ const MEANINGS: Readonly<Record<Mode, Partial<Record<Stage, string>>>> = {
 
 export class JourneyView {
   readonly element: HTMLElement;
-  readonly #title = make("h2", {}, "One batch on its way");
+  readonly #title = make("h2", {}, "Progress of one batch");
   readonly #about = make("p", { class: "quiet" }, "Waiting for the first batch…");
   readonly #lanes = make("ol", { class: "lanes" });
   readonly #hold = button("Hold", () => this.#toggle(), { "aria-pressed": "false", hidden: true });

@@ -209,7 +209,7 @@ function toleranceText({ f, mode }: Known["view"], faulty: number): string {
   if (left < 0) return "More replicas have failed than this cluster tolerates, so a leader change may stop writes.";
   if (left === 0) return faulty === 0 ? "No replica may fail." : "No other replica may fail now.";
   const which = `${faulty > 0 ? "more " : ""}${left === 1 ? "replica" : "replicas"}`;
-  return `${capital(word(left))} ${which} may ${kind}, and every answer stays correct.`;
+  return `${capital(word(left))} ${which} may ${kind} without affecting correctness.`;
 }
 
 /** "Replicas 1 and 2 do not vote. ", or nothing if there are no such replicas. */

@@ -15,7 +15,7 @@ const FORMER_KEYS = "It relies on keys that the cluster has retired. Anyone who 
 const NOT_PROVEN = [
   "That the value is still the newest. A receipt covers one point in time, which its holder chose.",
   "Anything about keys outside its ranges.",
-  "That the writer has signed anything, or that the value is true. The replicas attest which client wrote it. Names are today's, and are not signed.",
+  "That the writer has signed anything, or that the value is true. The replicas attest which client wrote it. The names shown are the current ones, and are not signed.",
   "Anything, if a whole quorum lies or its keys were stolen. Whoever ran kv init had all keys of the first members.",
 ];
 

@@ -77,7 +77,7 @@ test("names, round trips, grants, proposals and the record of four parties", { t
   await browser.shows(/All four replicas agree[\s\S]*Replica 1\s*bob \(\w{8}\)/);
   await browser.press("Parties");
   await browser.shows(
-    /4 parties[\s\S]*dave \(\w{8}\)\s+3\s+127\.0\.0\.1:\d+\s+0\.\d\S*\s+[\d.]+ [KM]iB[\s\S]*\d ms[\s\S]*needs 3 of these 4/,
+    /4 parties[\s\S]*dave \(\w{8}\)\s+3\s+127\.0\.0\.1:\d+\s+0\.\d\S*\s+[\d.]+ [KM]iB[\s\S]*\d ms[\s\S]*needs approval from 3 of these 4/,
   );
   await browser.press("Record");
   await browser.shows(/No change by administrators is recorded yet/);
@@ -182,7 +182,7 @@ test("rules, owners, quotas and pending proposals", { timeout: 400_000 }, async 
   for (const [key, text, offered] of [
     ["names/elm", /Rule: owned for "names\/"\. Owner: alice/, ["Save", "Delete"]],
     ["names/oak", /Owner: bob\. You may not/, []],
-    ["names/yew", /Owner: carol\. It is offered to your party/, ["Save"]],
+    ["names/yew", /Owner: carol\. This key is offered to your party/, ["Save"]],
     ["log/1", /Rule: append .* You may not/, []],
     ["config/fee", /by \(parties\)[\s\S]*kv put config\/fee VALUE --propose/, []],
   ] as const) {

@@ -45,7 +45,7 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   const read = async (key: string): Promise<string | null> => (await kv.get(key))?.value ?? null;
 
   await browser.shows(/All four replicas agree\s+Replica \d leads/);
-  await browser.shows(/One batch on its way[\s\S]*Instance \d+, 1 request, proposed by replica \d/);
+  await browser.shows(/Progress of one batch[\s\S]*Instance \d+, 1 request, proposed by replica \d/);
   expect(await browser.ask("location.href")).toBe(url.replace(/#.*/, ""));
 
   // Keys and values of other clients stay text.

@@ -76,7 +76,7 @@ describe("the state of a proposal", () => {
     atOnce(parties, administrators(parties, THREE));
     expect(await parties.list()).toMatchObject([
       { state: "void", reason: "step 2: a later change to the same subject was executed first" },
-      { state: "void", reason: "another change of view 0 came first" },
+      { state: "void", reason: "another change to view 0 was executed first" },
       { state: "approved" },
     ]);
     parties.ordered.length = 0;
@@ -190,7 +190,7 @@ describe("finishing", () => {
     parties.joining.clear();
     const onProgress = (): void => (parties.view.id === 0 ? atOnce(parties, { type: "setF", f: 0 }) : undefined);
     await expect(parties.finish(proposal, { onProgress })).rejects.toThrow(
-      "step 2: another change of view 0 came first",
+      "step 2: another change to view 0 was executed first",
     );
   });
 
@@ -310,7 +310,7 @@ describe("one administrator", () => {
     const parties = new Parties({ level: 3 });
     const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
     parties.send(stepOf(proposal, proposal.steps.length - 1), THREE);
-    await expect(parties.finish(proposal)).rejects.toThrow("below level 6 that voids all earlier ones");
+    await expect(parties.finish(proposal)).rejects.toThrow("below level 6 voids all older ones");
   });
 });
 

@@ -55,7 +55,7 @@ describe("a proposal file", () => {
     expect(approved).toMatchObject({ approvers: { length: 3 }, ballots: { length: 3 } });
     expect(withApproval(crypto, approved, voting())).toBe(approved);
     expect(() => withApproval(crypto, approved, voting(parties.administrator(3)))).toThrow(
-      "not an administrator's in view 1",
+      "not an administrator key in view 1",
     );
     await parties.client().box.post(approved.ballots, WAIT);
     await parties.finish(file.proposal);

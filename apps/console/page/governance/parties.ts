@@ -82,14 +82,15 @@ function roundTrips({ parties: { members }, answers }: Observed): Child[] {
   );
   return [
     make("div", { class: "matrix", role: "region", "aria-label": "Round-trip times", tabindex: 0 }, matrix),
-    quiet("Each row is what one replica measures: the median of 5 seconds, including the wait for a busy process."),
+    quiet("Each row shows one replica's measurements: the median over 5 seconds, including delays in a busy process."),
   ];
 }
 
 function administratorList({ administrators, threshold }: Parties): Child[] {
   const { length } = administrators;
-  if (length === 0) return [quiet("The cluster has none, so nobody can change its members or rights.")];
-  const rule = length === 1 ? "One administrator decides alone." : `A change needs ${threshold} of these ${length}.`;
+  if (length === 0) return [quiet("The cluster has no administrators, so its members and rights cannot be changed.")];
+  const rule =
+    length === 1 ? "One administrator decides alone." : `A change needs approval from ${threshold} of these ${length}.`;
   const rows = administrators.map((each) => ({ cells: [[who(each)], [make("code", {}, each.key)]] }));
   return [make("p", {}, rule), table("Administrators", ["Administrator", "Public key"], rows)];
 }

@@ -115,7 +115,7 @@ const PROBLEMS: Readonly<Record<ReadProblem["cause"], readonly [title: string, t
   quorum: ["No quorum of replicas is responding", "The page shows only what a quorum confirms. It keeps trying."],
   unknown: [
     "There is no such proposal",
-    "Replicas delete a proposal some time after it has expired. If it was executed, the record has its steps.",
+    "Replicas delete a proposal some time after it has expired. If it was executed, its steps are listed in the record.",
   ],
   other: ["This cannot be read", "The page keeps trying."],
 };

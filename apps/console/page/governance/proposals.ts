@@ -52,7 +52,7 @@ export function proposalsPage(proposals: readonly ProposalLine[], command: Comma
   const [open, ended] = [proposals.filter(isOpen), proposals.filter((proposal) => !isOpen(proposal))];
   const list = (some: readonly ProposalLine[]): HTMLElement => make("ul", { class: "proposals" }, ...some.map(item));
   const waiting = open.length === 1 ? "One proposal is pending." : `${open.length} proposals are pending.`;
-  const how = "Every administrative command accepts --propose, and waits here if it needs more approvals. For example:";
+  const how = "Every administrative command accepts --propose; proposals that await approval appear here. For example:";
   return [
     heading("Proposals", open.length === 0 ? "No proposals are pending." : waiting),
     open.length > 0 ? list(open) : command(how, "client limit NUMBER --propose"),
@@ -115,7 +115,7 @@ function findings({ refusals, risks, warnings }: Review): HTMLElement {
 function ballots({ approvals, rejections }: ProposalInfo, administrators: readonly Named[]): HTMLElement {
   const cast = [
     ...approvals.map((voter) => ({ voter, tone: "good", words: "approved" })),
-    ...rejections.map((voter) => ({ voter, tone: "bad", words: "rejected, which is only advisory" })),
+    ...rejections.map((voter) => ({ voter, tone: "bad", words: "rejected (advisory only)" })),
   ];
   const silent = administrators.filter(({ key }) => !cast.some(({ voter }) => voter.key === key));
   const rows = [
@@ -177,7 +177,7 @@ function commandsFor({ id, state, review }: ProposalInfo, command: CommandOf): C
     return [command("To execute the remaining steps:", `proposal finish ${id}`)];
   }
   if (state !== "pending") return [];
-  const reject = command("To advise the others against it:", `proposal reject ${id}`);
+  const reject = command("To reject it (advisory only):", `proposal reject ${id}`);
   if (review.refusals.length > 0) return [reject];
   const file = `proposal-${id.slice(0, 12)}.json`;
   const offline = [

@@ -69,7 +69,7 @@ test("bytes: the rows around the difference, with their offsets", () => {
   const older = new Uint8Array(1024 * 1024);
   const newer = older.with(100_001, 0x41);
   expect(shown(older, newer)).toEqual([
-    "1048576 bytes became 1048576. The first 100001 and the last 948574 are equal.",
+    "Old size: 1048576 bytes; new size: 1048576. The first 100001 and the last 948574 bytes are unchanged.",
     "99992 00 00 00 00 00 00 00 00  ········",
     "100000-00 «00 00 00 00 00 00 00  ··»······",
     "100000+00 «41 00 00 00 00 00 00  ·A»······",

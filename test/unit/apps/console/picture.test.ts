@@ -28,7 +28,7 @@ describe("the headline", () => {
     expect(pictureOf(known(everybody))).toMatchObject({
       tone: "good",
       headline: "All four replicas agree",
-      detail: "Replica 0 leads. One replica may fail or even lie, and every answer stays correct.",
+      detail: "Replica 0 leads. One replica may fail or even lie without affecting correctness.",
       notes: [],
     });
   });
@@ -69,7 +69,7 @@ describe("the headline", () => {
     const answers = everybody.map(({ replica }) => answer(replica, null));
     expect(pictureOf(known(answers, { answering: new Set([0, 1, 2, 3]) }))).toMatchObject({
       headline: "All four replicas agree",
-      detail: "One replica may fail or even lie, and every answer stays correct.",
+      detail: "One replica may fail or even lie without affecting correctness.",
     });
   });
 
@@ -135,7 +135,7 @@ describe("the headline", () => {
       {
         title: "Replica 0 has the alarm DISK_LOW",
         text: "12 MiB are free.",
-        todo: "Free up disk space, or delete keys and then run kv compact; parties add --propose.",
+        todo: "Free up disk space, or delete keys and then run kv compact; in a multi-party cluster, add --propose.",
       },
     ]);
   });

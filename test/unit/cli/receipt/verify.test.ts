@@ -62,7 +62,7 @@ describe("kv verify", () => {
       { ...notary.keys(), kind: "changes", after: 1, entries: [] },
     ],
     ["when its lease ended", { ...notary.header(), kind: "changes", after: 4, entries: [gone] }],
-    ["a head without a proof", { ...notary.header(), kind: "tree", root: WRITER }],
+    ["a signed tree head without a proof", { ...notary.header(), kind: "tree", root: WRITER }],
   ])("says: %s", async (words, note) => {
     expect((await outsider(notary, {}).run("verify -", notary.receipt(note))).out).toContain(words);
   });

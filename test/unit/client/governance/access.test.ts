@@ -34,7 +34,7 @@ it("warns of a removal that does not revoke the party", () => {
 });
 
 it("warns of a grant whose name can be withheld", () => {
-  expect(warned(reviewed(steps(grant, { level: 6 })))).toContain("can get its rights without its name");
+  expect(warned(reviewed(steps(grant, { level: 6 })))).toContain("is removed if the step that names it is skipped");
 });
 
 it("warns if a removal and a grant for that party are pending together", () => {

@@ -77,7 +77,7 @@ it("keys older than the rule: the review counts them by writer, and pins them", 
   expect(text).toMatch(
     /all keys under "names\/": modRevision < 8[\s\S]*3 keys: 3 by bob\/app.*each belongs to the party of its writer/,
   );
-  expect(text).toMatch(/2 of them have a lease[\s\S]*refused while "names\/a\/" has one/);
+  expect(text).toMatch(/2 of them have a lease[\s\S]*refused while "names\/a\/" has a rule/);
   expect(shown(rule, { rules: ["names/"] })).not.toContain("all keys under");
 });
 
@@ -111,7 +111,9 @@ it("a grant shows what it takes away", () => {
 
 it("renaming a client: the review says how many keys move, and what a party's name allows", () => {
   const text = shown({ type: "name", names: [{ key: appId, name: "carol" }] });
-  expect(text).toMatch(/the 3 keys that it wrote last.* move to carol[\s\S]*may add and revoke that party's clients/);
+  expect(text).toMatch(
+    /the 3 keys last written by this client.* move to carol[\s\S]*may add and revoke that party's clients/,
+  );
   expect(shown({ type: "name", names: [{ key: appId, name: "bob/shop" }] })).not.toContain("note:");
 });
 

@@ -104,7 +104,7 @@ describe("the reader of a watch", () => {
     expect(told).toEqual([]);
     cluster.replica(2).serves = false;
     await clock.advance(5_000);
-    expect(told).toEqual([expect.stringMatching(/^false too few replicas can serve: replica 0, 2 /)]);
+    expect(told).toEqual([expect.stringMatching(/^false too few replicas can serve requests: replica 0, 2 /)]);
   });
 
   test("can end it when the quorum is lost", async () => {
