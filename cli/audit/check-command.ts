@@ -31,7 +31,7 @@ const WEIGHTS = { outside: 0, true: 1, false: 2, invalid: 3 } as const;
 
 const BOTH_OF_OLD_KEYS: Judgement = {
   verdict: "outside",
-  why: "it is consistent, but replaced keys could have forged both the receipt and the snapshot",
+  why: "the receipt matches the archive, but anyone holding replaced keys could have forged both the receipt and the snapshot",
 };
 
 interface Judged {
@@ -146,7 +146,7 @@ const VERDICTS = { true: "true", false: "FALSE", outside: "outside the archive",
 function textOf(archive: Archive, report: Report): string {
   const { directory, tail, known } = archive;
   const { stretches, findings, remarks, receipts, changes, statements } = report;
-  const trust = known ? "from --cluster" : "taken from the archive: verify it, or use --cluster";
+  const trust = known ? "from --cluster" : "taken from the archive, not verified; use --cluster";
   const rows = [
     ["cluster", `${fingerprintOf(clusterOf(archive.crypto, tail.clusterFile))} (${trust})`],
     ["view", `${viewsOf(archive).newest.id} (the newest known locally)`],

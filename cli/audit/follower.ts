@@ -330,7 +330,7 @@ export function otherHistory(why: string): CommandExit {
 }
 
 function notPermitted(): QuorateError {
-  const why = "this client may not read every key, which an audit needs";
-  const todo = "ask an administrator for: kv client grant --keys HEX --read ''";
-  return new QuorateError("NOT_PERMITTED", `${why}; ${todo} (or this machine's clock is wrong)`);
+  const why = "an audit needs read access to every key, and this client does not have it";
+  const todo = "ask an administrator to run: kv client grant --keys HEX --read ''";
+  return new QuorateError("NOT_PERMITTED", `${why}; ${todo} (a wrong clock on this machine also causes this error)`);
 }

@@ -178,8 +178,10 @@ function mirroredLines({ replicas, quorum }: ClusterStatus): string[] {
     return [
       `mirrored ${quoted(prefix)}: ${listed(ids)}`,
       `${most("keys")} keys, ${formatBytes(most("bytes"))}`,
-      ...(late.length > 0 ? [`heads are late at ${listed(late)}`] : []),
-      ...(ids.length < quorum ? [`no heads until ${quorum} running replicas list it in their "mirrored" setting`] : []),
+      ...(late.length > 0 ? [`signed tree heads are delayed on ${listed(late)}`] : []),
+      ...(ids.length < quorum
+        ? [`no signed tree heads until ${quorum} running replicas list it in their "mirrored" setting`]
+        : []),
     ].join("; ");
   });
 }

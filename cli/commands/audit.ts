@@ -107,7 +107,7 @@ function logCommand(io: Io, end: (code: number) => void): Command {
     .argument("<dir>", FOLDER)
     .option("--prefix <prefix>", "only changes to keys with this prefix")
     .addOption(new Option("--key <key>", "only changes to this key").conflicts("prefix"))
-    .option("--writer <who>", "only changes by this name, party or id (at least 8 digits)", parseWriter)
+    .option("--writer <who>", "only changes by this client name, party or client id (at least 8 digits)", parseWriter)
     .option("--since <time>", "start time, such as 2030-01-31 or 2030-01-31T12:00:00Z", parseTimeMs)
     .option("--until <time>", "end time; a date without a time means 00:00 UTC", parseTimeMs)
     .option("--from-revision <revision>", "start revision", parseRevision)

@@ -37,7 +37,7 @@ export function benchCommand(io: Io): Command {
         { min: 1, max: 1_000_000 },
       ).conflicts("limit"),
     )
-    .addOption(seconds("--seconds <s>", "length of each measured round", { min: 0.1, max: 3_600 }).default(10))
+    .addOption(seconds("--seconds <s>", "duration of each measured round", { min: 0.1, max: 3_600 }).default(10))
     .addOption(seconds("--warmup <s>", "unmeasured warm-up time before each round", { min: 0, max: 600 }).default(3))
     .addOption(whole("--value-bytes <b>", "size of each value written", { min: 0, max: VALUE_BYTES_MAX }).default(100))
     .addOption(whole("--keys <n>", "number of keys to write and read", { min: 1, max: KEYS_MAX }).default(KEYS_DEFAULT))

@@ -94,7 +94,7 @@ function prefixesOf(options: GrantCommandOptions): { read: Uint8Array[]; write: 
 function addCommand(io: Io): Command {
   return withRights(new Command("add"))
     .description(
-      "add a client to your party, with at most your own rights and without an administrator (needs level 7)",
+      "add a client to your party without administrator approval; its rights cannot exceed yours (needs level 7)",
     )
     .argument("<file>", "the new client's key file; it is created if it does not exist")
     .requiredOption("--name <name>", "PARTY/LABEL, with your party", parseName)
@@ -208,7 +208,7 @@ async function clusterTimeMs(invocation: Invocation, { adminKey, signOnly }: Pro
 function revokeCommand(io: Io): Command {
   return settingCommand("revoke")
     .description("revoke all rights of a client")
-    .argument("<client>", "its id (64 hexadecimal digits, or at least the first 8), or its name", (id) =>
+    .argument("<client>", "client name or id (64 hexadecimal digits, or at least the first 8)", (id) =>
       id.toLowerCase(),
     )
     .addHelpText(

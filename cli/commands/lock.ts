@@ -141,7 +141,7 @@ async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): P
       onAbort(lock.signal, () => resolve(null));
     });
     // If this process was suspended too long, the guard has killed the command, and the SDK may not know of the loss yet.
-    const stopped = safeMs() <= 0 ? new QuorateError("LEASE_NOT_FOUND", "kv was stopped for too long") : undefined;
+    const stopped = safeMs() <= 0 ? new QuorateError("LEASE_NOT_FOUND", "kv was suspended for too long") : undefined;
     const lost = (lock.signal.reason as QuorateError | undefined) ?? stopped;
     // After Ctrl-C, a shell continues its loop or script unless the program died of the signal.
     if (child.signalCode === "SIGINT" && tree.group === null)

@@ -26,7 +26,7 @@ export function mirrorCommand(io: Io): Command {
         .default(parseAddress(ADDRESS), ADDRESS),
     )
     .addOption(
-      new Option("--every <duration>", "how often to fetch a new head, in whole seconds")
+      new Option("--every <duration>", "how often to fetch a new signed tree head, in whole seconds")
         .argParser(parseIntervalMs)
         .default(5_000, "5s"),
     )
@@ -34,9 +34,9 @@ export function mirrorCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "Readers verify each response against a head signed by a quorum, so they need not trust the mirror or a cache in front of it;\n" +
+          "Readers verify each response against a quorum-signed tree head, so they need not trust the mirror or a cache in front of it;\n" +
           "see kv get --mirror. Anyone who can reach the address can read the whole prefix, including from a web page. The mirror's\n" +
-          "client key needs only read access to the prefix. The command prints its address once it has fetched its first head.",
+          "client key needs only read access to the prefix. The command prints its address once it has fetched its first tree head.",
         json: '{"url","prefix","revision":"15","keys":3}',
         examples: ["kv mirror --prefix pub/", "kv mirror --prefix pub/ --listen 127.0.0.1:8080 --every 1s"],
       }),
@@ -64,6 +64,6 @@ export function mirrorCommand(io: Io): Command {
 function parseIntervalMs(text: string): number {
   const ms = parseDurationMs(text);
   if (ms % 1_000 !== 0)
-    throw new InvalidArgumentError("Replicas create one head per second; use whole seconds, such as 1s.");
+    throw new InvalidArgumentError("Replicas sign one tree head per second; use whole seconds, such as 1s.");
   return ms;
 }

@@ -83,7 +83,7 @@ function listCommand(io: Io): Command {
 function setCommand(io: Io): Command {
   const command = new Command("set")
     .description("name or rename replicas, administrators and clients (needs an administrator key)")
-    .argument("<who=name...>", "at most 32; an empty name deletes the existing name")
+    .argument("<who=name...>", "up to 32 WHO=NAME pairs; an empty name deletes the existing name")
     .option(...ADMIN_KEY_OPTION)
     .option("--dry-run", "show the steps, but do not sign them")
     .addOption(forceOption());

@@ -12,8 +12,8 @@ import { printable } from "../terminal/text.ts";
 
 export function offerCommand(io: Io): Command {
   return new Command("offer")
-    .description("offer a key that your party owns to another party")
-    .addArgument(bytesArgument("<key>", "a key under an owned rule"))
+    .description("offer to transfer ownership of a key to another party")
+    .addArgument(bytesArgument("<key>", "a key that your party owns, under a prefix with the 'owned' rule"))
     .argument("[party]", "the recipient, which becomes the owner when it next puts the key", (name) =>
       name.toLowerCase(),
     )
@@ -41,7 +41,7 @@ export function offerCommand(io: Io): Command {
         if ("deleted" in done && !done.deleted) throw new CommandExit(EXIT.NOT_FOUND, `${printable(key)} has no offer`);
         const json = { ...bytesField("key", key), party: party ?? null, revision: `${done.revision}` };
         const said = party
-          ? `offered to ${party}, whose next put of the key makes it the owner`
+          ? `offered to ${party}, which becomes the owner when it next puts the key`
           : "the offer was cancelled";
         await writeOut(io, `${format === "json" ? JSON.stringify(json) : said}\n`);
       },

@@ -28,13 +28,13 @@ const JOINS =
   "The new party runs kv party init --join, starts kv-server, and sends its party file. Each approver confirms the keys in the\n" +
   "proposal with that party. The last approval waits until the new replica has fetched the state.";
 const LEAVES =
-  "Clients named after the party lose their rights; below level 7, only those that exist when you run this command.\n" +
+  "The party's named clients lose their rights. Below level 7, this affects only clients that exist when you run this command.\n" +
   "Unnamed clients are listed and keep their rights.";
 
 function partyChange(name: string, description: string, help: { notes: string; examples: string[] }): Command {
   const threshold = new Option(
     "--threshold <n>",
-    "number of administrators who must sign afterwards (default: a quorum if it is currently a quorum, else unchanged)",
+    "number of administrators who must sign afterwards (default: unchanged, but a threshold that equals the quorum follows the new quorum)",
   ).argParser(integerIn({ min: 1, max: ADMINISTRATORS_MAX }));
   const command = new Command(name)
     .description(description)

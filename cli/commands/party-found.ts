@@ -74,7 +74,7 @@ export function foundCommand(io: Io): Command {
           "Every party runs this with the same party files and options. It writes charter.json, cluster.json, node.yaml and data into\n" +
           "DIR, without contacting any other machine. Then compare the whole fingerprint with every other party, over a channel that\n" +
           "whoever delivered the files does not control. If the fingerprints differ, compare charter.json, and run the command again:\n" +
-          "until the replica has started, this replaces the earlier result. With the same files and options it only restores lost files.\n" +
+          "it overwrites its earlier output unless the replica has started. With the same input it only restores missing files.\n" +
           "--from-snapshot founds a new cluster after more than f replicas are lost. Every party needs the same file and a new DIR. Mode,\n" +
           "fault model and signed requests default to those of the old cluster. The command reports what the file proves.",
         json:

@@ -74,7 +74,7 @@ function partyInitCommand(io: Io): Command {
         .argParser(integerIn({ min: 1, max: 65_533 }))
         .default(7_000),
     )
-    .option("--join", "join the running cluster in --cluster instead of founding one")
+    .option("--join", "join the running cluster given by --cluster instead of founding one")
     .addOption(id("--id <id>", "id of the new replica (default: the next unused id)"))
     .addOption(id("--replaces <id>", "id of the replica whose address the new one takes over"))
     .addOption(mirroredOption("with --join: "))
@@ -115,7 +115,7 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
   } else if (options.id !== undefined || replaces !== undefined) {
     throw usageError("--id and --replaces can be used only with --join");
   } else if (mirrored) {
-    throw usageError("--mirrored needs --join here; to found a cluster, give it to kv party found");
+    throw usageError("--mirrored can be used only with --join; for a new cluster, pass it to kv party found");
   }
   const { writeParty } = await import("../party/write-party.ts");
   const { PARTY_FILE_SUFFIX, partyNamedKeys } = await import("../../protocol/governance/party-file.ts");
@@ -131,13 +131,13 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
   const sent = name + PARTY_FILE_SUFFIX;
   const steps = joined
     ? [
-        `compare the fingerprint of the cluster with its parties: ${joined.fingerprint}`,
+        `confirm the cluster's fingerprint with the existing parties: ${joined.fingerprint}`,
         `start the replica, which will have the id ${joined.replica}:`,
         `  ${programWord("kv-server", io)} --config ${shellPath(join(dir, "node.yaml"))}`,
         `send ${partyFile} to one party, which runs one of:`,
         `  kv party add ${sent} --propose`,
         `  kv party replace NAME ${sent} --propose`,
-        "confirm these values with each approving party, which must find them in the proposal:",
+        "ask each approving party to check that the proposal contains these values:",
         `  replica key  ${replica}`,
         `  admin key    ${admin}`,
         `  client id    ${client}`,
@@ -161,7 +161,7 @@ function fingerprintCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "The fingerprint covers the whole cluster file, and through it the charter. It stays the same when members change.\n" +
+          "The fingerprint covers the whole cluster file and, indirectly, charter.json. It stays the same when members change.\n" +
           "Compare all digits, over a channel that nobody else controls, such as a phone call. The command runs offline, without a key.",
         json: '{"fingerprint","clusterId"}',
         examples: ["kv party fingerprint", "kv party fingerprint --cluster cluster.json"],

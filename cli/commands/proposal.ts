@@ -201,7 +201,7 @@ function exportCommand(io: Io): Command {
   return new Command("export")
     .description("write a proposal to a file, for signing with an offline administrator key")
     .addArgument(idArgument())
-    .argument("<file>", "file to write; it contains no secrets")
+    .argument("<file>", "output file; it contains no secrets")
     .option(...READER_KEY_OPTION)
     .addHelpText(
       "after",

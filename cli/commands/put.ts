@@ -102,7 +102,7 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
     .addArgument(bytesArgument("[value]", "value, up to 1.5 MiB"))
     .addOption(
-      new Option("--expect <revision>", "the revision that the key must have, or absent")
+      new Option("--expect <revision>", "expected revision of the key, or 'absent' if the key must not exist")
         .argParser(parseExpectation)
         .makeOptionMandatory(),
     )
@@ -110,7 +110,7 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
     .addHelpText(
       "after",
       helpTail({
-        notes: `${VALUE_NOTE}\nExit code 4 if the key is at a different revision, which is printed to stdout; 0 means that the key does not exist.`,
+        notes: `${VALUE_NOTE}\nIf the key is at a different revision, the command prints that revision (0 for a missing key) and exits with code 4.`,
         json: '{"key","swapped":true,"revision":"12"}; keyBase64 for bytes that are not UTF-8',
         examples: ["kv cas lock --expect absent held-by-me", "kv cas lock --expect 12 held-by-you -o json"],
       }),

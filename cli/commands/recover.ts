@@ -18,7 +18,7 @@ export function recoverCommand(io: Io): Command {
     )
     .option(
       "--config <file>",
-      "its node.yaml (default: none if QUORATE_ variables configure the replica, else the one next to the cluster file)",
+      "the replica's node.yaml (default: none if QUORATE_ variables configure the replica, else the one next to the cluster file)",
     )
     .option("--yes", "do not ask for confirmation")
     .option("--force", "with --yes: continue even if the other replicas do not form a quorum")

@@ -54,8 +54,8 @@ export function ruleCommand(io: Io): Command {
     );
   const quota = withJointOptions(new Command("quota"))
     .description("set a party's storage quota")
-    .argument("<party>", "its name, or '*' for the default quota", (name) => name.toLowerCase())
-    .argument("<size>", "such as 1GiB; none deletes the quota", (size) =>
+    .argument("<party>", "party name, or '*' for the default quota", (name) => name.toLowerCase())
+    .argument("<size>", "quota size, such as 1GiB; 'none' removes the quota", (size) =>
       /^none$/i.test(size) ? "none" : parseSize(size),
     )
     .addHelpText(

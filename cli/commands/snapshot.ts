@@ -119,7 +119,7 @@ function verifyCommand(io: Io): Command {
   return new Command("verify")
     .description("verify the contents and signatures of a snapshot file")
     .argument("<file>", "file that kv snapshot save or salvage wrote, a pipe, or - for stdin")
-    .option("--current", "reject a snapshot whose proof relies on keys that have been replaced (exit code 4)")
+    .option("--current", "reject a snapshot whose proof relies on replica keys that have been replaced (exit code 4)")
     .addHelpText(
       "after",
       helpTail({

@@ -22,7 +22,7 @@ import { sizesOf } from "./init.ts";
 
 const STATUS_TIMEOUT_MS = 2_000;
 const NO_QUOTA =
-  "kv: there is no default quota, so one party can fill every replica; set one with: kv rule quota '*' SIZE --propose\n";
+  "kv: there is no default quota, so one party can fill every replica's disk; set one with: kv rule quota '*' SIZE --propose\n";
 const INTERVAL_MS = 1_000;
 const INTERVAL_MS_MIN = 100;
 /** Cursor home, then erase down: unlike clearing the screen, this does not flicker. */
@@ -170,10 +170,10 @@ async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<b
   }
   const refusing = replicas.filter(({ refuses }) => refuses).length;
   if (reachable < quorum && reachable + refusing >= quorum) {
-    const why = "the others refuse this key, which has no grant or was revoked";
+    const why = "the others reject this key, which has no grant or was revoked";
     writeErr(
       io,
-      `kv: cannot tell whether the cluster is serving requests: ${answer}; ${why}; specify one of its keys with --identity\n`,
+      `kv: cannot tell whether the cluster is serving requests: ${answer}; ${why}; specify an authorized key with --identity\n`,
     );
     return EXIT.REFUSED;
   }

@@ -7,7 +7,7 @@ export function verifyCommand(io: Io): Command {
   return new Command("verify")
     .description("verify receipts or evidence offline, and show what they prove")
     .argument("<file...>", "a receipt, a saved mirror response, or evidence; - for stdin")
-    .option("--current", "reject a file that relies on keys that have been replaced")
+    .option("--current", "reject a file whose proof relies on replica keys that have been replaced")
     .option("--evidence <file>", "if receipts contradict each other, write the evidence to this new file")
     .addHelpText(
       "after",

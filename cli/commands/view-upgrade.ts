@@ -77,7 +77,7 @@ export function upgradeCommand(io: Io): Command {
         after: { level: Math.max(before, to) },
       };
       const say = (text: string): Promise<void> => writeOut(io, format === "json" ? `${JSON.stringify(json)}\n` : text);
-      if (before >= to) return await say(`level ${before} is in force: nothing to do\n`);
+      if (before >= to) return await say(`level ${before} is already active; nothing to do\n`);
       await submitChange(invocation, options, {
         kind: "setting",
         change: () => ({ type: "upgrade", to }),

@@ -71,7 +71,7 @@ function showCommand(io: Io): Command {
     .addOption(
       new Option(
         "--verifier-keys [view]",
-        "print only the members' keys, for other programs that check signed notes; works offline if you give a view number",
+        "print only the members' keys, for other programs that verify receipts; works offline if you give a view number",
       ).argParser(integerIn({ min: 0, max: 0xffff_ffff })),
     )
     .addHelpText(
@@ -177,7 +177,7 @@ function addCommand(io: Io): Command {
       "kv view add replica-4/join.json --yes",
     ]),
   )
-    .argument("<join.json>", "the file that kv init --join wrote for it")
+    .argument("<join.json>", "the file that kv init --join wrote for the new replica")
     .addOption(nameOption("the new replica"))
     .action((path: string, { name }: Options, command: Command) => {
       const { member } = readMemberFile(command, path, parseJoinFile);
@@ -234,7 +234,7 @@ function rotateKeyCommand(io: Io): Command {
       "kv view rotate-key replica-2/rotate.json",
     ]),
   )
-    .argument("<rotate.json>", "the file with its new public keys")
+    .argument("<rotate.json>", "the file with the replica's new public keys")
     .action((path: string, _: Options, command: Command) => {
       const { replica, signKey, boxKey } = readMemberFile(command, path, parseRotationFile);
       return submit(io, command, (view) => ({ type: "rotateKey", id: knownMember(view, replica).id, signKey, boxKey }));

@@ -158,7 +158,7 @@ async function* objectRecords(
   } catch {
     // Fall through to a clearer error.
   }
-  throw new LineError("the file is truncated, or is not JSON outside of its records");
+  throw new LineError("the file is truncated, or the JSON around its records is invalid");
 }
 
 function parsed(text: Uint8Array): Fields {
@@ -279,6 +279,6 @@ async function* consulRecords(file: ImportFile, { note }: FileEvents): AsyncGene
     );
   if (flagged > 0) note(`the flags of ${flagged} of the keys were not copied, because keys have no flags here`);
   note(
-    "the Consul export does not record which keys a session held; only those of its locks and semaphores were recognized",
+    "the Consul export does not record which keys were held by sessions; only lock and semaphore keys were recognized",
   );
 }

@@ -47,7 +47,7 @@ export async function copyEtcd(move: Move): Promise<EtcdCopy> {
   const { kv, etcd, bounds, arrival, io } = move;
   const { count, revision, cluster } = await etcd.count(bounds);
   if (hex(bytesOf(kv.view.cluster)).startsWith(cluster)) {
-    throw usageError("this endpoint is a kv etcd of this same cluster; specify etcd's address");
+    throw usageError("this endpoint is served by kv etcd for the destination cluster; specify etcd's address");
   }
   const v2Keys = await etcd.v2Keys();
   noteV2Keys(arrival, v2Keys);

@@ -134,7 +134,7 @@ async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<
   const answers = await Promise.all(others.map((member) => askReplica(member, asking(config))));
   const newest = Math.max(...answers.map(({ status }) => status?.view ?? 0));
   if (newest > view) {
-    const text = `the other replicas are in view ${newest}, but only view ${view} is known here, so it is not known whether they are a quorum without replica ${config.replica}`;
+    const text = `the other replicas are in view ${newest}, but the newest locally known view is ${view}, so kv cannot check whether they form a quorum without replica ${config.replica}`;
     return { text, certain: true, remedy: "specify a cluster file that has its .views file next to it (--cluster)" };
   }
   const idle = answers.filter(({ status }) => status?.state !== VOTING);
@@ -147,8 +147,8 @@ async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<
   const unheard = idle.filter(({ status }) => status === null).length;
   const certain = voting + unheard < quorum;
   const claim = certain
-    ? "the other replicas are not a quorum"
-    : "it is not known whether the other replicas are a quorum";
+    ? "the other replicas do not form a quorum"
+    : "cannot tell whether the other replicas form a quorum";
   const said = idle.map(
     ({ replica, status, problem }) => `replica ${replica}: ${status?.state ?? problem ?? "running"}`,
   );

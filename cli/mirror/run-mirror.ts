@@ -90,7 +90,7 @@ export function reporter(
       if (!serves && !PASSING.has(kind) && !isNoAnswer(problem)) throw error;
       const state = serves
         ? `the mirror stays at revision ${served.keys.head?.revision}`
-        : "the mirror has no head yet";
+        : "the mirror has no signed tree head yet";
       if (served.problem !== kind) writeErr(io, `kv: ${state}: ${oneLine(error.message)} [${error.code}]\n`);
       served.problem = kind;
     },
@@ -101,7 +101,7 @@ export function reporter(
 function explained(kind: string, prefix: string): QuorateError | null {
   switch (kind) {
     case "NOT_PERMITTED": {
-      const todo = "ask an administrator for it (kv client grant --read PREFIX)";
+      const todo = "ask an administrator to grant it (kv client grant --read PREFIX)";
       return new QuorateError(
         kind,
         `this client needs the right to read all keys with the prefix "${prefix}"; ${todo}`,

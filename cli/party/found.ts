@@ -106,7 +106,7 @@ async function refoundingFor(
 const HEADINGS: Readonly<Record<Written, string>> = {
   founded: "founded a cluster in",
   unchanged: "this cluster was already founded in",
-  replaced: "replaced the earlier founding, which had a different fingerprint, in",
+  replaced: "replaced the previously founded cluster, which had a different fingerprint, in",
 };
 
 const CLIENTS: Readonly<Record<CharterSettings["clients"], string>> = {

@@ -37,7 +37,7 @@ export function gatherParties(directory: string, files: readonly string[]): Gath
   }
   for (const [path, party] of given) {
     if (party.name !== own.name || isOwn(party)) continue;
-    const why = `${path} has your name ${own.name}, but not your keys: someone replaced it, or it is an earlier one`;
+    const why = `${path} has your party name ${own.name}, but different keys: the file is outdated, or someone has replaced it`;
     throw usageError(`${why}; remove it, and send the party file in ${directory} to the others again`);
   }
   const byContent = new Map([own, ...given.values()].map((party) => [partyFileText(party.file), party]));

@@ -23,7 +23,7 @@ export function refoundingLines(refounding: Refounding): string[] {
     "not proven   that the newest writes and revocations are in it, or that the old cluster has stopped",
     ...inheritanceLines(refounding),
   ];
-  const lost = "sessions, leases and their keys, the history, the record, and pending proposals";
+  const lost = "sessions, leases and their keys, the history, the proposal log, and pending proposals";
   const unkept = inCharter.formerNames ? "grants and limits" : "grants, names and limits";
   if (!keptClients || !inCharter.kept) return [...lines, `lost         ${lost}; without --keep also ${unkept}`];
   const { history, clientsMustEncrypt } = inCharter.kept;
@@ -47,8 +47,8 @@ function inheritanceLines({ inCharter: { formerNames, kept }, contents }: Refoun
   const owners = [...new Set((formerNames ?? kept?.names)?.map(({ name }) => partyOf(name)))].sort().join(", ");
   if (!formerNames && !contents.rules?.rules.length) return [];
   return [
-    `owners       ${owners || "none"}: a party with such a name, now or later, inherits the keys written under it,`,
-    `${INDENT}with --keep also its rights and added clients; check that it is the same organisation`,
+    `owners       ${owners || "none"}: any current or future party with one of these names inherits that name's keys,`,
+    `${INDENT}and with --keep also its rights and added clients; check that it is the same organisation`,
   ];
 }
 
@@ -78,7 +78,7 @@ function proofLines({ summary: { standing, signedBy, chain, view } }: Refounding
     ];
   }
   return [
-    `proven       NO VALUE, GRANT OR NAME: only ${signers[0]} has signed the file, and may have invented all of it`,
+    `proven       NO VALUE, GRANT OR NAME: only ${signers[0]} has signed the file, and could have forged all of it`,
   ];
 }
 
@@ -124,7 +124,7 @@ export function refoundingWarnings(refounding: Refounding, parties: readonly Par
     doubtAbout(file, summary),
     outdatedText(refounding),
     absent.size > 0
-      ? `clients of ${[...absent].join(", ")} keep their rights, but no party has such a name; see --drop-client`
+      ? `clients of ${[...absent].join(", ")} keep their rights, but their party is not in the new cluster; see --drop-client`
       : null,
   ].filter((warning) => warning !== null);
 }
@@ -147,6 +147,6 @@ export function refoundingSteps({ file }: Refounding, kv: string): { before: str
       "compare the date and the content of the snapshot with your last backup and with writes that you know of:",
       `  ${kv} snapshot dump ${shellPath(file)}`,
     ],
-    after: ["destroy your replica key of the old cluster, and give the new cluster.json to your clients yourself"],
+    after: ["destroy your old replica key, and distribute your own copy of the new cluster.json to your clients"],
   };
 }

@@ -31,7 +31,7 @@ export interface FoundOptions {
   readonly mirrored?: readonly string[];
 }
 
-export const RULES_LEVEL = `level ${SINCE.rules}, but a party file has a lower one; create it with a later release`;
+export const RULES_LEVEL = `level ${SINCE.rules}, but a party file supports only a lower level; recreate that file with a later release`;
 
 export type InheritedSettings = Partial<Omit<CharterSettings, "level" | "f">>;
 

@@ -110,7 +110,7 @@ function writtenOver(folders: { directory: string; data: string }, charter: Char
   const isUnused = inData.every((name) => BEFORE_FIRST_START.includes(name) || isScratchName(name));
   if (isUnused && charterWas === null && clusterWas === null) return "founded";
   if (isUnused && inData.includes(FOUNDING_MARKER)) return "replaced";
-  const why = `the replica of ${directory} has started, and these files and options do not reproduce its ${CLUSTER_FILE}`;
+  const why = `the replica in ${directory} has started, and these files and options would produce a different ${CLUSTER_FILE}`;
   const todo = "to found another cluster, all parties start over with kv party init, each in a new directory";
   throw new QuorateError("DIRECTORY_EXISTS", `${why}; ${todo}`, { directory });
 }

@@ -56,9 +56,9 @@ export async function reviewedFile(
 }
 
 const UNPROVEN =
-  "warning: names come from the file and are unproven, so compare the keys; other proposals and later views are not known here";
-const UNCHECKED = "warning: the members' releases cannot be checked here; kv proposal import does it";
-const NOT_ASKED = "warning: which members are running cannot be checked here; kv proposal show does it";
+  "warning: the names in the file are not verified, so compare the keys; other proposals and later views cannot be checked offline";
+const UNCHECKED = "warning: the members' releases cannot be checked offline; kv proposal import checks them";
+const NOT_ASKED = "warning: cannot check offline which members are running; kv proposal show checks this";
 
 export async function signProposalFile(
   invocation: Invocation,

@@ -21,7 +21,7 @@ interface Entry extends Pick<Description, "type" | "title" | "fields"> {
 }
 
 const MISSING = {
-  cut: "the oldest changes were dropped from the record, except membership changes",
+  cut: "the oldest changes were dropped from this log, except membership changes",
   "before-level-6": "below level 6, only membership changes are recorded",
 } as const;
 

@@ -20,8 +20,8 @@ import { warningsText } from "./text.ts";
 import { contextIfTold, NO_CONTEXT } from "./voiding.ts";
 
 const TWO_ROUNDS =
-  "note: the replica needs the state first, so the file has only its invitation. When that is signed, run this command again.\n" +
-  "note: from level 6 on, --propose needs only one round\n";
+  "note: the new replica must fetch the state first, and this file only permits that. Once it is signed, run this command again.\n" +
+  "note: at level 6 and above, --propose needs only one round of signatures\n";
 
 export async function changeMembership(signing: Signing, wanted: (view: View) => MembershipChange): Promise<void> {
   const { invocation, options, administration } = signing;

@@ -68,14 +68,14 @@ export function nameOption(whose: string): Option {
 export function forceOption(): Option {
   return new Option(
     "--force",
-    "allow a party to hold two administrator keys or more than f replicas, such a key to be unnamed, or a removal at f = 0; with --yes, also allow a change that would stop the cluster",
+    "allow risky changes: a party with two administrator keys or more than f replicas, an unnamed administrator or replica, or a removal at f = 0; with --yes, also a change that would stop the cluster",
   );
 }
 
 export function dropOldClientsOption(): Option {
   return new Option(
     "--drop-old-clients",
-    "with --propose, in a cluster created by kv init: accept that clients whose SDK does not support level 6 stop working",
+    "with --propose, in a cluster created by kv init: continue even though clients whose SDK does not support level 6 will stop working",
   );
 }
 

@@ -94,5 +94,5 @@ async function reviewed(
 async function invite(signing: Signing, signed: SignedStatement): Promise<string> {
   const { member } = decodeInvitation(signed.body);
   await awaitReady(signing, { type: "add", member, ready: null }, { invitation: signed });
-  return `replica ${member.id} has the state; now run kv view add or kv view replace with --sign-only again, and circulate that file`;
+  return `replica ${member.id} has fetched the state; now run kv view add or kv view replace with --sign-only again, and circulate that file`;
 }

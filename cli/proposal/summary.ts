@@ -78,7 +78,7 @@ function rightsBefore(access: Access, present: PresentAccess | null): string {
 function rightsAfter(access: Access, present: PresentAccess | null): string {
   if ("client" in access) return rightsText(access.rights);
   const unnamed = present ? clientsOf(present, null).length : 0;
-  return unnamed === 0 ? "no rights" : `no rights; clients without a name (${unnamed}) keep theirs`;
+  return unnamed === 0 ? "no rights" : `no rights; unnamed clients (${unnamed}) keep their rights`;
 }
 
 function rightsText(rights: RightsWords | null): string {

@@ -32,11 +32,11 @@ async function saved(io: Io, receipt: Receipt, file: ReceiptFile | null): Promis
   if (!receipt.evidence) return { receipt, evidence: null };
   const { replicas, text } = receipt.evidence;
   const who = `replica${replicas.length > 1 ? "s" : ""} ${replicas.join(", ")}`;
-  const found = `kv: the receipt is valid, but ${who} signed a note that contradicts it`;
+  const found = `kv: the receipt is valid, but ${who} signed a conflicting statement`;
   const evidence = evidenceFileOf(file);
   try {
     await saveText(evidence, text);
-    writeErr(io, `${found}; ${evidence.name} proves that to anyone (kv verify), so give it to the administrators\n`);
+    writeErr(io, `${found}; ${evidence.name} contains the evidence (see kv verify), so send it to an administrator\n`);
     return { receipt, evidence: evidence.name };
   } catch (error) {
     writeErr(io, `${found}; the evidence is lost: ${causeOf(error)}\n`);

@@ -29,7 +29,8 @@ export interface Verifying {
   readonly evidence?: string;
 }
 
-const FORMER_KEYS = "it relies on keys that the cluster has retired, so anyone who kept them could have forged it";
+const FORMER_KEYS =
+  "the file relies on keys that the cluster has retired, so anyone who kept those keys could have forged it";
 
 /** @throws CommandExit (refused) if a file is not valid, or receipts contradict each other */
 export async function verifyFiles(io: Io, { paths, cluster, format, current, evidence }: Verifying): Promise<void> {

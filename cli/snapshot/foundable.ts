@@ -33,15 +33,17 @@ export async function foundable(
 ): Promise<Foundable> {
   const known = old && (await knownViews(old));
   const refused = (why: string): CommandExit => new CommandExit(EXIT.REFUSED, why);
-  if (known?.damaged && !formerView) throw refused(`${damagedViewsText(known)}; or accept that with --former-view`);
+  if (known?.damaged && !formerView) throw refused(`${damagedViewsText(known)}; or accept the risk with --former-view`);
   const { summary, contents } = await withVerified(io, { file: path, known }, (snapshot) => snapshot);
   const { standing, signedBy } = summary;
   const doubt = doubtAbout(file, summary);
   if (standing === "unproven" && !unproven) {
-    throw refused(`${doubt}; compare its kv snapshot dump with your last backup, and if you trust it, add --unproven`);
+    throw refused(
+      `${doubt}; compare its contents (kv snapshot dump) with your last backup, and if you trust the file, add --unproven`,
+    );
   }
   if (standing === "former" && !formerView) {
-    throw refused(`${doubt}; if you know where the file has been since it was saved, add --former-view`);
+    throw refused(`${doubt}; if you are sure that the file has not been tampered with, add --former-view`);
   }
   if (standing === "unproven" && !signedBy.every(({ present }) => present) && !formerView) {
     throw refused(

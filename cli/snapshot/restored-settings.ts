@@ -34,7 +34,7 @@ export function restoredSettings({ summary, contents, known }: Foundable, chosen
   const options: Restored["options"] = {};
   const lines: string[] = [];
   const lost = (what: string, todo: string): void =>
-    void lines.push(`warning: ${what}; to keep that, delete the new directory and ${todo}`);
+    void lines.push(`warning: ${what}; to keep the old setting, delete the new directory and ${todo}`);
   const orNamed = (option: string): string => `add ${option}, or --cluster with the old cluster file`;
   if (old.clients !== "open" && chosen.clients === undefined) {
     if (known) {
@@ -70,10 +70,12 @@ export function restoredSettings({ summary, contents, known }: Foundable, chosen
     lines.push("warning: clients need not encrypt until you run: kv client encryption required");
   }
   if (contents.rules?.rules.length || contents.rules?.quotas.length)
-    lines.push("warning: rules and quotas are kept, but names are lost, and with them all owners; see kv party found");
+    lines.push(
+      "warning: rules and quotas are kept, but party names are lost, so keys no longer have owners; see kv party found",
+    );
   const { administratorThreshold } = summary.view;
   if (administratorThreshold > 1) {
-    const why = `the old cluster needed ${administratorThreshold} administrators, and the new one has one owner`;
+    const why = `the old cluster needed ${administratorThreshold} administrators, and the new one has a single administrator`;
     lines.push(`warning: ${why}; for several parties, use kv party found --from-snapshot`);
   }
   return { options, lines };

@@ -80,7 +80,9 @@ function salvagedText(
   ];
   if (base !== null) {
     const added =
-      instance > base ? `and the certified log from instance ${base + 1} onward` : "to which the log adds nothing";
+      instance > base
+        ? `and the certified log from instance ${base + 1} onward`
+        : "alone; the log adds no certified instances";
     lines.push(`proven: the whole state, by ${basePath} ${added}`);
   }
   if (base !== null && logLast > instance) {

@@ -191,6 +191,6 @@ function signerOf(config: ServerConfig, chain: ViewChain, state: NewestState): {
     const own = signKey && identities.find((each) => sameBytes(each.signKey, signKey));
     if (own) return { view, sign: crypto.signer(own.signSeed) };
   }
-  const why = `no known view from ${state.view} on has the key in ${keyPath} for replica ${replica}`;
+  const why = `the key in ${keyPath} does not belong to replica ${replica} in view ${state.view} or any later known view`;
   throw new QuorateError("KEY_FILE_INVALID", `${why}; use its newest key, and the newest ${clusterPath}.views`);
 }

@@ -135,9 +135,9 @@ function isDenied({ weakQuorum }: View, offers: readonly CheckedOffer[], problem
 }
 
 function denied(): QuorateError {
-  const why = "this client may not read every key, which a snapshot needs";
-  const todo = "ask an administrator for: kv client grant --keys HEX --read ''";
-  return new QuorateError("NOT_PERMITTED", `${why}; ${todo} (or this machine's clock is wrong)`);
+  const why = "a snapshot needs read access to every key, and this client does not have it";
+  const todo = "ask an administrator to run: kv client grant --keys HEX --read ''";
+  return new QuorateError("NOT_PERMITTED", `${why}; ${todo} (a wrong clock on this machine also causes this error)`);
 }
 
 function noPlan({ chain }: SaveOptions, offers: readonly CheckedOffer[], problems: readonly Problem[]): QuorateError {

@@ -28,9 +28,9 @@ export function doubtAbout(path: string, { standing, view, chain, signedBy }: Sn
   if (standing === "unproven") {
     const { replica, present } = signedBy[0] as SnapshotSigner;
     const key = present ? "" : ` with a key that view ${chain.newest.id} does not have`;
-    return `${path} is unproven: only replica ${replica} has signed it${key}, and may have invented every value, grant and name`;
+    return `${path} is unproven: only replica ${replica} has signed it${key}, and could have forged every value, grant and name`;
   }
-  const why = `its proof needs keys that view ${chain.newest.id} does not have, so anyone who kept them could have forged it`;
+  const why = `its proof relies on keys that are no longer in view ${chain.newest.id}, so anyone who kept those keys could have forged the file`;
   return `${path} of view ${view.id} is not current: ${why}`;
 }
 
@@ -53,7 +53,7 @@ const VERDICTS = { current: "valid", former: "valid, but only by former keys", u
 
 export function verifiedText(path: string, summary: SnapshotSummary, known: KnownViews | null): string {
   const { clusterFile, standing, instance, revision, bytes, root, signedBy, contradictedBy, sha256 } = summary;
-  const trust = known === null ? "taken from the snapshot: verify it" : `of ${known.cluster.path}`;
+  const trust = known === null ? "taken from the snapshot, not verified" : `of ${known.cluster.path}`;
   const liars = contradictedBy.map((holder) => `replica ${holder.replica} at ${holder.instance}`).join(", ");
   const named = signedBy.some(({ name }) => name !== null);
   return [

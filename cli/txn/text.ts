@@ -161,7 +161,9 @@ function optionsIn(words: readonly Word[]): { fields: Fields; others: string[] }
     const { text, quoted } = words[at] as Word;
     if (quoted || !text.startsWith("--")) {
       if (!quoted && text.startsWith("@")) {
-        throw new LineError(`${text} does not refer to a file here; put quotes around it if it is text`);
+        throw new LineError(
+          `${text} looks like @FILE, which transactions do not support; put quotes around it if it is text`,
+        );
       }
       others.push(text);
       continue;

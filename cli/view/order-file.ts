@@ -94,7 +94,7 @@ export function signatureProgressText(
   const todo =
     have < needed
       ? `give it to another administrator, who runs: ${sign}`
-      : `that is enough; to apply the change, run: ${sign}${sameCluster(globals)}`;
+      : `no more are needed; to apply the change, run: ${sign}${sameCluster(globals)}`;
   return `${outputName(file)} has ${have} of the ${needed} signatures that it needs; ${todo}\n`;
 }
 

@@ -45,7 +45,7 @@ interface Options {
 const ADDRESS_ARGUMENT = /^\s*(\d{1,5})\s*=([^,]+)(?:,(\d{1,5}),(\d{1,5}),(\d{1,5}))?$/;
 
 const NO_PROPOSAL =
-  "a proposal needs a quorum, and this list is for when there is none; use --sign-only FILE, or kv view set-address --propose";
+  "--propose needs a quorum, but this command is for clusters that have lost their quorum; use --sign-only FILE, or kv view set-address --propose";
 
 export function setAddressesCommand(io: Io): Command {
   return new Command("set-addresses")
@@ -55,7 +55,7 @@ export function setAddressesCommand(io: Io): Command {
     .option("--dry-run", "show the list, but do not write it")
     .option(...SIGN_ONLY_OPTION)
     .addOption(new Option("--propose", "refused with the reason").hideHelp())
-    .addOption(new Option("--yes", "accepted as for other changes; this command never asks").hideHelp())
+    .addOption(new Option("--yes", "ignored; this command never asks for confirmation").hideHelp())
     .addHelpText(
       "after",
       helpTail({

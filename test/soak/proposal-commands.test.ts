@@ -65,7 +65,7 @@ test("two of three administrators raise the level, name the parties and change t
 
   // Below level 6 a replica joins by two files, and the level rises by one.
   const joiner = join((await prepared(cluster, 4)).folder, "join.json");
-  for (const said of ["replica 4 has the state", "done"]) {
+  for (const said of ["replica 4 has fetched the state", "done"]) {
     await good(as("alice", "view", "add", joiner, "--yes", "--sign-only", at("add.json")));
     expect((await good(as("bob", "sign", at("add.json"), "--yes"))).out).toContain(said);
   }

@@ -128,7 +128,7 @@ test(
 
     expect(await moved.getAll().prefix("data/").count()).toBe(KEYS);
     expect(await moved.get(`data/${KEYS - 1}`).buffer()).toEqual(put(KEYS - 1).request_put.value);
-    expect((await cluster.kv(["import", "--from-etcd", apiServer.address])).stderr).toContain("this same cluster");
+    expect((await cluster.kv(["import", "--from-etcd", apiServer.address])).stderr).toContain("served by kv etcd");
   },
   TEST_MS_MAX,
 );

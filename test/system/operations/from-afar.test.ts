@@ -65,7 +65,7 @@ test("kv status, kv view and kv snapshot save work from afar with a key, and nob
     expect(await succeeds("view", "show", "--identity", key)).toMatch(/, level \d+\n/);
     expect(await succeeds("status", "--identity", key)).toContain("reachable=4");
   }
-  expect(await succeeds("view", "upgrade", "--yes", "--admin-key", admin)).toContain("is in force");
+  expect(await succeeds("view", "upgrade", "--yes", "--admin-key", admin)).toContain("is already active");
   await succeeds("put", "key", "value", "--identity", client);
   await succeeds("snapshot", "save", join(cluster.folder, "saved.qsnap"), "--identity", client);
   const { folder } = await prepared(cluster, 4);

@@ -52,7 +52,7 @@ test.skipIf(!PROXY_WORKS)(
     await (await cluster.connectBytes()).put("large", new Uint8Array(1_000_000));
     expect(await kv("status")).toContain("reachable=4");
     expect(await kv("status", "--identity", join(cluster.directory, "admin.key"))).toContain("reachable=4");
-    expect(await kv("view", "upgrade", "--yes")).toContain("is in force");
+    expect(await kv("view", "upgrade", "--yes")).toContain("is already active");
     const file = join(cluster.folder, "saved.qsnap");
     expect(JSON.parse(await kv("snapshot", "save", file, "-o", "json"))).toMatchObject({ file });
     await kv("snapshot", "verify", file);

@@ -105,8 +105,8 @@ describe("reports", () => {
     });
     const cluster = { mode: "bft", n: 4, f: 1, quorum: 3, rotation: 0, reachable: 4, replicas } as const;
     expect(statusTable(cluster).match(/^mirrored.*/gm)).toEqual([
-      'mirrored "\\u001b[2J": replica 0; 5 keys, 2.0 KiB; no heads until 3 running replicas list it in their "mirrored" setting',
-      'mirrored "pub/": replicas 0,1,3; 5 keys, 2.0 KiB; heads are late at replica 1',
+      'mirrored "\\u001b[2J": replica 0; 5 keys, 2.0 KiB; no signed tree heads until 3 running replicas list it in their "mirrored" setting',
+      'mirrored "pub/": replicas 0,1,3; 5 keys, 2.0 KiB; signed tree heads are delayed on replica 1',
     ]);
     expect(JSON.parse(statusJson(cluster)).replicas[1].mirrored).toEqual(trees[1]);
   });

@@ -142,7 +142,7 @@ test("refuses while the replica answers, and with --wait waits until it votes", 
 
 describe("the other replicas must be a quorum", () => {
   const short =
-    "the other replicas are not a quorum without replica 1: 2 of 3 vote, 3 are needed (replica 3: forgotten)";
+    "the other replicas do not form a quorum without replica 1: 2 of 3 vote, 3 are needed (replica 3: forgotten)";
 
   test("--yes is refused without --force while they report no quorum", async () => {
     await answering({ 0: "voting", 2: "voting", 3: "forgotten" });
@@ -155,7 +155,7 @@ describe("the other replicas must be a quorum", () => {
   test("--yes is refused without --force if they are in an unknown view", async () => {
     await answering({ 0: "voting", 2: "voting", 3: "voting" }, 2);
     const unknown =
-      "the other replicas are in view 2, but only view 0 is known here, so it is not known whether they are a quorum without replica 1";
+      "the other replicas are in view 2, but the newest locally known view is 0, so kv cannot check whether they form a quorum without replica 1";
     const refused = await recover("--yes");
     const remedy = "specify a cluster file that has its .views file next to it (--cluster), or add --force";
     expect(refused).toEqual({ code: 3, out: "", err: `kv: ${unknown}; ${remedy}\n` });
@@ -179,7 +179,7 @@ describe("the other replicas must be a quorum", () => {
     const { code, err } = await recover("--yes");
     expect({ code, err }).toEqual({
       code: 0,
-      err: "kv: warning: it is not known whether the other replicas are a quorum without replica 1: 2 of 3 vote, 3 are needed (replica 0: not running)\n",
+      err: "kv: warning: cannot tell whether the other replicas form a quorum without replica 1: 2 of 3 vote, 3 are needed (replica 0: not running)\n",
     });
   });
 });

@@ -124,7 +124,7 @@ describe("kv snapshot verify", () => {
     });
     expect(truth.checkpoint(A).chunks.length).toBeGreaterThan(2);
     const text = await verify();
-    expect(text.out).toContain("taken from the snapshot: verify it");
+    expect(text.out).toContain("taken from the snapshot, not verified");
     expect(readdirSync(folder.path)).toEqual(["s.qsnap"]);
   });
 
@@ -643,7 +643,7 @@ describe("kv snapshot save", () => {
     const { code, out, err } = await run("1m");
     expect({ code, out }).toEqual({ code: 4, out: "" });
     expect(err).toMatch(
-      /^kv: this client may not read every key[^\n]*grant --keys HEX --read ''[^\n]*NOT_PERMITTED\]\n$/,
+      /^kv: a snapshot needs read access to every key[^\n]*grant --keys HEX --read ''[^\n]*NOT_PERMITTED\]\n$/,
     );
   });
 

@@ -71,7 +71,7 @@ test("every command that signs a change takes --propose, --note and --valid-for"
 });
 
 test.each([
-  [["view", "set-addresses", "0=10.1.0.1", "--propose"], "a proposal needs a quorum"],
+  [["view", "set-addresses", "0=10.1.0.1", "--propose"], "--propose needs a quorum"],
   [["client", "limit", "5", "--note", "x"], "--note can be used only with --propose"],
   [["client", "limit", "5", "--valid-for", "1d"], "--valid-for can be used only with"],
   [["client", "limit", "5", "--propose", "--valid-for", "31d"], "from 1ms to 30d"],
@@ -111,7 +111,7 @@ describe("kv sign for an exported proposal", () => {
     writeFileSync(file, text);
     const shown = await kv("sign", file, "--dry-run");
     expect(shown.out).toMatch(
-      /says: "\\u\{1b\}\[2J"\nstep 1: allow at most 9 clients\n[\s\S]*names come from the file and are unproven/,
+      /says: "\\u\{1b\}\[2J"\nstep 1: allow at most 9 clients\n[\s\S]*the names in the file are not verified/,
     );
     expect(await kv("sign", file)).toMatchObject({ code: 2, err: expect.stringContaining("--yes") });
     expect(readFileSync(file, "utf8")).toBe(text);

@@ -85,7 +85,7 @@ describe("kv receipt", () => {
     cluster.lies.set(2, hidingKeys);
     const { code, err } = await kv(["receipt", "a", "--file", file]);
     expect([code, proven().signers]).toEqual([0, [0, 1, 3]]);
-    expect(err).toContain(`replica 2 signed a note that contradicts it; ${file}.evidence proves`);
+    expect(err).toContain(`replica 2 signed a conflicting statement; ${file}.evidence contains the evidence`);
     expect((await kv(["verify", `${file}.evidence`])).out).toContain("replica 2");
     expect((await kv(["put", "a", "2", "--receipt", file])).err).toContain(`${file}.2.evidence`);
   });

@@ -155,7 +155,7 @@ describe("a second run", () => {
   test("replaces a founding that never ran, and keeps what the operator has set", async () => {
     await parties.found("dave", [parties.file("alice")]);
     edit("dave", "node.yaml", "logLevel: info", "logLevel: warn # quiet");
-    expect((await parties.foundWith("dave")).out).toMatch(/^replaced the earlier founding/);
+    expect((await parties.foundWith("dave")).out).toMatch(/^replaced the previously founded cluster/);
     expect(text("dave", "node.yaml")).toMatch(/replica: 3\n.*logLevel: warn # quiet/s);
     expect(text("dave", "data/founding.json")).toContain(JSON.parse(text("dave", "cluster.json")).clusterId);
   });
@@ -192,7 +192,7 @@ describe("whoever carries a party file", () => {
   test("cannot give a party another file in place of its own, not even in its folder", async () => {
     await parties.init("alice", { dir: "mallory" });
     const exchanged = parties.file("alice", "mallory");
-    await expectRefused(/has your name alice, but not your keys/, [exchanged, ...others()]);
+    await expectRefused(/has your party name alice, but different keys/, [exchanged, ...others()]);
     copyFileSync(exchanged, parties.file("alice"));
     await expectRefused(/yours was replaced or lost/, [exchanged, ...others()]);
   });

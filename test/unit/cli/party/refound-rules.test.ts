@@ -100,7 +100,7 @@ test("without --keep, rules, quotas and owners stay, and a name gives no rights"
   expect(executor.rules).toMatchObject({ rules: [{ kind: "owned" }], quotas: [{ bytes: 50_000 }] });
   expect([err, keysOf("alice"), writes(main.id), writes(shop.id)]).toEqual(["", 2, null, null]);
   expect([main, erin, orphan].map(({ id }) => executor.names.get(id))).toEqual(["alice", "erin/app", "alice/orphan"]);
-  expect(out).toMatch(/\nowners +alice, erin: a party with such a name, now or later, inherits/);
+  expect(out).toMatch(/\nowners +alice, erin: any current or future party with one of these names inherits/);
 });
 
 test("--quota replaces the snapshot's default quota", async () => {
@@ -139,5 +139,5 @@ test("a level below 7 is refused, and so is another party's or a revoked client 
 
 test("kv init --from-snapshot warns that owners are lost", async () => {
   const { code, err } = await kv(["init", "--dir", made.folder.in("restored"), ...from]);
-  expect([code, err]).toEqual([0, expect.stringContaining("names are lost, and with them all owners")]);
+  expect([code, err]).toEqual([0, expect.stringContaining("party names are lost, so keys no longer have owners")]);
 });

@@ -151,7 +151,7 @@ describe("kv party found --from-snapshot", () => {
     await truth.writeData(3, { applied: truth.last });
     rmSync(path);
     expect((await kv(["snapshot", "salvage", keys.of(3, "node.yaml"), path])).code).toBe(0);
-    await expectRefused(4, /may have invented every value.* add --unproven/, "--keep");
+    await expectRefused(4, /could have forged every value.* add --unproven/, "--keep");
     expect((await refound("alice", "--unproven")).out).toMatch(
       /\nproven +NO VALUE, GRANT OR NAME: only replica 3 at 127.0.0.1, key \w{8} has/,
     );

@@ -120,7 +120,7 @@ describe("the summary", () => {
       "  before: 1 client has rights",
       "  after:  no rights",
     ]);
-    expect(summaryLines(removal, { ...listing("granted"), names: new Map() })[3]).toContain("without a name (1)");
+    expect(summaryLines(removal, { ...listing("granted"), names: new Map() })[3]).toContain("unnamed clients (1)");
   });
 
   it("counts the steps that it has no room for", () => {

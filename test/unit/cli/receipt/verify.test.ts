@@ -99,7 +99,7 @@ describe("kv verify", () => {
     expect(await run("verify @old")).toMatchObject({
       code: 0,
       out: expect.stringMatching(/^old is valid, but only by former keys.*replica 1, former key.*replica 2, key/s),
-      err: expect.stringContaining("warning: old: it relies on keys that the cluster has retired"),
+      err: expect.stringContaining("warning: old: the file relies on keys that the cluster has retired"),
     });
     expect(await run("verify @old --current")).toMatchObject({ code: 4, out: expect.stringContaining("NOT valid") });
     writeFileSync(folder.in("cluster.json.views"), rotated.views.subarray(0, -1));

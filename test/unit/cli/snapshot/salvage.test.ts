@@ -107,7 +107,7 @@ describe("without a base", () => {
   test("after changes of the view it has the replica's view links, and the signature of its next key", async () => {
     const changed = truth.rotate(1, 3).put("d", "8");
     await changed.writeData(3, { applied: 8 });
-    await expectRefused(/no known view from 2 on has the key in/);
+    await expectRefused(/the key in .* does not belong to replica \d+ in view 2 or any later known view/);
     const next = keyFileText("replica", keys.identity(changed.chain.newest, 3));
     writeFileSync(keys.of(3, "replica.key.next"), next, { mode: 0o600 });
     expect(await salvaged()).toMatchObject({ view: 2, instance: 8, signers: [{ replica: 3, present: true }] });
@@ -161,7 +161,7 @@ describe("with a base", () => {
 
   test("a replica that is behind the base adds nothing", async () => {
     await History.of(keys).put("owner", "alice").writeData(3, { applied: 1 });
-    expect((await salvage("--base", base)).out).toContain("to which the log adds nothing");
+    expect((await salvage("--base", base)).out).toContain("alone; the log adds no certified instances");
     expect(readFileSync(path).equals(readFileSync(base))).toBe(true);
   });
 

@@ -38,7 +38,7 @@ describe("W keys of a former view", () => {
     expect(out).toContain("is valid, but only by former keys\n");
     expect(out).toContain("view       0, which ended 2030-01-01T00:00:05.000Z at instance 5; the newest known is 4\n");
     expect(out).toMatch(/signed by {2}replica 0 at 2, former key \w{8}\n {11}replica 1 at 2, former key/);
-    expect(err).toMatch(/^kv: warning: .* is not current: .* could have forged it\n$/);
+    expect(err).toMatch(/^kv: warning: .* is not current: .* could have forged the file\n$/);
   });
 
   test("can deceive a verifier that has no later view, which is told so", async () => {

@@ -64,7 +64,7 @@ describe("the text form", () => {
     ["put a 'b", /^line 1: a quote is not closed/],
     ['put a "b"c', /^line 1: a quote is not closed, or text follows it/],
     ['put a "\\x41"', /^line 1: a string in double quotes is not a valid JSON string/],
-    ["put a @file", /^line 1: @file does not refer to a file here/],
+    ["put a @file", /^line 1: @file looks like @FILE, which transactions do not support/],
     ["get a --revision", /^line 1: --revision needs a value/],
     ["get a --revision x", /^line 1: "revision" must be a non-negative integer/],
     ["get a --limit 3", /^line 1: "limit" is not allowed here/],

@@ -56,7 +56,7 @@ test("raises the level if every member knows it; a second run does nothing", asy
     out: `{"change":"raise the level","applied":true,"before":{"level":0},"after":{"level":${LEVEL_NEWEST}}}\n`,
   });
   expect(cluster.level).toBe(LEVEL_NEWEST);
-  expect((await upgrade("--yes")).out).toBe(`level ${LEVEL_NEWEST} is in force: nothing to do\n`);
+  expect((await upgrade("--yes")).out).toBe(`level ${LEVEL_NEWEST} is already active; nothing to do\n`);
 });
 
 test("names the members that run an earlier release, and does nothing", async () => {
