@@ -138,5 +138,5 @@ export function hasSecretKey(text: string): boolean {
  */
 export function refuseKeyAsPath(path: string, source: string): void {
   if (!hasSecretKey(path)) return;
-  throw new QuorateError("KEY_FILE_UNREADABLE", `${source} is a secret key itself; give the path of its file instead`);
+  throw new QuorateError("KEY_FILE_UNREADABLE", `${source} contains a secret key, not a path; specify the path of the key file instead`);
 }

@@ -10,7 +10,7 @@ export const MIRRORED_NEEDS_BFT = "replicas do not sign anything in crash mode, 
 export function mirroredFault(prefixes: readonly string[]): string | null {
   if (prefixes.length > MIRRORED_MAX) return `at most ${MIRRORED_MAX} prefixes can be mirrored, not ${prefixes.length}`;
   for (const [at, prefix] of prefixes.entries()) {
-    if (utf8(prefix).length > KEY_BYTES_MAX) return `a prefix has at most ${KEY_BYTES_MAX} bytes`;
+    if (utf8(prefix).length > KEY_BYTES_MAX) return `a prefix can have at most ${KEY_BYTES_MAX} bytes`;
     if (/\p{Surrogate}/u.test(prefix)) return `${quoted(prefix)} is not Unicode text`;
     const longer = prefixes.find((other, otherAt) => otherAt !== at && other.startsWith(prefix));
     if (longer === prefix) return `${quoted(prefix)} is listed twice`;

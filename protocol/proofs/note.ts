@@ -219,9 +219,9 @@ export function rangesFault(ranges: readonly KeyRange[]): string | null {
 }
 
 function contentFault(note: Note): string | null {
-  if (note.kind === "tree") return note.ranges.length === 1 ? null : "a head must have exactly one range";
+  if (note.kind === "tree") return note.ranges.length === 1 ? null : "a signed tree head must have exactly one range";
   const after = note.kind === "changes" ? note.after : 0;
-  if (after > note.revision) return "its changes begin above its revision";
+  if (after > note.revision) return "its changes start after its own revision";
   let last: NoteEntry | null = null;
   for (const entry of note.entries) {
     const { key, modRevision } = entry;

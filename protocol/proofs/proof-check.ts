@@ -69,22 +69,22 @@ export function readProof(hasher: Hasher, proof: Uint8Array, root: Digest): Show
     if (item === ITEM.join) {
       const right = subtrees.pop();
       const left = subtrees.pop();
-      check(left && right, "the proof joins subtrees that it does not have");
-      check(!left.hidden || !right.hidden, "the proof joins two hashes");
+      check(left && right, "the proof refers to a missing subtree");
+      check(!left.hidden || !right.hidden, "the proof is not minimal: two sibling subtrees are both given as hashes");
       subtrees.push({ hash: nodeHash(hasher, left.hash, right.hash), hidden: false });
     } else if (item === ITEM.hash) {
       subtrees.push({ hash: latin1(take(HASH_BYTES)), hidden: true });
       if (leaves.length === 0) before++;
       else after++;
-      check(Math.max(before, after) <= DEPTH_MAX, "the proof is deeper than any tree");
+      check(Math.max(before, after) <= DEPTH_MAX, "the proof exceeds the maximum tree depth");
     } else {
       check(item === ITEM.neighbour || item === ITEM.entry, "the proof has an unknown item");
       check(after === 0, "the proof hides keys between two leaves");
       check(leaves.length < PAGE_ENTRIES_MAX + 2, "the proof has too many leaves");
       const key = latin1(take(number(2)));
-      check(key.length > 0 && key.length <= KEY_BYTES_MAX, "a key of the proof is empty or too long");
+      check(key.length > 0 && key.length <= KEY_BYTES_MAX, "a key in the proof is empty or too long");
       const record = readRecord(take(RECORD_BYTES));
-      check(record, "a number of the proof is too large");
+      check(record, "a number in the proof is too large");
       const value = item === ITEM.entry ? take(number(4)) : null;
       check(value === null || hasher.sha256(value) === record.valueHash, "a value does not match its hash");
       subtrees.push({ hash: leafHash(hasher, key, record), hidden: false });
@@ -124,6 +124,6 @@ export function checkProof(hasher: Hasher, proof: Uint8Array, root: Digest, { fr
     (last && !isBelowEnd(last.key)) ||
     (upper && fillsRange) ||
     entries.length > PAGE_ENTRIES_MAX;
-  check(!needless, "the proof shows more than was asked for");
+  check(!needless, "the proof contains more keys than were requested");
   return { entries, next };
 }

@@ -21,7 +21,7 @@ export function statementOf(crypto: Crypto, note: Note, unsigned: Pick<ReceiptPa
   const values = valuesOf(crypto, note, unsigned.values);
   const { proof } = unsigned;
   if (note.kind === "tree") return proof === null ? { ranges: [], entries: [], values } : shown(crypto, note, proof);
-  if (proof !== null) throw refusal("PROOF", "the receipt has a proof, but its note is not a head");
+  if (proof !== null) throw refusal("PROOF", "the receipt has a proof, but its note is not a signed tree head");
   return { ranges: note.ranges, entries: note.entries, values };
 }
 
@@ -44,7 +44,7 @@ function shown(crypto: Crypto, head: TreeNote, proof: Uint8Array): Statement {
   const { leaves, hidesBefore, hidesAfter } = leavesOf(crypto, head, proof);
   const whole = head.ranges[0] as KeyRange;
   const [first, last] = [leaves[0], leaves.at(-1)];
-  if (hidesBefore && first === undefined) throw refusal("PROOF", "the proof shows no key");
+  if (hidesBefore && first === undefined) throw refusal("PROOF", "the proof contains no keys");
   const from = hidesBefore && first ? first.key : whole.from;
   const to = hidesAfter && last ? `${last.key}\0` : whole.to;
   return {

@@ -103,7 +103,7 @@ export function chainWith({ crypto, chain }: Pick<Trust, "crypto" | "chain">, li
     const link = decodeLink(bytes);
     const known = decidedBy(crypto, cluster, chain.linkFrom(from) as Link);
     if (isRejection(link) || decidedBy(crypto, cluster, link) !== known) {
-      throw refusal("LINK", `the link from view ${from} is not the change that is known to have ended this view`);
+      throw refusal("LINK", `the link from view ${from} contradicts the known membership change that ended that view`);
     }
   }
   const longer = followLinks(crypto, chain, links.slice(newest));

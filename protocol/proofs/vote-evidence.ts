@@ -84,7 +84,7 @@ export function checkVoteEvidence(trust: Trust, text: string): Equivocator {
   for (const { digest, signature } of writes) {
     const statement = writeStatement(view.cluster, { view: view.id, regency, instance, digest });
     if (!trust.crypto.verify(member.signKey, statement, signature)) {
-      throw refusal("SIGNATURE", `a signature is not that of replica ${replica} on its vote; was the file changed?`);
+      throw refusal("SIGNATURE", `the signature of replica ${replica} on a vote is invalid; was the file changed?`);
     }
   }
   const known = hasKey(memberOf(trust.chain.of(view.id) ?? trust.chain.newest, replica));
@@ -92,7 +92,7 @@ export function checkVoteEvidence(trust: Trust, text: string): Equivocator {
 }
 
 function parse(text: string): VoteEvidence {
-  if (text.length > RECEIPT_BYTES_MAX) throw refusal("TOO_LARGE", "the text is larger than any evidence (8 MiB)");
+  if (text.length > RECEIPT_BYTES_MAX) throw refusal("TOO_LARGE", "the text exceeds the maximum size of an evidence file (8 MiB)");
   const lines = text.split("\n", LINES + RECEIPT_LINKS_MAX);
   if (lines[0] !== VOTES_FIRST_LINE) throw refusal("FORM", `the text does not begin with ${VOTES_FIRST_LINE}`);
   let at = 1;

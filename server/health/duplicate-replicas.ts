@@ -60,7 +60,7 @@ export class DuplicateReplicas {
     });
     const what = `connections with the key of ${seen.join(", ")} keep replacing each other, as seen by replica ${this.#self}`;
     const todo =
-      "stop the copy, not the machine at the member's address; if there is no copy, check the network between the two replicas";
+      "stop the duplicate, not the process at the member's configured address; if there is none, check the network between the two replicas";
     return `${what}: probably two processes use that key, as after a machine was cloned; ${todo}`;
   }
 }

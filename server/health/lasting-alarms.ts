@@ -83,5 +83,5 @@ export function otherHistoryText({ instance, replicas }: OtherHistory): string {
   if (instance === 0) {
     return `${who} started with a different version of cluster.json: kv status with this replica's file shows the differences; restore the original, and run kv recover --replica ID on the replica whose file was edited`;
   }
-  return `${who} executed a different history than this replica up to instance ${instance}: more than f replicas lied, or disks were rolled back`;
+  return `${who} executed a different history than this replica up to instance ${instance}: more than f replicas are faulty, or disks were rolled back`;
 }

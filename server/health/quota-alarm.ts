@@ -12,6 +12,6 @@ export function quotaAlarm(
   if (quotas === 0 || (disk <= diskBytes && heap <= heapBytes)) return null;
   const [what, needed, size] = disk > diskBytes ? ["disk", disk, diskBytes] : ["heap", heap, heapBytes];
   const mib = (bytes: number): string => `${Math.ceil(bytes / 2 ** 20)} MiB`;
-  const detail = `within their quotas, the parties can use ${mib(needed)} of this replica's ${what}, which has ${mib(size)}; increase it, or lower the quotas (kv rule quota)`;
+  const detail = `the quotas allow the parties to use ${mib(needed)} of this replica's ${what}, which has ${mib(size)}; increase it, or lower the quotas (kv rule quota)`;
   return { code: "QUOTAS_TOO_LARGE", detail, sinceMs };
 }

@@ -97,11 +97,11 @@ function processWarnings({ workers, tls }: ServerConfig, surroundings: Surroundi
   if (noUws !== null && !tls) warnings.push(`${NO_UWS} (${noUws}): falling back to ws, which uses more CPU`);
   const wanted = env.QUORATE_HEAP_MIB;
   if (wanted && Number(wanted) * MIB !== heapBytes) {
-    const why = "only the kv-server command applies it, and raises it to at least 128";
+    const why = "the variable applies only to the kv-server command, and its minimum is 128";
     warnings.push(`the heap has ${mib(heapBytes)}, although QUORATE_HEAP_MIB is set to a different value: ${why}`);
   }
   if (heapBytes > heapFor(memoryBytes) + MIB) {
-    const effect = "it may refuse keys before the heap is full; give it more memory";
+    const effect = "the replica may refuse new keys before the heap is full; give it more memory";
     warnings.push(`the heap of ${mib(heapBytes)} is too large for this replica's ${mib(memoryBytes)}: ${effect}`);
   }
   if (workers > 0 && workers >= cores) {
@@ -115,10 +115,10 @@ function runtimeWarnings({ mirrored = [], diskReserveBytes }: ServerConfig, { le
   const warnings: string[] = [];
   if (mirrored.length > 0 && level < SINCE.receipts)
     warnings.push(
-      `mirrored has no effect yet: heads are signed only at level ${SINCE.receipts} or higher; raise the level with kv view upgrade`,
+      `mirrored has no effect yet: tree heads are signed only at cluster level ${SINCE.receipts} or higher; raise the level with kv view upgrade`,
     );
   if (diskReserveBytes >= diskBytes)
-    warnings.push(`diskReserveBytes exceeds the file system's ${mib(diskBytes)}, so the disk is always low; lower it`);
+    warnings.push(`diskReserveBytes exceeds the file system's ${mib(diskBytes)}, so disk space is always reported as low; lower it`);
   else if (diskReserveBytes > 0 && diskBytes === Number.POSITIVE_INFINITY)
     warnings.push("diskReserveBytes has no effect: the file system does not report its free space");
   else if (diskReserveBytes > 0 && diskReserveBytes < DISK_RESERVE_BYTES_MIN)

@@ -120,7 +120,7 @@ export class Voters {
       const { heard, forgotten } = core.state;
       if (space.diskStalled) return "its disk is not responding";
       if (forgotten) return "it has lost its journal";
-      if (this.#stuck) return "no leader has been able to get a batch decided";
+      if (this.#stuck) return "no leader has been able to commit a batch";
       if (heard && !halted && !draining && !space.diskFull) return null;
     }
     return `its state is "${stateOf(stage)}"`;

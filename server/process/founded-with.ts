@@ -36,6 +36,6 @@ async function editedText({ clusterFile, clusterPath, replica }: Config, copy: s
   if (edits === "") {
     return `${edited}; restore the original (kv status compares the file with that of running replicas), and change members with kv view, clients with kv client`;
   }
-  const otherwise = `only if the other replicas use the current file: kv recover --replica ${replica}`;
-  return `${edited}: ${edits}. Restore the original (${copy} is a copy), start the replica, and use these commands; ${otherwise}`;
+  const otherwise = `if the other replicas already use the edited file, and only then, run kv recover --replica ${replica}`;
+  return `${edited}: ${edits}. Restore the original (${copy} is a copy), start the replica, and make the changes with the commands shown; ${otherwise}`;
 }

@@ -71,7 +71,7 @@ export function readFoundingUpgrades(crypto: Crypto, directory: string, cluster:
   // Another cluster's file is ignored, because opening the stores reports the mismatch more clearly.
   if (read?.some((request) => request.cluster !== cluster.id)) return [];
   if (read?.every((request) => isOurs(crypto, cluster, request))) return read;
-  const todo = "copy another replica's, or remove it and use kv view upgrade";
+  const todo = "copy the file from another replica, or remove it and use kv view upgrade";
   throw new QuorateError("CONFIG_INVALID", `${file} is not what kv init wrote for this cluster; ${todo}`, { file });
 }
 

@@ -21,7 +21,7 @@ import type { Reporting } from "./observer.ts";
 import type { ReplicaKeys } from "./replica-keys.ts";
 
 const OVERRULED =
-  "the address list is older than the view's addresses for these replicas, so the view's are used; if they have moved since, sign a new list";
+  "ignoring the address list for these replicas, because the view has newer addresses; if they have moved since, sign a new list";
 
 /** A stage's view, the chain of views, and the replica's addresses and keys in that view. */
 export interface AtView {

@@ -146,7 +146,7 @@ function linksFetched(
   upTo: number,
 ): Promise<boolean> {
   const { openLinks, clock, logger } = parts;
-  logger.info({ view: upTo }, "requesting the links to this view from the other replicas");
+  logger.info({ view: upTo }, "requesting the membership changes that lead to this view from the other replicas");
   asking();
   return interruption.during((interrupted) => fetchLinks({ openLinks, clock, views, view, upTo, interrupted }));
 }

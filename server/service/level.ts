@@ -71,7 +71,7 @@ export function storedLevel(stored: StoredState): number {
     return decodeLevel(value);
   } catch (cause) {
     if (!(cause instanceof Malformed)) throw cause;
-    const message = "the stored state holds a level that was never written; rebuild it from the journal or from peers";
+    const message = "the stored state contains an invalid cluster level; rebuild it from the journal or from peers";
     throw new QuorateError("STORAGE_DAMAGED", message, { store: "state" }, cause);
   }
 }

@@ -47,7 +47,7 @@ export function requireWithinView(crypto: Crypto, chain: ViewChain, view: View, 
   const ended = `view ${view.id}, which ended at instance ${end.instance}, ${timeText(endMs)}`;
   const claim = `instance ${position.instance}, ${timeText(position.timestampMs)}`;
   throw snapshotInvalid(
-    `it is signed in ${ended}, but it claims ${claim}: it is not from this cluster's history; use another snapshot`,
+    `it was signed in ${ended}, but it claims ${claim}: it is not from this cluster's history; use another snapshot`,
   );
 }
 

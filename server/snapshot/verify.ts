@@ -201,16 +201,16 @@ async function readFrame(reader: SnapshotReader, options: SnapshotOptions): Prom
   for (const { replica, instance, root, signature } of roots) {
     const member = memberOf(view, replica);
     if (!member)
-      throw snapshotInvalid(`it names a root of replica ${replica}, which is not a member of view ${view.id}`);
+      throw snapshotInvalid(`it contains a state root from replica ${replica}, which is not a member of view ${view.id}`);
     const statement = rootStatement(cluster.id, { view: view.id, instance, root });
     if (!crypto.verifyRelayed(member.signKey, statement, signature)) {
-      throw snapshotInvalid(`the signature of replica ${replica} on its root at instance ${instance} is invalid`);
+      throw snapshotInvalid(`the signature of replica ${replica} on its state root at instance ${instance} is invalid`);
     }
   }
   const root = rootOf(crypto, cluster.view, header);
   const salvage = found.get("salvage");
   if (salvage && (found.has("history") || roots.length > 0)) {
-    throw snapshotInvalid("it is marked as salvaged, but has a log or signed roots");
+    throw snapshotInvalid("it is marked as salvaged, but has a log or signed state roots");
   }
   const salvagedBy = salvage ? salvagerOf(crypto, salvage, { view, root }) : null;
   return { clusterFile, cluster, chain, united, salvagedBy, header, root, manifest, roots, sha256: next.value };
@@ -220,7 +220,7 @@ function salvagerOf(crypto: Crypto, record: Uint8Array, { view, root }: { view: 
   const { replica, signature } = orInvalid("salvage record", () => decode(salvageSchema, record));
   const member = memberOf(view, replica);
   if (member && crypto.verify(member.signKey, salvageStatement(view, root), signature)) return replica;
-  throw snapshotInvalid(`it names replica ${replica} of view ${view.id} as its source, but lacks that signature`);
+  throw snapshotInvalid(`it names replica ${replica} of view ${view.id} as its source, but has no valid signature from that replica`);
 }
 
 function clusterIn(bytes: Uint8Array, options: SnapshotOptions): { clusterFile: ClusterFile; cluster: Cluster } {

@@ -113,7 +113,7 @@ class DataDirectory implements Directory {
     }
     throw new QuorateError(
       "STORAGE_FAILED",
-      `${join(this.#path, FOUNDING_MARKER)} is not what \`kv init\` writes; if this is the right data directory, delete it`,
+      `${join(this.#path, FOUNDING_MARKER)} is not what \`kv init\` writes; if this is the right data directory, delete that file`,
       { file: FOUNDING_MARKER },
     );
   }

@@ -198,7 +198,7 @@ class Opening {
     }
     const expected = await this.#digestAt(scan, instance);
     if (expected === null || expected === digest) return { scan, sound: true };
-    await this.#setAside("state", `the history of the state at instance ${instance} does not match the journal's`);
+    await this.#setAside("state", `the state's history digest at instance ${instance} does not match the journal`);
     return { scan, sound: false };
   }
 

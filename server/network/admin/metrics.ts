@@ -104,8 +104,8 @@ export class Metrics {
     this.#publishTransfer();
     this.#publishRows("prefix", () => this.trees, [
       ["quorate_tree_keys", "Keys in the tree of a mirrored prefix", "keys"],
-      ["quorate_tree_bytes", "Memory of the tree of a mirrored prefix", "bytes"],
-      ["quorate_tree_waiting_cuts", "Cuts not yet applied to the tree of a mirrored prefix", "waitingCuts"],
+      ["quorate_tree_bytes", "Memory used by the tree of a mirrored prefix", "bytes"],
+      ["quorate_tree_waiting_cuts", "Sets of state changes not yet applied to the tree of a mirrored prefix", "waitingCuts"],
     ]);
     this.#publishRows("party", () => this.usage, [
       ["quorate_party_quota_bytes", "Quota of the party, if it has one", "quota"],
@@ -128,7 +128,7 @@ export class Metrics {
     });
     this.#phases = new Distribution(this.registry, {
       name: "quorate_phase_seconds",
-      help: "Time of each phase of an instance",
+      help: "Duration of each phase of an instance",
       buckets: PHASE_SECONDS,
       label: "phase",
     });
@@ -210,8 +210,8 @@ export class Metrics {
       ["quorate_ready", "1 while /readyz passes", () => (this.ready ? 1 : 0)],
       ["quorate_refuses_puts", "1 while disk or memory is too low for new data", () => (this.refusesPuts ? 1 : 0)],
       ["quorate_quorum", "Replicas in a quorum", () => this.quorum],
-      ["quorate_weak_quorum", "Replicas needed to include a correct one", () => this.weakQuorum],
-      ["quorate_rotation", "Instances in a leader's turn; 0 when one leads until it fails", () => this.rotation],
+      ["quorate_weak_quorum", "Weak quorum: the fewest replicas that must include a correct one", () => this.weakQuorum],
+      ["quorate_rotation", "Instances in a leader's turn; 0 if leaders do not rotate", () => this.rotation],
       [
         "quorate_leaders_on_probation",
         "Members with a shorter timeout because they recently failed as leaders",
@@ -251,10 +251,10 @@ export class Metrics {
       ["quorate_transfer_bytes", "Bytes of the checkpoint fetched so far", () => this.transfer?.bytes ?? 0],
       ["quorate_transfer_bytes_wanted", "Bytes of the checkpoint", () => this.transfer?.bytesTotal ?? 0],
       ["quorate_transfer_bytes_per_second", "Rate of the transfer", () => this.transfer?.bytesPerSecond ?? 0],
-      ["quorate_transfer_seconds_left", "Time left for the checkpoint", () => this.transfer?.secondsLeft ?? 0],
+      ["quorate_transfer_seconds_left", "Estimated time left to fetch the checkpoint", () => this.transfer?.secondsLeft ?? 0],
       ["quorate_checkpoint_instance", "Instance of the newest checkpoint", () => this.#checkpoint.instance],
       ["quorate_checkpoint_bytes", "Bytes of the newest checkpoint", () => this.#checkpoint.bytes],
-      ["quorate_checkpoint_seconds", "Time that the newest checkpoint took", () => this.#checkpoint.seconds],
+      ["quorate_checkpoint_seconds", "Time taken to create the newest checkpoint", () => this.#checkpoint.seconds],
     ];
     for (const [name, help, read] of gauges) {
       new Gauge({
@@ -269,7 +269,7 @@ export class Metrics {
     const counters: readonly [name: string, help: string, read: () => number][] = [
       [
         "quorate_held_proposals_total",
-        "Proposals held because a request was not authentic yet or the clock disagreed",
+        "Proposals held because a request was not yet authenticated or the timestamp did not match the local clock",
         () => this.heldProposals,
       ],
       ["quorate_leader_handovers_total", "Leader turns that ended normally since startup", () => this.handovers],
@@ -281,7 +281,7 @@ export class Metrics {
       ["quorate_regency_changes_total", "Regencies installed since startup", () => this.regencyChanges],
       [
         "quorate_root_mismatches_total",
-        "Roots of other replicas that differ from this one's at the same instance",
+        "State roots from other replicas that differ from this replica's at the same instance",
         () => this.rootMismatches,
       ],
       ["quorate_repairs_total", "Stores set aside and reset since startup", () => this.repairs],
@@ -308,7 +308,7 @@ export class Metrics {
     const transfer = (): TransferGauges | null => this.transfer;
     new Gauge({
       name: "quorate_transfer_phase",
-      help: "1 for the phase of the transfer, with its donor",
+      help: "1 for the current state transfer phase, labelled with the source replica",
       labelNames: ["phase", "donor"],
       registers: [this.registry],
       collect() {

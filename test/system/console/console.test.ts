@@ -294,7 +294,7 @@ test("the page shows writers, gives receipts, and checks files", { timeout: 400_
       saved("empty", ""),
       saved("large", Buffer.alloc(21 * 2 ** 20)),
     ],
-    /windows is valid[\s\S]*"color" = "red"[\s\S]*changed is NOT valid: the signature.*\s+empty is NOT valid.*\s+large is NOT valid: the file is larger/,
+    /windows is valid[\s\S]*"color" = "red"[\s\S]*changed is NOT valid: the signature.*\s+empty is NOT valid.*\s+large is NOT valid: the file exceeds the maximum size/,
   );
   const liars = /(?:replica \d, key \w{8}: signed both notes\s+){3}/.source;
   await check(

@@ -127,7 +127,7 @@ describe("variables", () => {
 
   test("with a key in place of its path are refused without quoting it, also by kv and the SDK", async () => {
     const key = readFileSync(own.QUORATE_KEY_FILE, "utf8");
-    const why = "is a secret key itself; give the path of its file instead";
+    const why = "contains a secret key, not a path; specify the path of the key file instead";
     for (const env of [{ QUORATE_KEY_FILE: key }, { QUORATE_TLS_KEY_FILE: "-----BEGIN EC PRIVATE KEY-----\nMHcC" }]) {
       expect(() => loadServerConfig(file, { env })).toThrow(new RegExp(`^${Object.keys(env)} ${why}$`));
     }

@@ -34,7 +34,7 @@ test.each<[string, Parameters<typeof reported>[0]]>([
   ["needs free cores", { workers: 8 }],
   ["uWebSockets.js is not available", { noUws: "it is not installed" }],
   ["mirrored has no effect", { mirrored: ["a"], level: 5 }],
-  ["always low", { diskBytes: 200 * MIB }],
+  ["always reported as low", { diskBytes: 200 * MIB }],
   ["does not report its free space", { diskBytes: Number.POSITIVE_INFINITY }],
   ["that a compaction may need", { diskReserveBytes: MIB }],
 ])("one warning: %s", (text, change) => {

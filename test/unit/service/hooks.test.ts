@@ -143,7 +143,7 @@ describe("a service with snapshots", () => {
     bench.write();
     expect(keys(bench)).toHaveLength(4);
     harm(bench.store);
-    expect(() => bench.restart()).toThrow("the stored state holds an entry that was never written");
+    expect(() => bench.restart()).toThrow("the stored state contains an invalid entry");
   });
 
   test("the last chunk missing is damage of the state, found before anything is executed or answered", () => {

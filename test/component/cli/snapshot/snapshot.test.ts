@@ -165,7 +165,7 @@ describe("kv snapshot verify", () => {
     [
       "a signature of another",
       (parts) => parts.roots.splice(1, 1, { ...truth.rootBy(2, 6), replica: 3 }),
-      /the signature of replica 3 on its root at instance 6 is invalid/,
+      /the signature of replica 3 on its state root at instance 6 is invalid/,
     ],
     [
       "a stranger",

@@ -240,7 +240,7 @@ describe("a survivor that lies", () => {
     const cases: [Record<string, Uint8Array | null>, string][] = [
       [{ salvage: encode(salvageSchema, { ...mark, replica: 0 }) }, "names replica 0 of view 0 as its source, but"],
       [{ salvage: null }, "signed by 0 of the 2"],
-      [{ salvage: null, roots }, "the signature of replica 3 on its root at instance 5 is invalid"],
+      [{ salvage: null, roots }, "the signature of replica 3 on its state root at instance 5 is invalid"],
     ];
     for (const [changed, why] of cases) {
       const edited = records.map(({ kind, bytes }) => ({ kind, bytes: kind in changed ? changed[kind] : bytes }));
@@ -249,7 +249,7 @@ describe("a survivor that lies", () => {
     }
     const withLog = [...records.slice(0, -1), { kind: "history", bytes: roots } as const, ...records.slice(-1)];
     await write(withLog);
-    expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("but has a log or signed roots") });
+    expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("but has a log or signed state roots") });
   });
 
   /** Hands out a signed file with these entries. Its own `kv` would refuse to write it. */

@@ -87,9 +87,9 @@ describe("a saved file", () => {
     ["more than two empty lines", receipt + receipt],
     ["not a receipt", ""],
     ["not a receipt", Buffer.from(receipt).toString("base64")],
-    ["larger than any receipt", new Uint8Array(21 * 2 ** 20)],
-    ["more lines or escapes than any receipt", receipt + "\n".repeat(400_000)],
-    ["more lines or escapes than any receipt", receipt + "\u00a0".repeat(400_000)],
+    ["exceeds the maximum size of a receipt", new Uint8Array(21 * 2 ** 20)],
+    ["too many lines or escape sequences to be a receipt", receipt + "\n".repeat(400_000)],
+    ["too many lines or escape sequences to be a receipt", receipt + "\u00a0".repeat(400_000)],
   ])("is refused with the cause: %s", (cause, saved) => {
     expect(outcomeOf(() => verifyReceipt(saved, { cluster: notary.file }))).toContain(cause);
   });

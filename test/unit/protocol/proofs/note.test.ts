@@ -85,10 +85,10 @@ describe("the text of a note", () => {
     ["or not in ascending order", changes({ entries: [put("a", "v", { modRevision: 4 }), put("b", "v")] })],
     ["outside the revisions", notary.keys({ revision: 2 })],
     ["outside the revisions", changes({ after: 3 })],
-    ["begin above its revision", changes({ after: 6, entries: [] })],
+    ["start after its own revision", changes({ after: 6, entries: [] })],
     ["impossible version", notary.keys({ entries: [put("color", "red", { version: 0 })] })],
     [
-      "a head must have exactly one range",
+      "a signed tree head must have exactly one range",
       { ...notary.header(), kind: "tree", root: WRITER, ranges: ["a", "b"].map(rangeOfKey) },
     ],
     ["more than 1000 entries", notary.keys({ ...all, entries: numbered(1001).map((key) => put(key, "v")) })],

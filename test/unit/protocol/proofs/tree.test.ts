@@ -173,13 +173,13 @@ describe("the checker", () => {
     ["another value", [items.entry("a", { ...a, value: b.value })], "does not match its hash"],
     ["another key", [items.entry("b", a)], "signed root"],
     ["no item", [], "signed root"],
-    ["a join of nothing", [items.entry("a", a), items.join], "does not have"],
+    ["a join of nothing", [items.entry("a", a), items.join], "a missing subtree"],
     ["an unknown item", [items.entry("a", a), Buffer.of(5)], "unknown item"],
     ["an empty key", [items.entry("", a)], "empty or too long"],
     ["a long key", [items.entry("k".repeat(KEY_BYTES_MAX + 1), a)], "empty or too long"],
     ["a revision of 2^53", [items.entry("a", { ...a, modRevision: 2 ** 53 })], "too large"],
     ["a value of 4 GiB", [items.entry("a", a).subarray(0, -5), Buffer.alloc(4, 255)], "truncated"],
-    ["endless hashes", Array(DEPTH_MAX + 1).fill(hash), "deeper than any tree"],
+    ["endless hashes", Array(DEPTH_MAX + 1).fill(hash), "exceeds the maximum tree depth"],
     ["endless leaves", Array(1003).fill(items.neighbour("a", a)), "too many leaves"],
   ])("refuses a proof with %s", (_, parts, cause) => {
     expect(verdict(Buffer.concat(parts), onlyA, EVERY_KEY)).toContain(cause);
@@ -190,7 +190,7 @@ describe("the checker", () => {
     const proof = Buffer.concat([items.entry("a", a), Buffer.alloc(step.length * 240_000, step)]);
     let hashes = 0;
     const counting = { sha256: () => (hashes++ === 0 ? a.valueHash : onlyA) };
-    expect(() => checkProof(counting, proof, onlyA, EVERY_KEY)).toThrow("deeper than any tree");
+    expect(() => checkProof(counting, proof, onlyA, EVERY_KEY)).toThrow("exceeds the maximum tree depth");
     expect(hashes).toBeLessThanOrEqual(DEPTH_MAX + 2);
   });
 

@@ -241,7 +241,7 @@ describe("liars", () => {
     });
 
     it("cannot replace a known view by a link of their own", () => {
-      expect(outcome(real, ofOwnView, real.views)).toMatch(/^LINK.*known to have ended/);
+      expect(outcome(real, ofOwnView, real.views)).toMatch(/^LINK.*contradicts the known membership change/);
     });
   });
 

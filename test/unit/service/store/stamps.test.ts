@@ -208,7 +208,7 @@ describe("below level 6", () => {
     const cluster = Cluster.at(HARDENING_LEVEL);
     cluster.run(1, ALICE, put("a", "1"));
     const refounded = await cluster.refounded(HARDENING_LEVEL);
-    for (const each of [cluster, refounded]) expect(() => each.setLevel(SPEED_LEVEL)).toThrow("never written");
+    for (const each of [cluster, refounded]) expect(() => each.setLevel(SPEED_LEVEL)).toThrow("contains an invalid entry");
   });
 });
 
@@ -251,7 +251,7 @@ describe("the time of a revision", () => {
     cluster.batch([], START_MS);
     cluster.restart();
     cluster.store.delete(SINCE_ENTRY);
-    expect(() => cluster.restart()).toThrow("never written");
+    expect(() => cluster.restart()).toThrow("contains an invalid entry");
   });
 });
 
