@@ -15,7 +15,7 @@ import type { Io } from "../terminal/io.ts";
 import { networkOf } from "./session.ts";
 
 const FOLLOW_MS = 2_000;
-/** A RESOLVE for this request is ordered, needs no rights, and never reaches the service. */
+/** A dummy request id. Resolving it is an ordered no-op that needs no rights and never reaches the service. */
 const NEVER_SENT = { session: 1, sequence: Number.MAX_SAFE_INTEGER, index: 0 };
 
 /** Saves newer views next to the cluster file. If no replica answers, the next request reports the problem. */

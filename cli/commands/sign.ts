@@ -59,7 +59,7 @@ export function signCommand(io: Io): Command {
     });
 }
 
-/** Needs no quorum, because an address list is used when there is none. */
+/** Works without a quorum, because address lists are meant for clusters that have lost theirs. */
 async function signAddresses(
   io: Io,
   of: { path: string; cluster: ClusterChoice; options: ProposeOptions; globals: Globals; list: SignedAddressList },

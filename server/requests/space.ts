@@ -64,7 +64,7 @@ export class Space {
     return this.#unreported !== 0 || this.#executor.spaceReports.isShort();
   }
 
-  /** The error code if a local shortage refuses the request. Once the shortage is replicated, `Executor.refusal` decides instead. */
+  /** The error code if this replica is too low on space for the request. Once its space report is executed, `Executor.refusal` decides. */
   refusesGrowth(request: Request): SpaceRefusal | null {
     const shortage = this.#unreported;
     if (shortage & LOW_DISK && this.#executor.grows(request, "disk")) return "STORAGE_FULL";

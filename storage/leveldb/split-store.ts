@@ -209,7 +209,7 @@ export class SplitStore implements BareStore {
     return !isFileValue(value) && value?.length !== 0 && !this.#hasPointer(key);
   }
 
-  /** Yields the changes for LevelDB without the pointers, and collects those for the files in `large`. */
+  /** Yields the changes for LevelDB, with a placeholder for each large value, and collects the large values in `large`. */
   *#split(changes: Iterable<Change>, large: FileChanges): Iterable<PlainChange> {
     for (const change of changes) {
       const [key, value] = change;
