@@ -34,7 +34,7 @@ export async function hasSlowName(url: string): Promise<boolean> {
 
 /**
  * Moves all DNS lookups to a child process, because even `process.exit` waits for an in-process lookup. `fetch` has no lookup option, so
- * this replaces `dns.lookup` globally; libraries must not call it.
+ * `dns.lookup` is replaced for the whole process. Call this function only from a program, never from library code.
  */
 export function isolateLookups(): void {
   const system = dns.lookup;

@@ -8,7 +8,7 @@ import { runInNewContext } from "node:vm";
 
 /** Bytes of received messages between two collections. */
 const BYTES = 64 * 1024 * 1024;
-/** Bytes of large results between two collections of the young generation. Each byte is in three to five buffers. */
+/** Bytes of large results between two collections of the young generation. A result is copied into three to five buffers. */
 const READ_BYTES = 4 * 1024 * 1024;
 const LARGE_BYTES_MIN = 64 * 1024;
 

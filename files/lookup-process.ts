@@ -7,7 +7,7 @@ import { getDefaultResultOrder, type LookupAddress } from "node:dns";
 import { basename } from "node:path";
 import type { Resolve } from "./name-lookup.ts";
 
-/** Thread pool size. libuv uses half for lookups, which is more than the f of any view. */
+/** The child's thread pool size. libuv uses half for lookups, which is more than the number of faulty replicas in any view. */
 const THREADS = 64;
 const IDLE_MS = 10_000;
 

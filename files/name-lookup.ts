@@ -15,7 +15,9 @@ export interface NameQuery {
 /** Resolves with at least one address, or rejects with the error of `dns.lookup`. Never throws. */
 export type Resolve = (query: NameQuery) => Promise<LookupAddress[]>;
 
-/** Long enough that a working resolver rarely causes a child process, and far below the deadline of a handshake. */
+/**
+ * How long a lookup is queued before it moves to a child process. Rarely reached with a working resolver, and far below the handshake timeout.
+ */
 export const TURN_WAIT_MS = 250;
 
 /** The `lookup` option of node:net, with one call of `resolve` in flight for each query. Answers are not cached. */
@@ -63,7 +65,7 @@ export function oneAtATime(resolve: Resolve, overflow: Resolve): Resolve {
   };
 }
 
-/** Includes `TURN_WAIT_MS` and the start of the child process. */
+/** A lookup that takes longer than this is slow. Allows for `TURN_WAIT_MS` and for starting the child process. */
 export const SLOW_LOOKUP_MS = 1_000;
 
 /**

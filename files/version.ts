@@ -17,7 +17,7 @@ function ofSources(): Build {
 
 export const BUILD: Build = typeof QUORATE_BUILD === "undefined" ? ofSources() : QUORATE_BUILD;
 
-/** The commit is SemVer's build metadata, as in `0.2.0+1a2b3c4d`, so scripts can still read the text as one version. */
+/** Formats the version with the commit as SemVer build metadata, as in `0.2.0+1a2b3c4d`, so scripts can still parse it. */
 export function versionText({ version, commit }: Build): string {
   return commit === null ? version : `${version}+${commit}`;
 }

@@ -119,7 +119,7 @@ export const nodeFileSchema = z.strictObject({
       bytesMax: z.int().min(1_024).max(BATCH_BYTES_MAX).default(BATCH_BYTES_MAX),
     })
     .prefault({}),
-  /** The prefixes for which this replica signs heads, so that `kv mirror` can serve them. It gives no rights. */
+  /** The prefixes for which this replica signs tree heads, so that `kv mirror` can serve them. Listing a prefix grants no rights. */
   mirrored: z
     .array(z.string())
     .refine((prefixes) => mirroredFault(prefixes) === null, {
@@ -134,7 +134,7 @@ export const SETTINGS = settingsOf(nodeFileSchema);
 /** The defaults of `kv init`, used when there is no node.yaml. */
 const WITHOUT_FILE = { format: 1, admin: {} };
 
-/** The ports come from the view. */
+/** The hosts to listen on. The port numbers come from the view. */
 export interface ListenAddresses {
   readonly host: string;
   readonly adminHost: string;
@@ -173,7 +173,7 @@ export interface ServerConfig {
   readonly diskReserveBytes: number;
   readonly checkpointPeriod: number;
   readonly batch: { readonly requestsMax: number; readonly bytesMax: number };
-  /** The prefixes for which the replica keeps trees; none by default. */
+  /** The prefixes for which the replica keeps Merkle trees; none by default. */
   readonly mirrored?: readonly string[];
   /** Warnings about settings and environment variables that have no effect. */
   readonly warnings?: readonly string[];

@@ -29,7 +29,7 @@ export async function logNumbers(directory: string): Promise<number[]> {
   return names.map((name) => Number.parseInt(name, 10)).sort((a, b) => a - b);
 }
 
-/** The newest file with a readable header. */
+/** Describes the end of the archive: its newest file with a readable header. */
 export interface Tail {
   readonly number: number;
   readonly clusterFile: ClusterFile;
@@ -39,7 +39,7 @@ export interface Tail {
 }
 
 /**
- * Null if there is no such file. Verifies only the log's last certificate.
+ * Finds the end of the archive; null if no file has a readable header. Verifies only the log's last certificate.
  * @throws QuorateError CLUSTER_MISMATCH if `expected` is given and the archive belongs to another cluster
  */
 export async function tailOf(
@@ -74,7 +74,7 @@ function requireCluster(crypto: Crypto, directory: string, files: { found: Clust
   throw new QuorateError("CLUSTER_MISMATCH", `${directory} ${why}; choose another directory, or select its cluster with --cluster`);
 }
 
-/** h(instance), or null if no readable part of the archive has it. */
+/** The history digest after `instance`, or null if no readable part of the archive has it. */
 export async function digestAt(
   crypto: Crypto,
   directory: string,

@@ -15,9 +15,9 @@ import { encodeLink, type ViewChain } from "../../protocol/membership/view-chain
 import { decodeMessage, digest, type MessageOf } from "../../protocol/ordering/messages.ts";
 import { SIGNATURE_BYTES } from "../../protocol/ordering/request.ts";
 
-/** A new file is started at this size. */
+/** A new log file is started once the current one reaches this size. */
 export const FILE_BYTES = 64 * 1024 * 1024;
-/** The rest of a larger file is not read. */
+/** The most bytes read from one log file. */
 const READ_BYTES_MAX = 2 * FILE_BYTES;
 const MAGIC = utf8("QAUDT1");
 const CHECKED_BYTES = 13;
@@ -29,7 +29,7 @@ const startSchema = record({ number: u32, instance: u53, digest, snapshot: nulla
 export type Start = Infer<typeof startSchema>;
 
 export interface Flaw {
-  /** "cut": the last write did not finish. "last": only the last record is wrong, as a power cut may leave it. */
+  /** "cut": the last write did not finish. "last": only the last record is corrupt, as can happen after a power failure. */
   readonly type: "cut" | "last" | "damaged";
   readonly text: string;
 }

@@ -17,7 +17,7 @@ import { Tree } from "../../protocol/proofs/tree.ts";
 import { leafHash } from "../../protocol/proofs/tree-hashes.ts";
 import type { AuditedChange, Base } from "./replay.ts";
 
-/** "outside": the replayed instances neither confirm nor refute the note. `why` is empty for a true one. */
+/** "outside": the replayed instances neither confirm nor refute the note. `why` is empty if the note is true. */
 export interface Judgement {
   readonly verdict: "true" | "false" | "outside";
   readonly why: string;
@@ -41,7 +41,6 @@ export class NoteJudge {
   /** The cases without a judgement, by descending revision. */
   readonly #open: Case[];
   readonly #keys = new Map<string, NotedPut>();
-  /** Time of the last change; null before the first. */
   #changedMs: number | null = null;
 
   constructor(crypto: Pick<Crypto, "sha256">, notes: readonly Note[], { keys, ...base }: Base) {
@@ -127,7 +126,7 @@ export class NoteJudge {
   }
 }
 
-/** Null unless the note is about a revision before the replay. */
+/** Judges a note whose revision precedes the replay; null for any other note. */
 function before(note: Note, { revision, timeMs }: Omit<Base, "keys">): Judgement | null {
   if (note.revision >= revision) return null;
   if (note.timeMs > timeMs) return refuted(`revision ${revision} was created before the note's timestamp`);

@@ -1,6 +1,6 @@
 /**
- * Executes batches as a replica does, and reports who changed what (protocol section 12, "Audit"). Writers and times come
- * from the batches, not from stamps, so they exist at every level.
+ * Executes batches as a replica does, and reports who changed what (protocol section 12, "Audit"). Writers and times come from the batches,
+ * so they are known even at levels where the store does not record them.
  */
 import { copyOf, type Digest, latin1, sameBytes } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
@@ -39,7 +39,7 @@ export interface AuditedChange extends Placed {
   readonly writer: Digest | null;
   /** The writer's name at that moment. */
   readonly name: string | null;
-  /** Whether changes are stamped at this level. */
+  /** Whether the store records the writer and time of a change (its stamp) at this level. */
   readonly stamped: boolean;
   /** Null for a deletion. */
   readonly put: (Pick<Version, "createRevision" | "version" | "lease"> & { readonly value: Uint8Array }) | null;
@@ -51,7 +51,6 @@ export interface AuditedStatement extends Placed {
   readonly statement: SignedStatement;
   /** The client that sent the request; any client with the signatures can do so. */
   readonly sender: Digest;
-  /** Why the statement was refused, or null. */
   readonly refusal: string | null;
 }
 

@@ -34,7 +34,7 @@ const UNWRITTEN_BYTES_MAX = 4 * 1024 * 1024;
 export interface Finding {
   readonly type: "gap" | "missing" | "damage" | "unproven" | "unexecuted" | "contradiction" | "former";
   readonly text: string;
-  /** The instances of a gap, or those that were not executed. */
+  /** The range of instances that are missing or were not executed. */
   readonly from?: number;
   readonly to?: number;
 }
@@ -49,7 +49,7 @@ export interface Moment {
 export interface Stretch {
   readonly after: Moment;
   readonly last: Moment;
-  /** The stretch starts from a snapshot that could have been forged with replaced keys. */
+  /** True if the range starts from a snapshot whose proof needs retired keys, so it could be forged. */
   readonly restsOnOldKeys: boolean;
 }
 
@@ -105,7 +105,6 @@ class Walk {
   readonly #chain: ViewChain;
   /** The history digests that view links prove, by instance. */
   readonly #linked = new Map<number, Digest>();
-  /** The end of the log so far. */
   #at: HistoryPoint | null = null;
   #running: { readonly replay: Replay; readonly state: ScratchState; readonly start: Omit<Stretch, "last"> } | null =
     null;
@@ -153,7 +152,7 @@ class Walk {
       const why = `keys that are no longer in view ${this.#chain.newest.id}, so anyone who kept them could have forged it`;
       this.#find("former", `the end of the archive is proven only by ${why}; kv audit follow brings it up to date`);
     }
-    // Auditors compare the tail's end point, so execution must have ended there too.
+    // Auditors compare their archives by the end of the newest file, so the replay must have ended there too.
     if (!this.#hasFindings && this.#at?.instance !== tail.last.instance) {
       const ends = `ends at instance ${tail.last.instance}, but other files continue to instance ${this.#at?.instance}`;
       this.#find("damage", `${logName(tail.number)} ${ends}; kv audit follow brings it up to date`);
@@ -306,7 +305,7 @@ class Walk {
     const batch = decoded(() => decodeBatch(this.#archive.crypto, bytes));
     const isPossible =
       !isRejection(batch) && batch.instance === instance && batch.timestampMs >= executor.applied.timestampMs;
-    // An earlier batch may have replaced the view whose keys certify this batch.
+    // The replayed view must be the one that certified this batch; an earlier batch may have replaced it.
     if (!isPossible || executor.view.digest !== this.#chain.at(instance).digest) {
       this.#find("contradiction", `no correct member could have voted for the batch of instance ${instance}`);
       await this.#interrupt();
@@ -321,7 +320,7 @@ class Walk {
     return true;
   }
 
-  /** Ends the current stretch, whether or not it could be executed. */
+  /** Ends the current range of consecutive instances, whether or not they could be executed. */
   async #interrupt(): Promise<void> {
     const [from, to] = [this.#unexecutedFrom, this.#at?.instance ?? 0];
     this.#unexecutedFrom = null;
@@ -333,7 +332,7 @@ class Walk {
     await this.close();
   }
 
-  /** A single vote of a correct replica proves the whole log up to that instance. */
+  /** Whether current keys vouch for the certificate. One correct replica's vote proves the whole log up to that instance. */
   #hasPresentKeys({ view, votes }: Certificate): boolean {
     const voters = { view: this.#chain.of(view) as View, newest: this.#chain.newest };
     return votes.filter(({ replica }) => hasPresentKey(replica, voters)).length >= voters.newest.weakQuorum;

@@ -37,7 +37,7 @@ export interface WriterOptions {
   readonly fileBytes?: number | undefined;
 }
 
-/** The point at which a conflicting history was proven, and the proof. */
+/** A point at which another history conflicts with the archive, with the proof of that history. */
 export interface OtherHistory extends HistoryPoint {
   readonly chain: ViewChain;
   readonly history: MessageOf<"HISTORY"> | null;
@@ -92,7 +92,7 @@ export class ArchiveWriter {
     return existsSync(join(this.#options.directory, OTHER_HISTORY_FILE));
   }
 
-  /** Null if the archive lacks the instance. Below `last` it reads the files. */
+  /** The history digest after `instance`, or null if the archive lacks it. Reads the files for an instance below `last`. */
   async digestAt(instance: number): Promise<Digest | null> {
     if (instance === this.#last.instance) return this.#last.digest;
     return await digestAt(this.#options.crypto, this.#options.directory, { chain: this.#chain, instance });

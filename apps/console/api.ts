@@ -52,7 +52,7 @@ export interface Parties {
   })[];
   readonly administrators: readonly Named[];
   readonly threshold: number;
-  /** False until a quorum has reported the names, which it cannot below level 6. */
+  /** False until a quorum has reported the names. Always false below level 6. */
   readonly knowsNames: boolean;
 }
 

@@ -31,7 +31,6 @@ function placeFile(directory: string): string {
   return join(directory, "dev.json");
 }
 
-/** Answers POST /api/replicas/ID, whose body names the wanted condition, and everything else with 404. */
 export async function answerChange(
   { method, path, body }: GuardedRequest,
   change: (replica: number, condition: Condition) => Promise<GuardedAnswer>,

@@ -35,12 +35,10 @@ export interface GuardedOptions {
   api(request: GuardedRequest): Promise<GuardedAnswer>;
   /** Serves all other paths without authentication, so it must not return secrets. */
   open?(path: string): GuardedAnswer | null;
-  /** Headers of every response. */
   readonly headers?: (port: number) => Readonly<Record<string, string>>;
 }
 
 export interface GuardedServer {
-  /** The bound address, as reported by the OS. */
   readonly address: string;
   readonly port: number;
   readonly token: string;

@@ -10,9 +10,9 @@ import { hex } from "../../protocol/base/bytes.ts";
 import { reachedMembers } from "../../protocol/membership/address-list.ts";
 import type { Named, StatusReport } from "./api.ts";
 
-/** Long enough to connect to another continent. */
+/** Timeout for a status request; long enough to connect to another continent. */
 const ANSWER_MS_MAX = 5_000;
-/** Short, because a silent replica delays the reports of the others. */
+/** How long a report waits for each replica. Short, because a silent replica delays the whole report. */
 const WAIT_MS = 900;
 const NAMES_WAIT_MS = 200;
 const RENEW_MS = 3_000;

@@ -14,7 +14,9 @@ import { readRevisionOf } from "./numbers.ts";
 import { ALARM, type Reports } from "./reports.ts";
 import { as, type Store } from "./store.ts";
 
-/** Must be at least 3.5.8: some clients do not request watch progress from older versions, where it was buggy. */
+/**
+ * The etcd version reported to clients. Must be at least 3.5.8: some clients do not request watch progress from older versions, where it was buggy.
+ */
 export const ETCD_VERSION = "3.5.21";
 
 interface Answer {
@@ -70,7 +72,7 @@ export class MaintenanceService {
     const [{ revision }, dbSize, alarms] = await Promise.all(asked);
     const errors = alarms.map((alarm) => `memberID:${store.memberId} alarm:${ALARM[alarm]} `);
     const raft = { raftIndex: revision, raftAppliedIndex: revision, raftTerm: store.term };
-    // Equal, because the store needs no defragmentation.
+    // Both sizes are the same, because the store is never fragmented.
     const sizes = { dbSize, dbSizeInUse: dbSize };
     return { header: store.header(revision), version: ETCD_VERSION, leader: store.memberId, errors, ...raft, ...sizes };
   }

@@ -33,7 +33,6 @@ export interface ApiServerOptions {
   /** If unset, MoveLeader is refused. */
   readonly moveLeader?: MoveLeader | undefined;
   readonly tls?: TlsFiles | undefined;
-  /** Reports non-fatal errors. */
   readonly warn: (text: string) => void;
 }
 

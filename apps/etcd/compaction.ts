@@ -102,7 +102,9 @@ export class Compaction {
     return Math.max(oldest === 0 ? -1 : Math.min(oldest + 1, revision), this.#compacted);
   }
 
-  /** Under a default quota, even a client with all rights may not compact. The API server then only hides the history. */
+  /**
+   * Whether a default quota made the cluster refuse the compaction although this client has all rights. Old revisions are then only hidden.
+   */
   async #isLeftToRetention(result: StoreResult): Promise<boolean> {
     if (result.type !== "refused" || result.code !== "NOT_PERMITTED") return false;
     const me = await this.#store.write({ type: "whoami" }).catch(() => null);

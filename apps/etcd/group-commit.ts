@@ -10,7 +10,7 @@
 import type { Clock, Scheduled } from "../../client/base/ports.ts";
 
 const WRITERS_MIN = 16;
-/** With this many unanswered writes, batches are large without waiting. */
+/** With this many writes in flight, batches are large enough without delaying writes. */
 const WRITERS_MAX = 256;
 const WAIT_LATENCIES = 2;
 const WAIT_MS_MAX = 50;

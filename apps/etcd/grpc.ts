@@ -78,7 +78,7 @@ class GrpcCall implements Call {
       : { "grpc-status": status.OK };
     if (stream.headersSent) stream.once("wantTrailers", () => stream.sendTrailers(outcome)).end();
     else stream.respond({ ...HEADERS, ...outcome }, { endStream: true });
-    // A stream with unread requests would never close.
+    // Discard unread requests; otherwise the stream would never close.
     stream.removeAllListeners("readable").resume();
   }
 

@@ -71,7 +71,7 @@ function withoutResets(socket: Socket, server: ReturnType<typeof createServer>):
   return filtered;
 }
 
-/** `close` alone would wait until the client has read all responses. */
+/** Cancels and destroys the stream. `close` alone would wait until the client has read all responses. */
 function cancel(stream: ServerHttp2Stream): void {
   stream.close(constants.NGHTTP2_CANCEL);
   stream.destroy();

@@ -8,7 +8,7 @@ import { jsonFaults } from "../../protocol/config/json-text.ts";
 import { partsOf } from "./encoded-entries.ts";
 import { EtcdError, status, tooLarge } from "./errors.ts";
 
-/** Leaves space for base64, which adds a third. */
+/** The size limit of a JSON request. It allows for base64, which adds a third. */
 export const JSON_BYTES_MAX: number = 2 * REQUEST_BYTES_MAX;
 
 /** Yields each request as soon as it has arrived. An empty body is one empty request. @throws EtcdError */

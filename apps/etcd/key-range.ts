@@ -50,7 +50,6 @@ export function compareBytes(a: Uint8Array, b: Uint8Array): number {
   return Buffer.compare(a, b);
 }
 
-/** The range of all keys with a prefix. */
 export function below(prefix: Uint8Array): Bounds {
   return { from: prefix, to: prefixEndBytes(prefix) };
 }

@@ -144,7 +144,7 @@ export class KvService {
     }
   }
 
-  /** Several commands of one operation form a transaction. */
+  /** Runs an operation. If it has several commands, they are sent as one transaction. */
   async #execute<R>(
     { commands, changes, answer }: Operation<R>,
     options: ReadOptions = {},
@@ -155,7 +155,7 @@ export class KvService {
     const result = await (changes ? store.write(command) : store.read(command, options));
     const results: readonly StoreResult[] = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];
     const revision = revisionOf(result);
-    // An operation reads before it writes, so after a change its reads saw the previous revision.
+    // An operation's reads precede its writes, so if it changed anything, the reads saw the previous revision.
     const seen = results.some(hasChanged) ? revision - 1 : revision;
     return { revision, fields: await answer(results, new AtRevision(store, seen, options)) };
   }

@@ -6,7 +6,9 @@ import type { Clock } from "../../client/base/ports.ts";
 import { codeOf, type EtcdError, noLeader, permissionDenied } from "./errors.ts";
 import type { Store } from "./store.ts";
 
-/** Longer than a leader change, so that a short outage does not cancel all watches, which is costly for clients. */
+/**
+ * How long a quorum may be silent before "no leader" is reported. Longer than a leader change, because cancelling all watches is costly.
+ */
 export const ANSWER_MS = 5_000;
 const ASK_EVERY_MS = 1_000;
 

@@ -76,7 +76,7 @@ export function rangeOperation(request: RangeRequest): Operation<RangeResponse> 
   const isStoreOrder = target === TARGET.KEY && filter === everything;
   const wanted = {
     bounds,
-    // One extra entry shows whether there are more.
+    // Read one extra entry to learn whether the range has more.
     limit: isStoreOrder ? limit + 1 : Number.POSITIVE_INFINITY,
     reverse: isStoreOrder && order === SORT.DESCEND,
     keysOnly: request.keys_only && target !== TARGET.VALUE,

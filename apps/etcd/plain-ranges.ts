@@ -48,7 +48,7 @@ export class PlainRanges {
     const results = result.type === "txn" ? result.results.map(decodeStoreResult) : [result];
     const first = as("pageAt", results[0]);
     const { revision } = first;
-    // A call creates its signal lazily, and a single-page range does not need it.
+    // Access `call.signal` only if more pages follow, because the first access allocates it.
     const signal = first.next === null ? undefined : call.signal;
     const state = new AtRevision(this.#store, revision, { serializable, signal });
     const encodedEntries: Uint8Array[] = [];

@@ -96,13 +96,12 @@ export async function announce(
   return succeeded ? revision : null;
 }
 
-/** Returns the revision of the store. */
+/** Removes the waiter from the queue, and returns the store's revision. */
 export async function leave(store: Store, { key, createRevision }: Omit<Waiter, "lease">): Promise<number> {
   const { revision } = await ifCreatedAt(store, { key, createRevision }, [{ type: "delete", key, ifRevision: null }]);
   return revision;
 }
 
-/** All entries of a queue, oldest first. */
 export async function entriesOf(
   store: Store,
   bounds: Bounds,

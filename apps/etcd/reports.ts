@@ -25,7 +25,7 @@ const ALARMS: readonly { readonly alarm: number; readonly codes: readonly string
 ];
 
 const KEPT_MS = 2_000;
-/** A probe waits this long for new reports, and then uses the last ones. */
+/** How long a health probe waits for fresh reports before it falls back to the previous ones. */
 const PROBE_MS = 300;
 
 export class Reports {

@@ -10,7 +10,6 @@ export class ResetFilter {
   readonly #onReset: (streamId: number) => void;
   /** An incomplete frame header, held back until its type is known. */
   #held: Buffer = Buffer.alloc(0);
-  /** What remains of the preface or the current frame. */
   #remainingBytes = PREFACE_BYTES;
   #isReset = false;
 

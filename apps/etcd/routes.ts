@@ -16,7 +16,6 @@ export interface Route {
 
 interface Counts {
   started: number;
-  /** Finished calls, by gRPC status. */
   readonly ended: Map<number, number>;
 }
 

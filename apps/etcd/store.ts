@@ -124,7 +124,7 @@ export class Store {
     return this.#commands.repeat(options, () => command, same);
   }
 
-  /** Reads one key of the range, because the client may have no right to other keys. */
+  /** Gets the newest revision by reading one key of the range, because the client may not be allowed to read other keys. */
   async newestRevision(
     range: { readonly from: Uint8Array; readonly to: Uint8Array | null },
     options: CallOptions,
@@ -161,7 +161,7 @@ export function as<T extends StoreResult["type"]>(type: T, result: StoreResult |
   throw result ? refusal(result) : unexpected("too few results");
 }
 
-/** Never 0, which means "none" in etcd. */
+/** Derives an etcd id from the first 8 bytes. Never 0, which means "none" in etcd. */
 function idOf(bytes: Uint8Array): Long {
   const id = Long.fromBytesBE([...bytes.subarray(0, 8)], true);
   return id.isZero() ? Long.UONE : id;

@@ -4,7 +4,7 @@ import type { Wanted } from "../../client/watch/stream.ts";
 import type { Subscription } from "../../client/watch/watches.ts";
 import { WATCH_RANGES_MAX } from "../../protocol/base/limits.ts";
 
-/** Half of a connection's limit; the rest is reserved for lock waiters and restarting watches. */
+/** Watches per connection: half of its limit. The rest is reserved for lock waiters and restarting watches. */
 const WATCHES_MAX = WATCH_RANGES_MAX / 2;
 
 export interface Connection {

@@ -207,7 +207,6 @@ class Watches {
     await this.#end(watcher, await this.#store.compaction.firstRevision());
   }
 
-  /** Notifies the client that the cluster has ended the watch. */
   async #end(watcher: Watcher, compact_revision: number, cancel_reason = compacted().details): Promise<void> {
     watcher.close();
     if (!this.#watchers.delete(watcher.id.toString())) return;
@@ -285,7 +284,6 @@ function endOfAnswer(events: readonly Event[], from: number, fragment: boolean):
   return events.length;
 }
 
-/** Estimates the encoded size. */
 function bytesOf(entry: KeyValue | undefined): number {
   return entry ? 32 + entry.key.length + (entry.value?.length ?? 0) : 0;
 }

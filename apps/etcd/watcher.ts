@@ -126,7 +126,7 @@ export class Watcher {
     }
   }
 
-  /** The SDK bundles these reads into one request. */
+  /** Fetches each change's previous entry. The SDK bundles these reads into one request. */
   #withPrevious(changes: readonly WireChange[]): Promise<WatchedChange[]> {
     const { previous, compaction } = this.#store;
     // As in etcd, the changes at the revision of a compaction have no previous entries.
@@ -135,7 +135,7 @@ export class Watcher {
   }
 }
 
-/** Changes of one revision stay together. */
+/** Finds the end of the next group of changes, without splitting a revision. */
 function endOfPart(changes: readonly WireChange[], from: number): number {
   let end = Math.min(from + READ_AT_ONCE, changes.length);
   while (end < changes.length && changes[end]?.revision === changes[end - 1]?.revision) end++;

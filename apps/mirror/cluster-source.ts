@@ -1,4 +1,4 @@
-/** Fetches the entries, changes and heads of one prefix, as an ordinary client. */
+/** Fetches the entries, changes and signed tree heads of one prefix, as an ordinary client. */
 import type { Entry } from "../../client/base/kv-types.ts";
 import type { Kv } from "../../client/kv/kv.ts";
 import { collectNote } from "../../client/proofs/collect.ts";

@@ -1,5 +1,5 @@
 /**
- * Keeps the keys of a mirror at the newest head (protocol section 12, "Mirrors"). It starts a watch, loads the prefix,
+ * Keeps a mirror's keys in sync with the newest signed tree head (protocol section 12, "Mirrors"). It starts a watch, loads the prefix,
  * and then fetches a head at each interval. Guarantees:
  * 1. Its requests depend on the clock and on the cluster, never on readers.
  * 2. The served head never regresses, and is served through any failure.
@@ -12,7 +12,7 @@ import type { LeafEntry } from "../../protocol/proofs/proof-write.ts";
 import type { Head, MirroredKeys } from "./mirrored-keys.ts";
 
 const SECOND_MS = 1_000;
-/** Heads at multiples of this interval remain available when replicas merge their cuts. */
+/** Lagging replicas sign tree heads only at multiples of this interval. */
 const COMMON_HEAD_MS = 8_000;
 /** Extra delay at the start of an interval, to let the agreed time catch up. */
 const MARGIN_MS = 30;
@@ -20,7 +20,7 @@ const MARGIN_MS = 30;
 const PAUSE_MS_MIN = 250;
 /** After this much silence, the watch has probably delivered all changes of a head. */
 const QUIET_MS = 20;
-/** Any head fetched now includes all changes older than this. */
+/** Changes are queued for at most about this long, because any newly fetched tree head includes all older ones. */
 const WAITING_MS_MAX = 30_000;
 
 export interface KeyChange {
@@ -77,7 +77,7 @@ class Following {
   #received = 0;
   /** All changes up to this revision were received. */
   #watched = 0;
-  /** The keys include changes up to this revision, so no older head matches them. */
+  /** The local keys include changes up to this revision, so they cannot match an older tree head. */
   #floor = 0;
   #loaded = false;
   #ended: QuorateError | null = null;
@@ -90,7 +90,7 @@ class Following {
     const end = (): void => this.#end(new QuorateError("ABORTED", "the mirror is stopping"));
     asked.addEventListener("abort", end);
     try {
-      // Fetch a head first, to report a prefix without heads before a long load.
+      // Fetch a tree head first, so that a prefix that replicas do not sign is reported before the long initial load.
       await this.#again(() => this.#fetchHead());
       const { revision } = await this.#again(() => this.#options.source.now(this.#stop.signal));
       this.#watched = revision;

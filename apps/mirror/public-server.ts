@@ -32,7 +32,7 @@ export interface PublicOptions {
 }
 
 const CONNECTIONS_MAX = 10_000;
-/** Fits two percent-encoded keys of 4 KiB, and the headers. */
+/** The request size limit: enough for two percent-encoded keys of 4 KiB, and the headers. */
 const REQUEST_BYTES_MAX = 32 * 1024;
 const REQUEST_MS_MAX = 10_000;
 /** Idle timeout between requests, and for a stalled response. */

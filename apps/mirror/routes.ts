@@ -11,17 +11,17 @@ import { covers, type KeyRange, rangeOfKey } from "../../protocol/store/key-rang
 import type { Head, MirroredKeys } from "./mirrored-keys.ts";
 import { type Answer, refusal, TEXT } from "./public-server.ts";
 
-/** Allowance for a leader change, on top of one missed head. */
+/** How late a tree head may be, beyond one missed interval. Allows for a leader change. */
 const LATE_MS_MAX = 10_000;
 const BYTES = "application/octet-stream";
 const ROUTES = "/get?key=K, /range?from=A&to=B&limit=N, /value?key=K, /views and /health";
 
 export interface Served {
   readonly keys: MirroredKeys;
-  /** A latin1 string. */
+  /** The mirrored key prefix, as a latin1 string. */
   readonly prefix: string;
   readonly everyMs: number;
-  /** The code of the error that prevents a new head. Messages name replicas, so they are only logged. */
+  /** The code of the error that prevents fetching a new tree head. The error's message names replicas, so it is logged but not served. */
   problem: string | null;
 }
 

@@ -24,7 +24,7 @@ import { Reclaim } from "./reclaim.ts";
 import { Roots } from "./roots.ts";
 import { Scrub, type ScrubProgress } from "./scrub.ts";
 
-/** The number of roots resent when a peer connects, because the peer missed those announced while it was down. */
+/** How many recent state roots are resent to a peer when it connects, because it missed announcements while it was down. */
 const ROOTS_REPEATED = 4;
 /** The replica counts as busy with clients for this long after it executed a request. */
 const BUSY_US = 1_000_000;
@@ -180,7 +180,7 @@ export class Archive {
     return { checkpoints: this.#checkpoints.status, log, scrub: this.#scrub.progress };
   }
 
-  /** Must run before the next instance executes. `raised`: this instance raised the level. */
+  /** Must run before the next instance executes. `raised` is true if this instance upgraded the cluster's level. */
   executed(instance: number, { requests, raised }: { requests: number; raised: boolean }): void {
     if (requests > 0) this.#busyUntilUs = this.#parts.clock.nowUs() + BUSY_US;
     this.#checkpoints.executed(instance, raised);

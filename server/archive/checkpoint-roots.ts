@@ -50,7 +50,9 @@ export function decodeRoots(bytes: Uint8Array): OwnRoot[] {
   return roots;
 }
 
-/** At most `ROOTS_KEPT` roots, newest first. The two newest checkpoints always stay, because they bound the log. */
+/**
+ * Adds a root, and keeps at most `ROOTS_KEPT`, newest first. The two newest checkpoint roots always stay, because they limit log truncation.
+ */
 export function withRoot(roots: readonly OwnRoot[], added: OwnRoot): OwnRoot[] {
   const kept = roots.filter((root) => root.instance !== added.instance);
   const same = roots.find((root) => root.instance === added.instance);
@@ -66,7 +68,7 @@ export function withRoot(roots: readonly OwnRoot[], added: OwnRoot): OwnRoot[] {
   return kept;
 }
 
-/** The instance after the second-newest checkpoint of a `counted` kind; null with fewer than two. */
+/** The first instance that the log must keep: the one after the second-newest `counted` checkpoint. Null if there are fewer than two. */
 export function logNeededFrom(roots: readonly OwnRoot[], counted: (kind: RootKind) => boolean): number | null {
   const second = roots.filter((root) => counted(root.kind))[1];
   return second ? second.instance + 1 : null;

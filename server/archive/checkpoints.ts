@@ -24,8 +24,8 @@ import type { PaceClock } from "./pause.ts";
 
 const NOTE = "roots";
 /**
- * After a start and in a new view there is no checkpoint to offer, so one is taken soon, unless a peer requests it
- * earlier. The members are staggered by `START_STEP_US`, so that they do not all compute at once.
+ * Delay before the first checkpoint after startup or a membership change, unless a peer requests one earlier. The members are staggered by
+ * `START_STEP_US`, so that they do not all compute at once.
  */
 const START_US = 2_000_000;
 const START_STEP_US = 2_000_000;
@@ -36,7 +36,7 @@ const REQUEST_SPACING_US = 5_000_000;
 const REQUEST_SPACING_FACTOR = 4;
 /** The minimum interval between checkpoints triggered by log size. */
 const LOG_SPACING_US = 30_000_000;
-/** The maximum number of snapshots without a complete image. Two suffice for a checkpoint and a common root right after it. */
+/** The maximum number of snapshots whose root is still being computed. Two allow a checkpoint directly followed by a root comparison. */
 const UNDER_WAY_MAX = 2;
 /** The maximum number of records removed from the log in one write; new records must wait for that write. */
 const TRUNCATED_AT_ONCE_MAX = 4_096;
@@ -86,7 +86,7 @@ export class Checkpoints {
   #forLogUs = Number.NEGATIVE_INFINITY;
   #lastTookUs = 0;
   #truncating: Promise<void> | null = null;
-  /** `renew` has released the log below this instance. */
+  /** The log below this instance may be truncated; set by `renew`. */
   #unneededBelow = 0;
   /** Blocks requested checkpoints during a compaction, when a snapshot would double the state's disk usage. */
   #renewing = false;
@@ -295,12 +295,14 @@ export class Checkpoints {
   }
 }
 
-/** With fewer than two instances per member, a member's checkpoint could coincide with a common root. */
+/**
+ * The minimum checkpoint period. With a shorter one, a member's checkpoint could fall on the instance at which all members compare roots.
+ */
 export function leastPeriod(n: number): number {
   return 2 * n;
 }
 
-/** `position` counts from 0. */
+/** Whether this member's scheduled checkpoint is due. `position` is its index among the `n` members, from 0. */
 export function checkpointDue(at: { instance: number; position: number; n: number; period: number }): boolean {
   const { instance, position, n, period } = at;
   assert(period >= leastPeriod(n), "a checkpoint period is at least two instances per member");

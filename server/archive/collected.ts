@@ -2,7 +2,7 @@
 import type { GcTrigger } from "../../files/gc-trigger.ts";
 import type { StateSnapshot } from "../../storage/base/contract.ts";
 
-/** `GcTrigger.read` assumes several copies of each byte, but a scan makes only one. */
+/** Scales down a scan's byte count, because `GcTrigger.read` assumes several copies of each byte and a scan makes only one. */
 const WEIGHT = 1 / 2;
 
 export type Collector = Pick<GcTrigger, "read">;

@@ -72,7 +72,6 @@ export class ImageBuilder {
     this.#stopped = true;
   }
 
-  /** Ends the builds that were requested so far. */
   cancel(): void {
     this.#cancellations++;
   }

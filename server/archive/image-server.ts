@@ -20,7 +20,6 @@ const WAITING_MAX = 8;
 const SERVING_MAX = 2;
 /** Backpressure: a receiver gets no answer while its link has more bytes queued. */
 const LINK_BYTES_MAX = CHUNK_BYTES_MAX;
-/** How often full links are polled. */
 const LINK_LOOK_US = 5_000;
 
 /** The receiver id used for clients. */

@@ -12,7 +12,7 @@ import type { InstanceRecord, Journal } from "../../storage/base/contract.ts";
 
 /** How many records to read beyond a range to find a certificate. Batches fetched during catch-up may have none. */
 const LOOK_AHEAD = 64;
-/** `previous` in an answer without batches. */
+/** A placeholder for the `previous` digest in a response without batches. */
 const NO_DIGEST = "\0".repeat(32) as Digest;
 
 export interface LogServerPort {
@@ -30,7 +30,8 @@ export interface LogServerPort {
 }
 
 /**
- * A response with an UPGRADE stops before the next "QBT3" batch. A release without level 5 cannot hash such a batch, so it would reject the
+ * How many batches to send: a response with an UPGRADE stops before the next batch in the level 5 format ("QBT3"). A release without level
+ * 5 cannot hash such a batch, so it would reject the
  * whole response and never see the UPGRADE (protocol section 9, rule 5).
  */
 function sendableCount(batches: readonly Uint8Array[]): number {

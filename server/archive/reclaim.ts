@@ -11,13 +11,15 @@ import type { Checkpoints } from "./checkpoints.ts";
 import type { PaceClock } from "./pause.ts";
 
 const MIB = 1024 * 1024;
-/** A pass requires that the state shrank by this fraction, and that it frees as much. This bounds the cost per freed byte. */
+/** Space is reclaimed only if the state shrank by this fraction and at least as much can be freed. This bounds the cost per freed byte. */
 const SHARE = 1 / 8;
 const FREED_BYTES_MIN = 4 * MIB;
-/** For lagging replicas a pass keeps this much log, plus `SHARE` of the state, and everything from the last `LOOKS_KEPT` checks. */
+/**
+ * Reclaiming space keeps this much log for lagging replicas, plus `SHARE` of the state, and everything from the last `LOOKS_KEPT` checks.
+ */
 const LOG_BYTES_KEPT = 2 * MIB;
 const LOOKS_KEPT = 10;
-/** At startup the state is assumed to have shrunk if the waste exceeds this plus four times the state. */
+/** At startup, space is reclaimed if the reclaimable bytes exceed this plus four times the state's size. */
 const START_WASTE_BYTES = 64 * MIB;
 const PAUSE_US_MIN = 5_000_000;
 const PAUSE_TIMES = 4;
@@ -48,9 +50,9 @@ export class Reclaim {
   #waitsSinceUs: number | null = null;
   /** True if the last pass could not replace the checkpoint, or lacked the space to compact everything. */
   #unfinished = false;
-  /** The first instance of `#executed` at the last pass. */
+  /** The value of `#executed[0]` when space was last reclaimed. */
   #passedAt = -1;
-  /** True while a pass is evaluated or runs. Stays true after a failure. */
+  /** True while deciding whether to reclaim space, and while reclaiming it. Stays true after a failure. */
   #active = false;
   #notBeforeUs = 0;
   /** The peak free space since the disk became low or checkpoints were last dropped. */
@@ -105,7 +107,7 @@ export class Reclaim {
     // On a low disk, keep only the minimum log, so that deleting keys frees more space than concurrent writes use.
     const logBytes = low && (isWanted || storedBytes < this.#peakBytes) ? LOG_BYTES_KEPT : logKept(storedBytes);
     if (!hasReason && this.#judgedStart) return;
-    // Reset the last pass's estimate, which may be wrong and prevent reclaiming space on a low disk.
+    // On a low disk, forget how much the last attempt failed to free: a wrong estimate could prevent reclaiming space.
     if (low && isWanted) this.#leftBytes = 0;
     const waste = this.#waste(await this.#diskBytes(), storedBytes, logBytes);
     const worthwhile = hasReason

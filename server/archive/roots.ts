@@ -71,7 +71,6 @@ export class Roots {
     });
   }
 
-  /** Returns only verified roots. */
   rootOf(replica: ReplicaId, instance: number): Digest | null {
     return this.#theirs.get(replica)?.get(instance) ?? null;
   }
@@ -135,7 +134,6 @@ function hasRoom(kept: Kept, instance: number): boolean {
   return kept.size < ROOTS_KEPT || instance > Math.min(...kept.keys());
 }
 
-/** Returns whether the root was added. */
 function keep(kept: Kept, instance: number, root: Digest): boolean {
   if (!hasRoom(kept, instance)) return false;
   kept.set(instance, root);

@@ -41,14 +41,14 @@ export interface ScrubPort {
 }
 
 export interface ScrubProgress {
-  /** The current or last pass, counted from 1. */
+  /** The number of the current or last scrub pass, counted from 1. */
   readonly pass: number;
   /** Null between passes. */
   readonly store: "journal" | "state" | null;
   readonly lastCompletedMs: number | null;
 }
 
-/** Where the next piece begins; null after the last. */
+/** The position at which the scrub's next read begins; null at the end. */
 type Next<T> = { readonly next: T | null };
 
 export class Scrub {
@@ -133,7 +133,7 @@ export class Scrub {
     });
   }
 
-  /** Stops at the stored state, because the journal may still replace the record of a later instance. */
+  /** Checks the next part of the journal, up to the state's last instance. Records of later instances may still be replaced. */
   async #journalPiece(after: {
     instance: number;
     digest: Digest;

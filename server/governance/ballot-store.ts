@@ -75,7 +75,7 @@ export class BallotStore {
     return heads;
   }
 
-  /** Does not read the file. */
+  /** Returns a ballot's header from memory, without reading its file. */
   async head(slot: string): Promise<BallotHead | undefined> {
     await this.#load();
     return this.#shelves.get(slot.slice(0, 32))?.heads.get(slot);
@@ -117,7 +117,7 @@ export class BallotStore {
     );
   }
 
-  /** Null if the ballot must be written. */
+  /** The result of posting a ballot if no write is needed; null if the ballot must be written. */
   #withoutWrite({ heads }: Shelf, ballot: Ballot): Receipt | null {
     const slot = slotOf(ballot);
     const held = heads.get(slot);
@@ -141,7 +141,7 @@ export class BallotStore {
     return "kept";
   }
 
-  /** Ballots of unknown keys are kept, because after `kv recover` the replica may not know all views yet. */
+  /** The ballots to keep. Those signed by unknown keys stay, because after `kv recover` the replica may not know all views yet. */
   #kept({ key, heads }: Shelf, nowMs: number): BallotHead[] {
     if (heads.size === 0 || isFormer(this.#options.chain(), key)) return [];
     return withinQuota(heads.values(), nowMs).filter(({ notAfterMs }) => nowMs <= notAfterMs + BALLOT_KEPT_MS);
@@ -162,7 +162,6 @@ export class BallotStore {
     return this.#loaded;
   }
 
-  /** Loads one file at a time, so that the event loop can do other work in between. */
   async #loadFiles(): Promise<void> {
     const { crypto, cluster, files } = this.#options;
     for (const name of await files.names()) {
@@ -222,7 +221,7 @@ function nameOf(slot: string): string {
   return hex(slot);
 }
 
-/** Copies the head, so that it does not keep the ballot's content alive. */
+/** Copies the ballot's header, so that holding it does not keep the whole ballot in memory. */
 function headOf(ballot: Ballot): BallotHead {
   return readHead(new Reader(Uint8Array.from(encodeHead(ballot))));
 }

@@ -1,5 +1,6 @@
 /**
- * Answers reads of names, clients, the change record and the governance standing from the last executed state (protocol section 11). Like a
+ * Answers reads of names, clients, the record of administrators' changes and the governance status from the last executed state (protocol
+ * section 11). Like a
  * get, they are answered only while that state cannot be stale.
  */
 import { bytesOf, EMPTY, hex, latin1, sameBytes, utf8 } from "../../protocol/base/bytes.ts";
@@ -32,7 +33,7 @@ import { presentPage } from "./present.ts";
 
 export interface ReadsOptions {
   readonly crypto: Crypto;
-  /** Null unless the replica may answer reads now. */
+  /** Returns the executor if the replica may answer reads now; otherwise null. */
   readonly readable: () => Executor | null;
   readonly nowMs: () => number;
 }

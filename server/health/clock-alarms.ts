@@ -9,7 +9,7 @@ import type { DriverLogger } from "../ports/logger.ts";
 
 type Times = Pick<AgreedTime, "aheadMs" | "clockCorrectionMs">;
 
-/** Smaller differences between clocks are normal. */
+/** The smallest clock difference that raises an alarm; smaller ones are normal. */
 const AHEAD_MS_MIN = 5_000;
 /** Consecutive checks before CLOCK_WRONG: after overload or a partition, the other clocks seem behind for a few seconds. */
 const ALARM_AFTER_CHECKS = 10;

@@ -3,7 +3,6 @@ import type { Alarm } from "../../protocol/status.ts";
 import type { Clock } from "../ports/clock.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
-/** How often a full disk is polled. */
 export const SPACE_INTERVAL_US = 1_000_000;
 
 const LOW =

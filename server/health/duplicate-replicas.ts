@@ -6,7 +6,7 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Alarm } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
-/** The alarm threshold. A restart or a broken connection causes only one replacement. */
+/** The number of replaced connections that raises the alarm. A restart or a broken connection causes only one. */
 const REPLACEMENTS_MIN = 8;
 const WINDOW_MS = 20_000;
 const HOSTS_SHOWN = 2;
@@ -39,7 +39,6 @@ export class DuplicateReplicas {
     return { code: "DUPLICATE_REPLICA", detail: this.#text(peers), sinceMs: this.#sinceMs };
   }
 
-  /** Records that a connection from `host` replaced the peer's open link. */
   replaced(peer: ReplicaId, host: string): void {
     const wasKnown = this.#isDuplicate(peer);
     const recent = [...(this.#recent.get(peer) ?? []), { atMs: performance.now(), host }];

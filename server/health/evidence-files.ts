@@ -23,7 +23,6 @@ interface Held {
 
 interface Unwritten extends Held {
   readonly text: string;
-  /** Why the last attempt failed. */
   cause: string | null;
 }
 
@@ -67,7 +66,6 @@ export class EvidenceFiles {
     if (this.#unwritten.size > 0) await this.look();
   }
 
-  /** The members against which there is evidence, in ascending order. */
   get accused(): ReplicaId[] {
     return [...new Set(this.#all.map(([, { replica }]) => replica))].sort((a, b) => a - b);
   }

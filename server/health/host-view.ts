@@ -15,7 +15,6 @@ export interface HostView {
   readonly alarms: readonly Alarm[];
   /** True if the disk is full or below `diskReserveBytes`, so commands that add to the state are refused. */
   diskLow: boolean;
-  /** See `Heap.guard`. */
   lookAtHeap(): void;
   lookAtInvitations(): void;
   /** Halts the replica if its stores were deleted from the disk. */

@@ -13,9 +13,9 @@ export class LastingAlarms {
   readonly #repairs = new Map<Repair["store"], Alarm>();
   #rollback: Alarm | null = null;
   #unfounded: Alarm | null = null;
-  /** Comes from a file in `aside/`, so it survives a restart. */
+  /** The alarm for a diverged history. It is read from a file in `aside/`, so it survives a restart. */
   #otherHistory: Alarm | null = null;
-  /** When W members (at least one correct), but no quorum, were first seen with a different history. */
+  /** When a weak quorum of members, but not a full quorum, was first seen with a different history. */
   #differingSinceMs: number | null = null;
 
   constructor(wallMs: () => number) {
@@ -44,15 +44,13 @@ export class LastingAlarms {
   /** The alarm for a replica that has stopped because other members have a different history. */
   differing(found: OtherHistory | null): readonly Alarm[] {
     this.#differingSinceMs = found && (this.#differingSinceMs ?? this.#wallMs());
-    // A different h(0) has its own alarm (voters.ts).
+    // A difference at instance 0 means a different cluster file, which has its own alarm (voters.ts).
     if (!found || found.instance === 0 || this.#differingSinceMs === null) return [];
     const detail = `${otherHistoryText(found)}. This replica cannot tell which is correct and has stopped executing: stop all replicas and copy their data directories before you do anything else; ${MANUAL}`;
     return [{ code: "OTHER_HISTORY", detail, sinceMs: this.#differingSinceMs }];
   }
 
-  /**
-   * `kept` describes the file in `aside/` that records a set-aside history. Null clears the alarm, for example after an operator deletes the file.
-   */
+  /** Sets the OTHER_HISTORY alarm from its marker file in `aside/`. Null clears the alarm, as when an operator has deleted that file. */
   set keptHistory(kept: KeptHistory | null) {
     this.#otherHistory = kept && { code: "OTHER_HISTORY", detail: keptText(kept), sinceMs: kept.sinceMs };
   }
@@ -79,7 +77,7 @@ function keptText({ detail, stores }: KeptHistory): string {
 
 export function otherHistoryText({ instance, replicas }: OtherHistory): string {
   const who = `replica${replicas.length > 1 ? "s" : ""} ${replicas.join(", ")}`;
-  // h(0) is the digest of the cluster file.
+  // The history digest at instance 0 is derived from the cluster file.
   if (instance === 0) {
     return `${who} started with a different version of cluster.json: kv status with this replica's file shows the differences; restore the original, and run kv recover --replica ID on the replica whose file was edited`;
   }

@@ -9,11 +9,10 @@ import type { Alarm } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import type { Names } from "../service/names.ts";
 
-/** The fields of log lines that hold a replica's id, or a list of ids. */
 const REPLICA_FIELDS = ["peer", "from", "leader", "donor", "sources", "replicas"];
 const TEXT_FIELDS = ["reason", "error"];
 const REPLICAS_IN_TEXT = /(?<!-)\breplicas? (\d+(?:, \d+)*)/g;
-/** Every release of `kv` rejects a status with a longer alarm detail. */
+/** The maximum length of an alarm's detail. Every release of `kv` rejects a status with a longer one. */
 const ALARM_DETAIL_LENGTH_MAX = 1_000;
 
 type Detail = Readonly<Record<string, unknown>>;

@@ -22,7 +22,7 @@ export function stateOf(stage: Stage): string {
 
 function runningState(replica: Driver): string {
   const { abstainingUntil, catchingUp, synchronized, forgotten, heard } = replica.core.state;
-  // The host will begin the next stage.
+  // A halted replica is about to be restarted by the host.
   if (replica.halted) return "recovering";
   if (replica.draining) return "draining";
   if (replica.space.diskFull) return "disk full";

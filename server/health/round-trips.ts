@@ -7,13 +7,13 @@ import { randomInt } from "node:crypto";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { lowerMedian } from "../consensus/state/median.ts";
 
-/** Each echo wakes two idle processes, so probes are rare once a link has `RECENT_SAMPLES`. */
+/** The probe interval once a link has `RECENT_SAMPLES` samples. It is long, because each probe wakes two idle processes. */
 const PROBE_MS = 4_000;
 const RECENT_SAMPLES = 5;
 const SAMPLES_MAX = 16;
 /** After this time a probe counts as lost, and a link without an echo has no measurement. */
 const LOST_MS = 10_000;
-/** A correct peer sends at most two probes a second. */
+/** The minimum interval between echoes to one peer. A correct peer sends at most two probes a second. */
 const ECHO_MS_MIN = 100;
 
 class Peer {
@@ -34,7 +34,7 @@ export class RoundTrips {
     this.#nowMs = nowMs;
   }
 
-  /** Forgets all other links. A replica that reconnects may be at another site. */
+  /** Drops the measurements of disconnected replicas, because they may reconnect from another site. */
   keepOnly(connected: readonly ReplicaId[]): void {
     for (const replica of this.#peers.keys()) if (!connected.includes(replica)) this.#peers.delete(replica);
   }

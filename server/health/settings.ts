@@ -11,7 +11,7 @@ import { heapFor } from "../replica/process-memory.ts";
 
 const NO_UWS = "uWebSockets.js is not available here";
 const MIB = 1024 * 1024;
-/** The header of a batch counts towards `BATCH_BYTES_MAX`. */
+/** Space reserved for a batch's header, which counts towards `BATCH_BYTES_MAX`. */
 const BATCH_HEADER_BYTES = 1024;
 
 export function batchBytesMax({ batch }: Pick<ServerConfig, "batch">): number {

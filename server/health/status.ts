@@ -36,7 +36,7 @@ import { stateOf } from "./replica-state.ts";
 import type { Settings } from "./settings.ts";
 import type { Voters } from "./voters.ts";
 
-/** A ready replica is at most this many instances behind (`#lag`). */
+/** The most instances by which a replica may lag and still report that it is ready. */
 const READY_LAG_MAX = 1_000;
 
 export interface HealthParts {
@@ -106,7 +106,7 @@ export class Health implements AdminRoutes {
     return readyText({ view: newest.digest, replica: config.replica, ready: { ...proven, signature } });
   }
 
-  /** The lag in instances behind the highest instance that W members claim. Faulty members alone cannot inflate it. */
+  /** How many instances this replica lags behind the highest one that a weak quorum claims. Faulty members alone cannot inflate it. */
   get #lag(): number {
     const claims = this.#peers().map((peer) => peer.decided ?? 0);
     const credible = claims.sort((a, b) => b - a)[this.#view.weakQuorum - 1] ?? 0;

@@ -31,7 +31,6 @@ export class Voters {
   /** `differs`: the member was started with another cluster file, so its votes are for another history. */
   readonly #said = new Map<ReplicaId, { readonly votes: boolean; readonly differs: boolean; look: number }>();
   #alarm: Alarm | null = null;
-  /** The links as of the last check. */
   #links: Links | null = null;
   #looks = 0;
   #told = false;
@@ -100,7 +99,7 @@ export class Voters {
     this.roundTrips.keepOnly(links.connected());
     const place = replica?.place() ?? { view: 0, regency: 0 };
     const payload = encodeMessage({ type: "HEALTH", ...place, votes: this.#told, genesis: this.#genesis });
-    // A HEALTH that only repeats "I vote" is sent with the next STATUS, to avoid an extra wakeup.
+    // Flush only if needed: a HEALTH that repeats that this replica votes can go out with the next STATUS, which saves a wakeup.
     let isUrgent = !voted || !this.#told;
     for (const peer of links.connected()) {
       if (links.knows(peer, "HEALTH")) links.send(peer, payload);

@@ -5,7 +5,7 @@
 import type { Alarm } from "../../protocol/status.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 
-/** The longest that recovery normally takes. */
+/** How long a member may go without voting before the alarm is raised; longer than a normal recovery. */
 const ALARM_AFTER_MS = 120_000;
 /** No alarm in these states: the replica votes, its vote is not expected, or another alarm gives the reason. */
 const EXCUSED: ReadonlySet<string> = new Set([

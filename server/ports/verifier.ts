@@ -13,7 +13,7 @@ import { serverCrypto } from "./sodium.ts";
  */
 export type Verifier = (checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void) => void;
 
-/** Up to this many checks run on the event loop, because handing them to a thread would cost more. */
+/** Up to this many signature checks run on the event loop, because handing them to a thread would cost more. */
 const HERE_MAX = 4;
 
 export const threadPoolVerifier: Verifier = (checks, then) => {

@@ -5,7 +5,7 @@ import type { ConsensusOptions } from "../consensus/state/contract.ts";
 import { batchBytesMax } from "../health/settings.ts";
 
 const BATCH_WAIT_US = 40_000;
-/** Each instance costs a replica about 1 ms of CPU time, so when instances take this long, larger batches save little. */
+/** The latency of an instance above which larger batches save little, because an instance costs only about 1 ms of CPU time. */
 const FAR_US = 20_000;
 const CLOCK_DRIFT_MS = 5_000;
 const EXECUTION_LAG_MAX = 16;

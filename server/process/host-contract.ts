@@ -44,7 +44,7 @@ export interface LinkListener {
 export interface Kept {
   readonly executor: Executor;
   readonly trees: Trees;
-  /** Votes of the old view that this replica may have lost; null if they do not matter in the next view. */
+  /** Records that this replica may have lost its votes in the old view; null if they cannot affect the next view. */
   readonly forgotten: Forgotten | null;
   readonly cautiousUntilUs: number;
 }
@@ -65,7 +65,7 @@ export interface HostParts {
   readonly hooks?: RequestHooks;
   readonly options: ConsensusOptions;
   readonly checkpointPeriod: number;
-  /** The prefixes (latin1) for which the replica keeps trees. Default: none. */
+  /** The prefixes (latin1) for which the replica keeps Merkle trees. Default: none. */
   readonly mirrored?: readonly string[] | undefined;
   /** The newest level to execute. Default: that of this release; tests may set another. */
   readonly levelNewest?: number;
@@ -90,6 +90,5 @@ export interface HostParts {
   readonly heap?: Omit<Heap, "bytesMax" | "look" | "close">;
   /** If unset, garbage collection is left to V8. */
   readonly garbage?: Pick<GcTrigger, "passed" | "read" | "collect">;
-  /** Lets the caller observe each replica before it runs. */
   readonly incarnated?: (replica: Driver, executor: Executor) => void;
 }

@@ -43,7 +43,6 @@ const UNFOUNDED =
 /** The pause between attempts to fetch a checkpoint that may not exist yet. */
 const UNFOUNDED_PAUSE_US = 5_000_000;
 
-/** What the host does next with an open directory. */
 type Next =
   | { readonly type: "transfer" }
   /** `kept` is null if the state must be loaded from the directory. */
@@ -58,9 +57,9 @@ export class Host implements HostView {
   readonly #lasting: LastingAlarms;
   readonly #repairs: Repairs;
   readonly #rollback: Rollback;
-  /** The number of transfers that ended without a checkpoint. Above 0, even an empty replica fetches the log (`withoutCheckpoint`). */
+  /** The number of state transfers that found no checkpoint. After the first, even an empty replica catches up from the log. */
   #needless = 0;
-  /** True if the initial state can come only from the other replicas. */
+  /** True if the cluster's initial state is not available locally and must be fetched from other replicas. */
   #unfounded = false;
   readonly #disk: DiskWatch;
   #diskUse: DiskUse = { journalBytes: 0, stateBytes: 0, asideBytes: 0, stagingBytes: 0 };
@@ -249,7 +248,6 @@ export class Host implements HostView {
     return openStorage({ cluster: cluster.id, replica: self, genesis: cluster.genesis });
   }
 
-  /** Returns why the directory has to be closed. */
   async #runStages(storage: Storage): Promise<Closing> {
     let next = await this.#firstStage(storage);
     while (next.type !== "close") {
@@ -358,7 +356,6 @@ export class Host implements HostView {
     }
   }
 
-  /** No store is open during the wait. */
   async #waitForSpace(error: unknown): Promise<void> {
     const { logger, hasSpace } = this.#parts;
     this.#stage = { type: "full" };
@@ -433,7 +430,7 @@ export class Host implements HostView {
     for (const guest of this.#guests) {
       if (invited.some(({ id }) => id === guest)) continue;
       this.#guests.delete(guest);
-      // Only ids that are still unassigned: a lower id is now a member, or loses its link in the next view.
+      // Disconnect only if the id is still unassigned. An assigned id is now a member, or is disconnected in the next view.
       if (guest >= newest.idsBelow) stage.links.dismiss?.(guest);
     }
   }

@@ -10,7 +10,7 @@ import type { HostParts } from "./host-contract.ts";
 import type { Interruption } from "./interruption.ts";
 import { fetchLinks } from "./link-search.ts";
 
-/** Several times a member's maximum reconnect delay. */
+/** How long to wait for members of a later view: several times their maximum reconnect delay. */
 const LATER_VIEW_US = 10_000_000;
 
 const ALONE =
@@ -29,7 +29,7 @@ export async function requireRememberers(options: {
     const { forgotten } = journal.summary;
     if (!forgotten) return;
     if (forgotten.until !== null && forgotten.until < views.chain.firstInstanceOf(view.id)) {
-      // The forgotten votes belong to earlier views, but a crash prevented recording that.
+      // The lost votes belong to earlier views and no longer matter. A crash prevented recording this, so record it now.
       await journal.append([{ type: "remembered" }]);
       return;
     }

@@ -51,14 +51,15 @@ export class Repairs {
     try {
       setAside = (await storage?.condemn(store)) ?? null;
     } finally {
-      // The cause is reported even if the store cannot be set aside and the process ends.
+      // Report the cause even if setting the store aside fails and the process exits.
       this.#report({ store, reason, setAside });
     }
     this.#reported.add(store);
   }
 
   /**
-   * Sets the local history aside and restarts from the other replicas'. The local copy is evidence that they lied or that their disks were rolled back.
+   * Moves both stores to `aside/`, so that the replica adopts the other replicas' history. The moved stores are evidence that those
+   * replicas lied or were rolled back.
    */
   async setHistoryAside(storage: Storage | null, detail: string): Promise<void> {
     await this.#allow(new QuorateError("STORAGE_DAMAGED", detail, { store: "journal" }), storage);
@@ -80,7 +81,6 @@ export class Repairs {
     this.#rebuilt = !this.#rebuilt;
   }
 
-  /** Deletes a damaged state that was being fetched. */
   async unstage(storage: Storage, error: unknown): Promise<void> {
     await this.#allow(error, storage);
     this.#parts.observer.repaired();
@@ -107,11 +107,10 @@ export class Repairs {
   }
 }
 
-/** Closes a directory whose stores may have failed. */
 export async function closeFailed(storage: Storage | null): Promise<void> {
   try {
     await storage?.close();
   } catch {
-    // Harmless: the directory is opened again, or the process ends.
+    // Safe to ignore: the directory is reopened next, or the process exits.
   }
 }

@@ -44,7 +44,6 @@ export interface ReplicaStageOptions {
   readonly rollback: Rollback;
   readonly disk: DiskWatch;
   readonly keepsOtherHistory: () => boolean;
-  /** The number of transfers in this process that ended without a checkpoint. */
   readonly needless: number;
   readonly peersOf: (view: View) => Peers;
   readonly interruption: Interruption;
@@ -200,7 +199,7 @@ function driverOf(
     clock,
     verifier,
     openIntakeStage: parts.openIntakeStage ?? inThreadStage,
-    // Cautious mode lasts into the next view.
+    // Carry the remaining time in cautious mode over to the next view.
     cautiousUntilUs: kept?.cautiousUntilUs ?? Number.NEGATIVE_INFINITY,
     diskFull: (error) => {
       disk.filled(error, "serves only reads");

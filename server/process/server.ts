@@ -143,7 +143,7 @@ export async function startServer(
     retire = resolve;
   });
   let admin: AdminEndpoint | null = null;
-  // The first gateway opens before the routes exist.
+  // The client port opens before the routes exist, so they are supplied through a promise.
   let answerWith: (answering: Answering) => void = () => undefined;
   const routed = new Promise<Answering>((resolve) => {
     answerWith = resolve;
@@ -338,7 +338,7 @@ async function hasSpace(directory: string): Promise<boolean> {
   }
 }
 
-/** Serves from whichever replica runs at the moment, if any. */
+/** A snapshot source that delegates to the currently running replica, if any. */
 function sourceOf(host: Host): SnapshotSource {
   return {
     offer: async (rootsFrom) => (await host.replica?.snapshotSource.offer(rootsFrom)) ?? null,

@@ -74,7 +74,7 @@ export class Survivor {
     return { after: base.instance, last };
   }
 
-  /** h(instance), if the log has it. */
+  /** The history digest after `instance`; null if the log does not have it. */
   digestAt(instance: number): Promise<Digest | null> {
     return this.#storage.journal.digestAt(instance);
   }

@@ -22,7 +22,6 @@ export interface TransferStageOptions {
   readonly views: Views;
   readonly storage: Storage;
   readonly peers: Peers;
-  /** Resolves when the stage has to end. */
   readonly interrupted: Promise<null>;
   readonly running: (transfer: Transfer, links: Links) => void;
   /** Called when the state must now be fetched from the members of a newer view. */

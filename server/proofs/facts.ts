@@ -63,12 +63,12 @@ export class Facts {
   }
 
   /**
-   * When the revision was superseded. Uses the next change's stamp, because the time recorded for the last revision before level 6 is too late.
+   * When the revision was superseded, from the next change's stamp. `timeOf` is not used: for the last revision before level 6 it is too late.
    */
   #replacedMs(revision: number): number | null {
     if (revision === this.#history.revision) return Number.POSITIVE_INFINITY;
     const [next] = this.#history.changes(revision);
-    // Doubled, as an estimate for the entry that is read to find the revision's own time.
+    // Count the value twice, as an estimate for the second entry that is read to find the revision's own time.
     this.#openedBytes += 2 * (next?.version?.value().length ?? 0);
     return next?.stamp?.()?.timeMs ?? null;
   }

@@ -9,7 +9,7 @@ import { HASH_BYTES, writeText } from "../../protocol/proofs/tree-hashes.ts";
 export type LeafChange = [key: string, hash: Digest | null];
 
 const PAGE_CHANGES = 1_024;
-/** The size of a change: the hash, and a byte that is 1 if there is a hash. */
+/** The bytes stored per change: the hash, and a flag byte that is 1 if the hash is present. */
 const CHANGE_BYTES = HASH_BYTES + 1;
 /** The size of a key's array slot, including a growing array's spare capacity. */
 const POINTER_BYTES = 12;

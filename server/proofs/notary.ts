@@ -32,7 +32,7 @@ import { permits } from "../service/grants.ts";
 import type { StoreHistory } from "../service/store/contract.ts";
 import { Facts } from "./facts.ts";
 
-/** A signature takes about as long as two requests. */
+/** The cost charged for one signature, which takes about as long as two requests. */
 const SIGNATURE_COST = 2 * REQUEST_COST;
 
 /** The trees of the mirrored prefixes. The notary checks rights, readiness and the clock first. */
@@ -131,7 +131,7 @@ export class Notary {
     return { note: { kind: "changes", after: question.after, revision, timeMs, entries, ...header }, values };
   }
 
-  /** A time after agreed time cannot be signed, because changes before it are still possible. */
+  /** Why a note cannot be signed for this time yet, or null. Until agreed time reaches `timeMs`, earlier changes are still possible. */
   #unreached(timeMs: number): "TIME_AHEAD" | "NOT_READY" | null {
     const { clock, executor } = this.#parts;
     if (timeMs > clock.wallMs() + this.#replica.core.time.clockCorrectionMs + NOTE_AHEAD_MS_MAX) return "TIME_AHEAD";

@@ -14,11 +14,13 @@ import type { Scan } from "../service/store/contract.ts";
 import { type LeafChange, LoadedChanges } from "./loaded-changes.ts";
 
 export const HEADS_KEPT = 64;
-/** With more waiting cuts, only multiples of `MERGED_MS` get a head, so lagging replicas still have heads in common. */
+/**
+ * With more cuts (queued sets of changes) than this, tree heads are computed only at multiples of `MERGED_MS`, so lagging replicas still agree on some.
+ */
 const CUTS_BEFORE_MERGING = 8;
 const MERGED_MS = 8_000;
 const CUTS_MAX = 16;
-/** While cuts are merged, cuts older than this get no head, because readers would reject it as stale. */
+/** While the tree lags, no head is computed for a time older than this, because readers would reject it as stale. */
 const MERGED_AGE_MS_MAX = 64_000;
 /** One call of `work` visits about this many nodes, or hashes that many. Either takes well under a millisecond. */
 const UNIT_STEPS = 4_096;
@@ -38,7 +40,7 @@ export interface Head extends Span {
 }
 
 interface Cut {
-  /** Null if the cut gets no head. */
+  /** The period that this cut's tree head covers; null if no head is computed for it. */
   span: Span | null;
   readonly size: number;
   readonly changes: Iterator<LeafChange>;

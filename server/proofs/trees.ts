@@ -36,7 +36,7 @@ export class Trees implements ChangeListener {
   readonly #busy = new Set<PrefixTree>();
   #cancel: (() => void) | null = null;
   #pauseEndUs = Number.NEGATIVE_INFINITY;
-  /** True once a batch was executed at level 6. */
+  /** True once a batch was executed at level 6, from which on changes have timestamps. */
   #dated = false;
 
   /** @param prefixes latin1; none begins with another */
@@ -99,7 +99,6 @@ export class Trees implements ChangeListener {
     return head === null ? "HEAD_GONE" : { revision: head.revision, root: head.root };
   }
 
-  /** Approximate JavaScript heap usage. */
   get heldBytes(): number {
     return this.#trees.reduce((sum, tree) => sum + tree.memoryBytes.heap, 0);
   }

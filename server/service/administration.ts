@@ -77,7 +77,7 @@ export class Administration {
     return this.#floor?.number ?? null;
   }
 
-  /** `digest` is called only if the number is already used. */
+  /** Checks whether a statement number is still unused for its subject. `digest` is called only if the number is already used. */
   verdictOn({ number, subject, digest }: { number: number; subject: string; digest: () => Digest }): Verdict {
     const { record } = this.#options;
     const floor = this.#floor;
@@ -100,7 +100,7 @@ export class Administration {
 
   execute(request: Request, place: BatchPlace): Uint8Array {
     const signed = this.statementIn(request);
-    // Replicas check a batch's upgrade mark before they execute it, so an UPGRADE without the mark is invalid, even at level 0.
+    // An UPGRADE is invalid, even at level 0, unless its batch is marked as an upgrade: replicas check that mark before executing the batch.
     if (signed === null || (signed.type === "upgrade" && !place.upgrades)) {
       return answer(administrationRefused("INVALID_ARGUMENT", "the bytes are no statement"));
     }
@@ -144,8 +144,8 @@ export class Administration {
   }
 
   /**
-   * The stored result of a replayed statement; null if it must be ordered. The result becomes `overtaken` once the statement is
-   * dropped. From level 7 on, a statement that has expired by `nowMs` is answered too.
+   * The stored result of a repeated statement, or `overtaken` if that result was dropped; null if the statement must be ordered. From level
+   * 7 on, a statement that has expired by `nowMs` is answered too.
    */
   lookup(request: Request, nowMs = 0): Uint8Array | null {
     const signed = this.statementIn(request);

@@ -7,7 +7,9 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 const REPEATABLE_MAX = 16_384;
 
 export class Charges {
-  /** Extra work per client, in `REQUEST_COST` units. Paid only while other clients wait. Includes every client in `pausesMs`. */
+  /**
+   * Extra work per client, in `REQUEST_COST` units. It delays a client only while other clients are waiting. Includes every client in `pausesMs`.
+   */
   work: Map<Digest, number> | null = null;
   /** Delays for wasting log space. They apply even if no other client waits. */
   pausesMs: Map<Digest, number> | null = null;
@@ -30,7 +32,7 @@ export class Charges {
     this.pausesMs.set(client, (this.pausesMs.get(client) ?? 0) + ms);
   }
 
-  /** Charges once per `digest`: otherwise a leader could run up a client's debt by replaying its request. */
+  /** Charges once per `digest`: otherwise a leader could inflate a client's charges by replaying its request. */
   chargeOnce(digest: Digest, client: Digest, cost: number): void {
     if (this.#repeatable.has(digest)) return;
     if (this.#repeatable.size >= REPEATABLE_MAX)

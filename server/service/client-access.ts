@@ -27,7 +27,7 @@ export interface AccessParts {
   readonly grants: Grants;
   readonly names: Names;
   readonly level: Level;
-  /** Releases what a revoked client holds. */
+  /** Called for each revoked client, to release its resources. */
   revoked(client: Digest): void;
 }
 

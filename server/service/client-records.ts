@@ -32,13 +32,13 @@ export interface BatchPlace {
   readonly upgrades: boolean;
 }
 
-/** Whether a record must be written to disk, or deleted there. */
+/** Tracks whether a record must be written to disk or deleted from it. */
 export interface Tracked {
-  /** Changed since the last group. */
+  /** Changed since the state was last written to disk. */
   dirty: boolean;
   /** The key is on disk, so removing the record must delete it there. */
   stored: boolean;
-  /** Still in the table. */
+  /** False once the record was removed from the client table. */
   live: boolean;
 }
 
@@ -64,7 +64,7 @@ export interface Session extends Tracked {
   readonly number: number;
   /** Client id and session number, as keys contain them. */
   readonly name: string;
-  /** The highest `ackedBelow` of the session's ordered requests, at least 1. */
+  /** The client has acknowledged all sequence numbers below this: the highest `ackedBelow` of its ordered requests, at least 1. */
   base: number;
   /** The last instance that opened the session or executed or cancelled one of its sequences, or `ENDED`. */
   lastInstance: number;

@@ -65,7 +65,6 @@ export class ClientStore {
   readonly #finished = new Ranking<Client>();
   readonly #ended = newTree<Session>();
   readonly #former: FormerClients;
-  /** Totals of all clients. */
   #records = 0;
   #cachedBytes = 0;
 
@@ -134,7 +133,7 @@ export class ClientStore {
     this.#clientChanged(client);
   }
 
-  /** Records when the client entered the table, if that is not known. From level 1 on. */
+  /** Records when the client entered the table, unless that is already known. Used from level 1 on. */
   dated(client: Client, timestampMs: number): void {
     if (client.sinceMs > 0) return;
     client.sinceMs = client.lastMs || timestampMs;
@@ -171,7 +170,7 @@ export class ClientStore {
     if (ranking.first) this.retire(ranking.first, nowMs, true);
   }
 
-  /** Moves a client to the former clients. With `goesOn`, it may later resume its newest session. */
+  /** Moves a client from the table to the list of evicted clients. With `goesOn`, it may later resume its newest session. */
   retire(client: Client, nowMs: number, goesOn: boolean): void {
     const { id, lastMs, sinceMs, regular } = client;
     const watermark = Math.max(client.watermark, ...client.sessions.keys());
@@ -182,13 +181,15 @@ export class ClientStore {
     this.#former.add({ id, watermark, lastMs, sinceMs, next, regular }, nowMs);
   }
 
-  /** The former client can no longer continue its newest session. */
+  /** Prevents an evicted client from resuming its newest session. */
   endFormer(id: Digest, nowMs: number): void {
     const former = this.#former.take(id);
     if (former) this.#former.add({ ...former, next: 0 }, nowMs);
   }
 
-  /** Removes a client from the former clients, and returns its resumed or new session for `open`. Null if it is not a former client. */
+  /**
+   * Takes a returning client off the list of evicted clients, and returns its resumed or new session for `open`. Null if it is not listed.
+   */
   returning(id: Digest, number: number): Session | null {
     const former = this.#former.take(id);
     if (!former) return null;

@@ -79,7 +79,7 @@ export interface ClientTableLimits extends ClientStoreLimits {
   /** Limits per client, from level 1 on: the bytes of cached results, and the *records* (sessions and executed requests). */
   readonly clientRepliesBytesMax: number;
   readonly clientRecordsMax: number;
-  /** Limits for all clients together. A light client's allowance is added for each slot in the table. */
+  /** Limits for all clients together. Each is raised by `maxClients` times the corresponding limit for a light client. */
   readonly repliesBytesMax: number;
   readonly recordsMax: number;
 }
@@ -121,7 +121,7 @@ export type Judgement =
 
 type Opened = { readonly session: Session } | { readonly answer: Answer };
 
-/** The status OK in the answer to a RESOLVE. */
+/** The code for status OK, as encoded in the response to a RESOLVE. */
 const OK = REPLY_STATUSES.indexOf("OK");
 const NO_REQUEST = "\0".repeat(32) as Digest;
 
@@ -183,7 +183,9 @@ export class ClientTable {
     }
   }
 
-  /** The limits leave room for `most` light clients, so only heavy clients are evicted because of them. */
+  /**
+   * Whether the table exceeds its total limits. These leave room for `most` light clients, so only heavy clients are evicted to meet them.
+   */
   #hasTooMuch(most: number): boolean {
     const { repliesBytesMax, lightRepliesBytesMax } = this.#limits;
     return this.#hasTooManyRecords(most) || this.#store.cachedBytes > repliesBytesMax + lightRepliesBytesMax * most;

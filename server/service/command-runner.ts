@@ -26,9 +26,9 @@ function replyBytesLeft(usedBytes: number, commandsLeft: number): number {
   return FRAME_BYTES_MAX - REPLY_FIELDS_BYTES - usedBytes - SMALL_RESULT_BYTES * commandsLeft;
 }
 
-/** Forbidden writes up to this size are ordered, which makes their refusal final and costs no more than cancelling them. */
+/** Forbidden writes up to this size are still ordered: that makes the refusal final, and costs no more than cancelling the request. */
 const FORBIDDEN_BYTES_MAX = 1_024;
-/** A client's forbidden commands may lengthen the log by 20 kB/s. */
+/** The rate at which a client's forbidden commands may add to the log: 20 kB/s. */
 const FORBIDDEN_BYTES_PER_MS = 20;
 /** Log bytes per request, excluding its commands. */
 const REQUEST_OVERHEAD_BYTES = 128;
@@ -99,7 +99,7 @@ export class CommandRunner {
     context.client = request.client;
     context.allRights = rights === ALL_RIGHTS || mayDoAll(rights);
     context.readPrefixes = rights.read;
-    // Metering is gated by level, because older releases would suspect a leader for the delays that it causes.
+    // Metering starts at a certain level, because older releases would suspect a leader that delays expensive clients.
     const meters = this.#level() >= SINCE.metering;
     const roomBytes = Math.min(batchRoomBytes, REQUEST_RESULTS_BYTES_MAX);
     const results: Uint8Array[] = [];
@@ -144,7 +144,7 @@ export class CommandRunner {
     return cost <= COMMAND_COST ? 0 : cost - COMMAND_COST * countCommands([command]);
   }
 
-  /** Returns a short refusal if `client` is null. */
+  /** The refusal for a command that exceeds the rights, or null. With a null `client`, the refusal omits the explanation. */
   #refusalFor(rights: Rights, command: Uint8Array, client: Digest | null): Uint8Array | null {
     const rules = this.#service.accessRules;
     if (rights === ALL_RIGHTS || rules === undefined) return null;

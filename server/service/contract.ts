@@ -137,13 +137,15 @@ export interface Service {
    * @throws Malformed
    */
   loadNamed?(name: string, value: Uint8Array): void;
-  /** Only for the key-value service: called first, with the same function as the factory. */
+  /** Only for the key-value service: called first, with the `level` function that the factory also receives. */
   followLevel?(level: () => number): void;
   /** @internal Only for the key-value service: called before any entry is loaded. Required for rules and joint writes. */
   joinParties?(parties: PartyClients): SharedStore;
   /** Only for the key-value service: called at most once, before the first batch. */
   listen?(listener: ChangeListener): void;
-  /** Only for the key-value service. When it is restored at startup, not all entries are passed to `load` and `loadNamed`. */
+  /**
+   * Only for the key-value service: its saved index. When the index is restored at startup, not all entries are passed to `load` and `loadNamed`.
+   */
   readonly savedIndex?: ServiceIndex | undefined;
   /**
    * Sets how much *history* (old changes) to keep. Called when administrators change it, and at each start after that.

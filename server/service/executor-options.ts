@@ -13,7 +13,6 @@ export interface Founding {
   readonly cluster: Digest;
   /** The clients with all rights; "open" means every client. */
   readonly clients: "open" | ReadonlySet<Digest>;
-  /** The initial view. */
   readonly view: View;
   readonly maxClients: number;
 }

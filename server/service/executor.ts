@@ -57,9 +57,9 @@ import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contrac
 const MIB = 1024 * 1024;
 /** Once a batch's results reach this size, the service refuses large ones, because all are hashed in one turn of the event loop. */
 export const BATCH_RESULTS_BYTES_MAX = 32 * MIB;
-/** Limits a faulty member to ten space reports a second. */
+/** The pause charged for each report of free space, which limits a faulty member to ten a second. */
 const REPORT_PAUSE_MS = 100;
-/** While the cluster is low on disk, a client's requests may lengthen the log by 1 MB/s. */
+/** The rate at which a client's requests may add to the log while the cluster is low on disk: 1 MB/s. */
 const LOW_DISK_BYTES_PER_MS = 1_000;
 
 const NO_PREFIXES: readonly string[] = [];
@@ -395,7 +395,7 @@ export class Executor {
     return { request, status, instance, resultDigest, result };
   }
 
-  /** A settled request need not be ordered, so a leader that leaves it out is not suspected. */
+  /** Whether the request no longer needs ordering, so that a leader that omits it is not suspected. */
   settled(request: Request): boolean {
     if (this.lookup(request) !== null) return true;
     if (request.kind === "administer") return this.#space.senderOf(request) !== null && !this.#space.isNext(request);
@@ -454,7 +454,7 @@ export class Executor {
     return this.#commands.queryCost;
   }
 
-  /** Whether the administrators in force have signed the statement in this request, or it is a member's space report. */
+  /** Whether the request is a statement signed by the current administrators, or a member's report of its free space. */
   proven(request: Request): boolean {
     if (this.#space.senderOf(request) !== null) return true;
     const signed = this.#administration.statementIn(request);
@@ -538,7 +538,10 @@ export class Executor {
     return this.#administration.execute(request, place);
   }
 
-  /** Runs after the request, because a client may revoke itself. Added clients keep their sessions: they may be added again. */
+  /**
+   * Cleans up after revoked clients. Runs after the request, because a client may revoke itself. Clients that they added keep their
+   * sessions, since they may be added again.
+   */
   #release(clients: readonly Digest[], place: BatchPlace): void {
     for (const client of clients) this.#clients.forget(client, place);
     if (this.level < SINCE.revocationEndsLeases) return;
@@ -547,7 +550,7 @@ export class Executor {
     this.#service.onClientsRevoked?.(ended);
   }
 
-  /** Uses no session or sequence number. An already executed request still gets its result. */
+  /** Refuses a request without consuming a session or sequence number. An already executed request still gets its result. */
   #refuse(request: Request, reason: Refusal, instance: number): Answer {
     const known = request.kind === "ordered" ? this.#clients.lookup(request, instance) : null;
     return known ?? { ...this.#clients.answerOf(utf8(reason), instance), status: "REFUSED" };

@@ -41,7 +41,7 @@ export interface Former {
 
 type Remembered = { -readonly [Field in keyof Former]: Former[Field] };
 
-/** Active clients use the same key, and are distinguished by record length. */
+/** The size of an evicted client's record. Active clients use the same key format, so the length tells the two apart. */
 export const FORMER_BYTES = 33;
 
 export class FormerClients {

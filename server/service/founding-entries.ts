@@ -1,6 +1,6 @@
 /**
  * Builds an initial state with a preset level, grants, names and settings (protocol section 11). The entries are those that the equivalent
- * statements write, except for the floor and the record.
+ * statements write, except that no statement numbers or change record entries are stored.
  */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";
@@ -23,7 +23,7 @@ export interface FirstState {
   readonly level: number;
   readonly grants?: readonly HeldGrant[] | undefined;
   readonly revoked?: readonly string[] | undefined;
-  /** The default quota, as a joint write of the store's first revision. */
+  /** The default quota. It is stored as an administrators' joint write at `revision`, the store's first. */
   readonly quota?: { readonly bytes: number; readonly revision: number } | undefined;
   readonly names?: readonly Naming[] | undefined;
   readonly maxClients?: number | undefined;

@@ -72,7 +72,6 @@ export class Grants {
   readonly #final = new Set<Digest>();
   /** Incremented on each change, including while records are loaded. */
   changes = 0;
-  /** The clients that count towards `maxClients`. */
   #counted: number;
   /** The sorted ids of all listed clients, cached until the next change. */
   #sorted: Digest[] | null = null;
@@ -205,7 +204,6 @@ export class Grants {
     return { type: "listed", page: new Uint8Array(page) };
   }
 
-  /** Like `list`, without pagination. */
   all(): ListedClient[] {
     return this.#sortedIds().map((id) => this.#listed(id, this.#inForce(id)));
   }
@@ -316,7 +314,7 @@ function expired({ expiresMs }: Grant, nowMs: number): boolean {
   return expiresMs !== 0 && nowMs >= expiresMs;
 }
 
-/** Only such a client may copy the whole state. */
+/** Whether the rights allow reading every key, which is required to copy the whole state. */
 export function mayReadAll({ read }: Rights): boolean {
   return covers(read, EVERY_KEY);
 }

@@ -58,13 +58,13 @@ function decodeAt(level: number, bytes: Uint8Array): StoreCommand | null {
   return isRejection(command) || levelOfCommand(command) > level ? null : command;
 }
 
-/** Writing an offer requires write access to the offered key. */
+/** Maps the key of an ownership transfer offer to the offered key, because writing the offer requires write access to that key. */
 function offeredIn(range: KeyRange): KeyRange {
   const isOffer = range.from.startsWith(OFFER_PREFIX) && isOneKey(range);
   return isOffer ? rangeOfKey(range.from.slice(OFFER_PREFIX.length)) : range;
 }
 
-/** A full reply has room only for small results. */
+/** Truncates a long refusal message, so that it fits into a reply that is already full. */
 function shortened(outcome: Outcome): Outcome {
   if (ArrayBuffer.isView(outcome) || outcome.type !== "refused" || outcome.message.length <= SHORT_MESSAGE_LENGTH)
     return outcome;
@@ -239,7 +239,7 @@ export class KvService implements Service {
 
   endBatch(): void {
     this.#store.stampWith(this.#batch.timestampMs, STORE_WRITER);
-    // Leases come first, because ending a lease deletes keys.
+    // Expire leases before ending the store's batch, because expiry deletes keys.
     if (this.#level() >= SINCE.store) this.#leases.endBatch();
     this.#store.endBatch(this.#batch);
   }

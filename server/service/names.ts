@@ -46,7 +46,7 @@ export class Names {
     return keys.map((each) => [each, this.#names.get(each) as string]);
   }
 
-  /** Sorted. */
+  /** The keys that have this party's name, sorted. */
   keysOf(party: string): string[] {
     return [...(this.#byParty.get(party) ?? [])].sort();
   }

@@ -220,7 +220,9 @@ export class Parties implements PartyClients {
     return null;
   }
 
-  /** Added clients take at most half of `maxClients`, so that administrators can still grant rights. */
+  /**
+   * Why the party may not add another client, or null. Parties may use only half of `maxClients`, so that administrators can still grant rights.
+   */
   #lackOfRoom(party: string, id: Digest): Refused | null {
     const most = Math.min(ADDED_CLIENTS_MAX, Math.floor(this.#options.maxClients() / (2 * this.parties.length)));
     const added = this.#clientsOf(party).filter((client) => this.#grants.parentOf(client) !== null).length;

@@ -26,11 +26,11 @@ import { numberName, RECORD_SPACE, type ReplicatedState } from "./state.ts";
 
 /** Approximate heap usage per entry. */
 const HELD_BYTES_EACH = 240;
-/** Nearly all entries share this result. */
+/** The encoded result "executed", shared by nearly all entries to save memory. */
 const EXECUTED = new Uint8Array(encodeAdministrationResult({ type: "executed" }));
 
 /**
- * Level 6 refuses a party REVOKE as malformed and records it under this subject. So all refused ones use this subject, which applies to every party.
+ * The subject under which all refused party REVOKEs are recorded; it applies to every party. Level 6 already records them here, as malformed.
  */
 const REFUSED_REVOCATIONS = "revoke";
 
@@ -123,7 +123,10 @@ export class StatementRecord {
     throw new QuorateError("STORAGE_DAMAGED", message, { store: "state" });
   }
 
-  /** Returns the statements dropped to make room, which the floor must now block. A removal is returned with its horizon as its number. */
+  /**
+   * Appends an entry. Returns the statements evicted to make room, whose numbers the caller must keep blocked. For a party's removal, the
+   * number is its `horizon`.
+   */
   append(entry: RecordEntry): Judged[] {
     const { state, limits } = this.#options;
     const value = encodeRecordEntry(entry);

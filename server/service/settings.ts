@@ -41,7 +41,7 @@ export const SETTINGS = {
   },
 } as const;
 
-/** With less history, watches could fall behind compaction and fail. */
+/** Why the retention is invalid, or null. It has a minimum, because watches could otherwise fall behind compaction and fail. */
 function retentionFault(retention: Retention, level: number): string | null {
   const { seconds, changes, bytes } = HISTORY_LIMITS;
   const isTooLow = retention.seconds < seconds.min || retention.changes < changes.min || retention.bytes < bytes.min;

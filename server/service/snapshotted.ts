@@ -137,7 +137,7 @@ class SnapshotKeeper implements Service {
   }
 
   #store(given: Uint8Array): void {
-    // Below this level, in-place changes to a Buffer are missed, because its `slice` does not copy.
+    // Earlier levels use `slice`, which does not copy a Buffer, and so miss changes that the service makes in place.
     const copies = this.#level() >= SINCE.snapshotCopies;
     const snapshot = copies ? new Uint8Array(given) : given.slice();
     const before = this.#stored;

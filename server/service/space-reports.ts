@@ -59,7 +59,7 @@ export class SpaceReports {
     return sender !== null && request.sequence === this.of(sender).sequence + 1;
   }
 
-  /** Requires `isNext`. */
+  /** Applies a member's report. `isNext` must be true for the request. */
   execute(request: Request): void {
     const view = this.#options.view();
     for (const id of this.#reported.keys()) if (!memberOf(view, id)) this.#reported.delete(id);

@@ -17,7 +17,7 @@ export const CLIENT_SPACE = "c";
 /** Executed requests and their cached replies. */
 export const SEQUENCE_SPACE = "q";
 export const GRANT_SPACE = "g";
-/** Added by level 6. */
+/** The record of administrators' changes, from level 6 on. */
 export const RECORD_SPACE = "a";
 export const NAME_SPACE = "n";
 /** Single values, such as the floor of the client table, the view and the level. */
@@ -105,7 +105,7 @@ export class ReplicatedState {
     assert(group, "a group became durable that was not taken");
     if (this.#cache.isEmpty) return;
     for (const [key, value] of group) {
-      // Other name spaces are never cached, except for the record, whose entries are immutable.
+      // Skip name spaces that need no cache update: they are never cached or, like the change record, are immutable.
       if (!key.startsWith(SERVICE_SPACE) && !isStoreEntry(key) && !key.startsWith(NAME_SPACE)) continue;
       if (value) this.#cache.refresh(key, value);
       else this.#cache.delete(key);

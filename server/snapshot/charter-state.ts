@@ -58,7 +58,10 @@ export function readCharter(
   throw new QuorateError("CONFIG_INVALID", `${why}; restore it, or copy another party's file`, { file });
 }
 
-/** Level, grants, names, settings and default quota, in key order. `revision` is the first. @throws QuorateError LEVEL_UNKNOWN */
+/**
+ * The charter's state entries in key order: level, grants, names, settings and default quota. `revision` is the store's first. @throws
+ * QuorateError LEVEL_UNKNOWN
+ */
 export function charterEntries(crypto: Crypto, charter: Charter, revision = 1): Entry[] {
   const { settings, kept, formerNames = [] } = charter;
   const { level, clients, quotaBytes: bytes } = settings;

@@ -60,7 +60,7 @@ export async function* newestEntries(
   if (!ids) return;
   counted.include(ids[0]);
   yield ids;
-  // A store with a lease entry must also have a summary.
+  // Add the summary entry, which startup requires whenever the store has a lease entry.
   const summary = {
     wanted: revision,
     compacted: revision,

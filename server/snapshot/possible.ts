@@ -9,7 +9,7 @@ import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import type { SnapshotContents } from "./contents.ts";
 import { snapshotInvalid } from "./file.ts";
 
-/** No real cluster reaches this count, and it leaves half of all safe integers as headroom. */
+/** The largest counter value accepted. No real cluster reaches it, and it leaves half of all safe integers as headroom. */
 const COUNTER_MAX = 2 ** 52;
 const SHOWN_KEY_BYTES = 32;
 

@@ -28,7 +28,7 @@ export function unitedChain(crypto: Crypto, chains: { inFile: ViewChain; known: 
   const { cluster } = known.genesis;
   for (const [viewId, link] of inFile.linksFrom(0).entries()) {
     const knownLink = known.linkFrom(viewId);
-    // The digest covers the next view, and the instance up to which the old keys may certify the log.
+    // Compare the links by digest, which covers the next view and the last instance that the old keys may certify.
     if (knownLink && decidedBy(crypto, cluster, knownLink) !== decidedBy(crypto, cluster, link)) {
       throw snapshotInvalid(
         `its change to view ${viewId + 1} differs from the known one: keys of view ${viewId} have signed two histories; use another snapshot`,
@@ -68,8 +68,8 @@ export interface Proof {
 }
 
 /**
- * W current keys must have signed a root. Unless they signed the last state, W must also have certified the log:
- * otherwise former keys could append a false log to a true root.
+ * Whether current keys prove the snapshot. A weak quorum of them must have signed a root and, unless that is the root of the last state,
+ * also certified the log. Otherwise retired keys could append a false log to a true root.
  */
 export function isCurrent(chain: ViewChain, { view, signedBy, instance, certificate }: Proof): boolean {
   const { newest } = chain;

@@ -66,7 +66,6 @@ export interface SnapshotOptions {
   readonly clusterFile: ClusterFile | null;
   /** The verified views of `clusterFile`. Without them, the view links in the snapshot are all that is known. */
   readonly known?: ViewChain | undefined;
-  /** The parent of the temporary directory used during verification. */
   readonly scratchParent: string;
   readonly onProgress?: (progress: { readonly bytes: number; readonly bytesTotal: number }) => void;
 }
@@ -82,13 +81,13 @@ export interface SnapshotSigner extends RootHolder {
 export interface SnapshotSummary {
   readonly clusterFile: ClusterFile;
   readonly standing: Standing;
-  /** The view of the signatures. */
+  /** The view whose members signed the snapshot. */
   readonly view: View;
   /** The known views plus those proven by the snapshot's links, even in an unproven file. */
   readonly chain: ViewChain;
   /** The last instance, after the whole log was executed. */
   readonly instance: number;
-  /** h(instance). */
+  /** The history digest after `instance`. */
   readonly digest: Digest;
   readonly root: Digest;
   readonly timestampMs: number;
@@ -142,7 +141,7 @@ export async function verifySnapshot(options: SnapshotOptions): Promise<Verified
   }
 }
 
-/** Everything but the chunks and the log, checked as far as is possible without them. */
+/** The snapshot's metadata: everything except the chunks and the log, checked as far as possible without them. */
 interface Frame {
   readonly clusterFile: ClusterFile;
   readonly cluster: Cluster;

@@ -88,7 +88,7 @@ export interface BareStore extends Omit<ByteStore, "chunks" | "shrink"> {
   read(range: KeyRange, limits: ReadLimits): Promise<readonly Entry[]>;
 }
 
-/** No key begins with 0xff. */
+/** A range that covers all keys, because no key begins with 0xff. */
 export const WHOLE_STORE: KeyRange = { from: Buffer.from([0]), to: Buffer.from([0xff]) };
 
 /** Compacting this range only flushes the memtable. */

@@ -59,7 +59,7 @@ export type JournalRecord =
 /** The journal's contents at open, as far as startup needs them. Batches are not included. */
 export interface JournalSummary {
   readonly founding: Founding;
-  /** In a new journal, this is instance 0 and the genesis digest. */
+  /** The instance before the first record. In a new journal, this is instance 0 with the genesis digest. */
   readonly base: JournalBase;
   /** The first and last instance with a record; there are no gaps. Both are 0 if there are none. */
   readonly first: number;
@@ -90,7 +90,7 @@ export interface JournalBase {
 
 export interface Journal {
   readonly summary: JournalSummary;
-  /** The base on disk. */
+  /** The instance before the first record that is on disk. */
   readonly base: JournalBase;
   /** The newest instance with a record on disk, or `base.instance`. */
   readonly last: number;
@@ -111,7 +111,7 @@ export interface Journal {
    * @throws QuorateError STORAGE_DAMAGED
    */
   range(options: { from: number; to: number; maxRecords: number; maxBytes: number }): Promise<InstanceRecord[]>;
-  /** h(instance), from its record or from `base`; null if neither has it. @throws QuorateError STORAGE_DAMAGED */
+  /** The history digest after `instance`, from its record or from `base`; null if neither has it. @throws QuorateError STORAGE_DAMAGED */
   digestAt(instance: number): Promise<Digest | null>;
   /**
    * Deletes the records below `instance`, whose own record must exist, in one synced write and in order with the

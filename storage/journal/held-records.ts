@@ -43,7 +43,6 @@ export class HeldRecords {
     this.#accepted[at] = record.accepted ? 1 : 0;
   }
 
-  /** The number of the write that stored this instance. */
   write(instance: number): number {
     return this.#writes[instance - this.#base - 1] as number;
   }

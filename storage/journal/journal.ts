@@ -433,7 +433,7 @@ export class StoredJournal implements Journal {
 class Group {
   readonly changes: Change[] = [];
   readonly instances: (readonly [key: Uint8Array, record: InstanceRecord])[] = [];
-  /** The earlier writes that lose a record, and those listed in a deleted control record. */
+  /** Earlier writes from which this write removes a record, plus the writes listed in any control record that it deletes. */
   readonly touched: number[] = [];
   /** The `touched` writes whose control record was deleted. */
   readonly bared: number[] = [];
@@ -441,7 +441,7 @@ class Group {
   needsControl = false;
   #stop: { readonly write: number; readonly control: ControlRecord | undefined } | null;
 
-  /** `stop` is the control record that still has messages of a clean stop. */
+  /** `stop` is the control record that still holds the messages saved at the last clean shutdown, if any. */
   constructor(stop: { readonly write: number; readonly control: ControlRecord | undefined } | null) {
     this.#stop = stop;
   }

@@ -15,7 +15,7 @@ import { type Certificate, certificateSchema } from "../../protocol/ordering/mes
 import { type FileValue, numberedKey, numberOf } from "../base/byte-store.ts";
 import type { Founding, InstanceRecord, JournalBase, JournalSummary } from "../base/contract.ts";
 
-/** A new format takes the next free number, `JOURNAL_FORMAT_FILES` + 1. */
+/** The journal's initial format number. A new format must take the next free number, `JOURNAL_FORMAT_FILES` + 1. */
 export const JOURNAL_FORMAT = 2;
 /**
  * The format after the first UPGRADE. The layout is unchanged; the number locks out releases without levels, which would report that batch as damage.
@@ -41,9 +41,9 @@ export interface ControlRecord {
   /** The highest regency requested in this view. */
   readonly wanted: number;
   readonly base: JournalBase;
-  /** The records of lower writes were deleted on purpose. */
+  /** The lowest write number that must still exist; the records of earlier writes were deleted on purpose. */
   readonly writesFrom: number;
-  /** Lower writes no longer have control records. */
+  /** The control records of writes below this number were deleted. */
   readonly controlsFrom: number;
   /** Earlier writes whose last records this write removes. */
   readonly superseded: readonly number[];
@@ -279,7 +279,6 @@ export function decodeInstance(crypto: Crypto, key: Uint8Array, value: Uint8Arra
   return { write, withControl, view, instance: numberOf(key), regency, digest, batchDigest, batch, certificateBytes };
 }
 
-/** Decodes the certificate. @throws Malformed */
 export function completeInstance(raw: RawInstance): InstanceRecord {
   const { view, instance, regency, digest, batchDigest, batch, certificateBytes } = raw;
   const certificate = decodeCertificate(certificateBytes);

@@ -29,7 +29,6 @@ const WRITES_MAX = 2 ** 33;
 export interface Scan {
   readonly summary: JournalSummary;
   readonly format: number;
-  /** The number of the newest write. */
   readonly write: number;
   readonly control: ControlRecord;
   /** All control records on disk, by the number of their write. */

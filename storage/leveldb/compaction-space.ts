@@ -4,9 +4,11 @@
  */
 import type { KeyRange } from "../base/byte-store.ts";
 
-/** Measured in tables of `maxFileSize`. LevelDB ends an output table when it overlaps ten tables of the next level. */
+/**
+ * The assumed overlap of a new table with the next level, in tables of `maxFileSize`. LevelDB ends an output table once it overlaps ten.
+ */
 const NEW_OVERLAP_TABLES = 14;
-/** LevelDB adds more inputs to a step while their total stays below this. */
+/** LevelDB adds input tables to a compaction step while their total size stays below this many tables. */
 const EXPANDED_TABLES = 25;
 
 export interface ListedTable {

@@ -14,7 +14,7 @@ import { fileListIn } from "./file-list.ts";
 import { tableIntact, tableName } from "./tables.ts";
 
 const HOLDS_DATA = /\.(ldb|log|values)$/;
-/** Headroom for the buffer, because most tables have almost the same size. */
+/** The factor by which a read buffer is oversized, so that it also fits the next table, which usually has almost the same size. */
 const SPARE = 9 / 8;
 
 const readAt = promisify(readWithCallback);

@@ -14,7 +14,7 @@ const MIB = 1024 * 1024;
 const SPACE_BYTES = 64 * MIB;
 /** The size of a test write, equal to LevelDB's largest. Needed because free space does not reflect disk quotas. */
 const TRIED_MIB = 16;
-/** LevelDB ignores this name. */
+/** The name of the file for the test write. LevelDB ignores files with this name. */
 const TRIED_FILE = "room";
 
 /** abstract-level wraps LevelDB's own error in `cause`. */

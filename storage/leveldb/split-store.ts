@@ -136,7 +136,7 @@ export class SplitStore implements BareStore {
       await this.#directory.system.remove(to);
     };
     try {
-      // If flushing a rewrite failed, the tables point to a deleted file. A dummy write makes LevelDB report that failure.
+      // If LevelDB failed to flush after a value file was rewritten, its tables point to the deleted file. A dummy write surfaces that failure.
       if (this.#rewritten) await this.#level.write([[POINTERS.from, null]]);
       this.#rewritten = false;
       if (this.#used.size > 0) await this.#files.link(this.#used.keys(), to);
@@ -164,7 +164,7 @@ export class SplitStore implements BareStore {
     }
   }
 
-  /** The file with the least live data comes first, because it needs the least space. */
+  /** Rewrites the sparse file with the least live data, because that needs the least free space. */
   async rewriteSparse(thorough: boolean): Promise<"rewritten" | "none" | "noSpace"> {
     const share = thorough ? SPARSE_SHARE_THOROUGH : SPARSE_SHARE;
     const sparse = [...this.#used].filter(
@@ -233,7 +233,6 @@ export class SplitStore implements BareStore {
     this.#removeUnused();
   }
 
-  /** Returns the pointer changes. */
   async #append(large: FileChanges): Promise<PlainChange[]> {
     const appended = await this.#files.append([...large.values()].filter((value) => value !== null));
     let next = 0;

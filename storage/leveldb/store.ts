@@ -64,7 +64,7 @@ export function scaleFor(reserveBytes: number): number {
   return Math.min(1, Math.max(reserveBytes, DISK_RESERVE_BYTES_MIN) / DISK_RESERVE_BYTES);
 }
 
-/** With the encodings given, `level` does not copy the options for each write. */
+/** Options for a synced write. The encodings are explicit, because `level` otherwise copies the options for each write. */
 const SYNCED = { sync: true, keyEncoding: "buffer", valueEncoding: "buffer" } as const;
 
 /** The subdirectory for copies of the store's files. LevelDB ignores it. */

@@ -11,7 +11,7 @@ import { isMissing } from "../base/files.ts";
 import { merged, type Runs } from "./table-merge.ts";
 import { tableName } from "./tables.ts";
 
-/** A compaction may delete a listed table before it is linked, and the copy then begins again. */
+/** The maximum number of copy attempts. A copy restarts if a compaction deletes a listed table before it is linked. */
 const ATTEMPTS_MAX = 100;
 
 export interface CopiedStore {

@@ -5,7 +5,7 @@
 import { type FileHandle, open } from "node:fs/promises";
 import { type BlockHandle, blockIn, footerOf, handlesIn, TABLE_FOOTER_BYTES, TRAILER_BYTES } from "./tables.ts";
 
-/** Under load each read waits for a turn of the event loop, so few large reads beat many small ones. */
+/** The maximum size of one read. Under load each read waits for a turn of the event loop, so fewer, larger reads are faster. */
 const PIECE_BYTES_MAX = 512 * 1024;
 /** The *mark* after every key: a u8 type and a u56 sequence number, little-endian. */
 const MARK_BYTES = 8;
@@ -21,7 +21,7 @@ interface TableIndex {
 export interface Table {
   readonly path: string;
   highest?: Uint8Array | undefined;
-  /** Kept for the last table that was read and its neighbours, because the next range often begins there. */
+  /** The table's block index. Cached for the last table read and its neighbours, because the next range often begins there. */
   index?: TableIndex | undefined;
 }
 
@@ -41,7 +41,6 @@ export class TableRun {
   #last = false;
   /** The open table, once its last block was read. */
   #readToEnd: Table | undefined;
-  /** The blocks that were read last. */
   #piece: Buffer = Buffer.alloc(0);
   #inPiece: readonly BlockHandle[] = [];
   #inPieceAt = 0;
@@ -64,7 +63,6 @@ export class TableRun {
     this.place = range.place;
   }
 
-  /** The position of the open table in the run. */
   get table(): number {
     return this.#next;
   }

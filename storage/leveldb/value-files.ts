@@ -9,7 +9,7 @@ import { isMissing, textOf } from "../base/files.ts";
 import type { ReadableFile, ValueSystem, WritableFile } from "./value-system.ts";
 
 const NAME = /^(\d{6,15})\.values$/;
-/** A non-urgent rewrite needs this much free space: a checkpoint may keep the old file. */
+/** The free space required for a non-urgent rewrite, because a checkpoint may keep the old file on disk. */
 const REWRITE_SPACE_BYTES = 128 * 1024 * 1024;
 
 export interface ValueDirectory {
@@ -28,7 +28,7 @@ export function valueFileName(file: number): string {
   return `${String(file).padStart(6, "0")}.values`;
 }
 
-/** Keeps no file open, so any number of files is supported. */
+/** Reads values from value files. It keeps no file open between reads, so the number of files is unlimited. */
 export class ValueReader {
   readonly #store: StoreName;
   readonly #path: string;
@@ -115,7 +115,6 @@ export class ValueFiles {
   #newest = 0;
   /** The file that is appended to. Files from an earlier open are never appended to. */
   #handle: WritableFile | null = null;
-  /** Resolves when all pending deletions finish. */
   #removed: Promise<void> = Promise.resolve();
 
   private constructor({ store, path, system }: ValueDirectory, fileBytes: number, sizes: Map<number, number>) {
@@ -146,7 +145,6 @@ export class ValueFiles {
     return this.#sizes;
   }
 
-  /** The number of the file that is appended to, or null. */
   get growing(): number | null {
     return this.#handle ? this.#newest : null;
   }

@@ -21,7 +21,7 @@ import {
 } from "../base/byte-store.ts";
 import { CERTIFICATE_BYTES_MAX, decodeCertificate, encodeCertificate } from "../journal/records.ts";
 
-/** A new format takes the next free number, `STATE_FORMAT_FILES` + 1. */
+/** The state's initial format number. A new format must take the next free number, `STATE_FORMAT_FILES` + 1. */
 const STATE_FORMAT = 1;
 /** The format from level 1 on. The layout is unchanged; the number locks out releases without levels. */
 const STATE_FORMAT_LEVELS = 2;
@@ -110,7 +110,7 @@ class ScratchPart {
 const checked = new ScratchPart();
 const result = new ScratchPart();
 
-/** Room for a digest and its input. */
+/** Returns a buffer large enough for a digest and the bytes that it covers. */
 function scratchFor(key: Uint8Array, value: Uint8Array): Buffer {
   const length = DIGEST_BYTES + 4 + key.length + value.length;
   return length <= scratch.length ? scratch : Buffer.allocUnsafeSlow(length);
@@ -154,7 +154,7 @@ export function sealedWithCrc(key: Uint8Array, value: Uint8Array): Uint8Array | 
   if (value.length >= FILED_ENTRY_BYTES_MIN || end > scratch.length) {
     return { head: new Writer(DIGEST_BYTES).u32(CRC_MARK).u32(crcOf(key, value)).view(), body: value };
   }
-  // One call of zlib is faster than two. The mark and the CRC then overwrite the bytes before the value.
+  // Key and value are made contiguous to save a zlib call. The mark and the CRC then overwrite the bytes before the value.
   scratch.set(key, DIGEST_BYTES);
   scratch.set(value, DIGEST_BYTES + key.length);
   scratchNumbers.setUint32(key.length + 4, crc32(checked.of(DIGEST_BYTES, end)));

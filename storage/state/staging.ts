@@ -218,7 +218,6 @@ function noteOf({ bytes, entries }: StagedChunk): ChunkNote {
   return { bytes, span: first && last ? { first: first[0], last: last[0] } : null };
 }
 
-/** Sorted, disjoint key ranges. */
 class Spans {
   readonly #spans: { readonly first: string; readonly last: string }[];
 

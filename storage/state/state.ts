@@ -103,7 +103,7 @@ export async function appliedPosition(store: ByteStore, crypto: Crypto, name: St
   return (await readGroups(store, crypto, name))?.applied ?? null;
 }
 
-/** A snapshot with the newest group has all earlier writes, too. */
+/** Whether the snapshot contains this group's record, and therefore all earlier writes. */
 async function holdsGroup(snapshot: ByteSnapshot, group: number): Promise<boolean> {
   for await (const chunk of snapshot.chunks(RANGE.groups)) {
     if (chunk.some(([key]) => numberOf(key) === group)) return true;
@@ -120,7 +120,6 @@ export class StoredState implements StateStore {
   #group: number;
   #applied: Position;
   #queued: number;
-  /** Groups that are waiting or being written. */
   #inFlight = 0;
   #installNote: InstallNote | null;
   #format: number;
@@ -274,7 +273,7 @@ export class StoredState implements StateStore {
     return this.#queue.push({ batch: () => this.#indexBatch(changes), written: () => undefined });
   }
 
-  /** The last write before this state replaces the current one. */
+  /** Writes the install note. This must be the last write before this state replaces the current one. */
   async writeInstallNote(certificate: Certificate | null): Promise<void> {
     const note = { applied: this.#applied, certificate };
     assert(this.#inFlight === 0, "a state is installed between groups");

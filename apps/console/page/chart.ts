@@ -62,7 +62,6 @@ export class Chart {
     if (!this.#picture.matches(":hover")) this.#tell(-1);
   }
 
-  /** Shows the values at a point; -1 is the last. */
   #tell(at: number): void {
     this.#lines.forEach(({ line, unit }, index) => {
       const element = this.#values[index];

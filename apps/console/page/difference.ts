@@ -20,7 +20,7 @@ export type Row =
       readonly type: "equal" | "removed" | "added";
       /** The line number or byte offset: in the old value for a removed row, otherwise in the new value. */
       readonly place: string;
-      /** The middle part differs from the line that it replaces. */
+      /** The line in three parts. The middle part is the text that changed. */
       readonly parts: readonly [before: string, changed: string, after: string];
     }
   | { readonly type: "gap"; readonly text: string };

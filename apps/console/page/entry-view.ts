@@ -91,7 +91,6 @@ export class EntryView {
   #editsAsked = 0;
   #reading = Promise.resolve(true);
 
-  /** Pass a null `key` to create a new key. */
   constructor(store: Store, key: Uint8Array | null, context: Context) {
     this.#store = store;
     this.#key = key;

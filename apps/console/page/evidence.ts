@@ -1,6 +1,6 @@
 /**
- * Collects evidence that a replica contradicts the others: its answers to this page, and the others' reports. An
- * accuser may lie, so a report counts only if W replicas agree, one of which is correct.
+ * Collects evidence that a replica contradicts the others: its answers to this page, and the others' reports. A reporting replica may lie,
+ * so an accusation needs a weak quorum, which includes a correct replica.
  */
 import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 
@@ -87,7 +87,7 @@ export class Evidence {
     for (const { replica, answer } of replies) if (answer !== right) this.#add(replica, "reads", { nowMs });
   }
 
-  /** New invalid frames, as the SDK counts them, are contradictions. */
+  /** Records a contradiction for each replica whose count of invalid frames, kept by the SDK, has grown. */
   connections(states: readonly { readonly replica: number; readonly faults: number }[], nowMs: number): void {
     for (const { replica, faults } of states) {
       const more = faults - (this.#frames.get(replica) ?? 0);

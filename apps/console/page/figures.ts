@@ -54,7 +54,7 @@ export class Throughput {
     const allReads = median(told.map((status) => status.requests?.unordered ?? 0));
     const before = this.#before;
     const others = allReads - ownReads;
-    // Reports older than this page's last read make `others` too small. After a restart, replicas count from 0.
+    // A stale report makes `others` too small, so keep the count from falling, unless the replicas' counters restarted from 0.
     const reads = before && allReads >= before.allReads ? Math.max(others, before.reads) : others;
     this.#before = { atMs: nowMs, revision, allReads, reads };
     if (!before) return;

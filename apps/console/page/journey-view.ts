@@ -1,4 +1,4 @@
-/** Shows one instance on its way through PROPOSE, WRITE and ACCEPT at each replica. */
+/** Shows the progress of one consensus instance through PROPOSE, WRITE and ACCEPT at each replica. */
 
 import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 import type { Mode } from "../../../protocol/ordering/view.ts";

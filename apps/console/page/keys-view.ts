@@ -160,7 +160,6 @@ export class KeysView {
     return view;
   }
 
-  /** Highlights the open key in the list. */
   #mark(): void {
     for (const link of this.#list.querySelectorAll("a")) {
       set(link, "aria-current", link.getAttribute("href") === location.hash ? "true" : null);

@@ -165,14 +165,14 @@ class Page {
     else this.#keys?.hide();
   }
 
-  /** Draws once before it connects, because connecting keeps the browser busy. */
+  /** Draws the page once before connecting, because connecting keeps the browser busy. */
   async run(): Promise<void> {
     await this.#look();
     await pause(DRAW_MS);
     await Promise.all([this.#watch(), this.#connect()]);
   }
 
-  /** Tries until there is a quorum, then keeps measuring. */
+  /** Retries connecting until a quorum responds, then measures latency continuously. */
   async #connect(): Promise<void> {
     const { cluster, keyFile, secure } = this.#cluster;
     if (keyFile === null) {

@@ -59,7 +59,7 @@ export interface Known {
   readonly writesFailed?: number | null;
 }
 
-/** One write may fail while the leader changes. */
+/** Failed writes that are tolerated, because one may fail during a leader change. */
 const WRITES_FAILED_MAX = 1;
 
 /** A lag of fewer instances counts as up to date, because the reports are not from the same moment. */
@@ -251,7 +251,7 @@ export function pictureOf(known: Known): Picture {
   }
   const apart = cutOff(answers, view);
   const absent = silent.length + idle.length;
-  // A successful write overrides any report.
+  // If this page's last write succeeded, the cluster has a quorum, whatever the reports say.
   if (view.n - absent - apart.length < view.quorum && known.writesFailed !== 0) {
     const isApart = view.n - absent >= view.quorum;
     const why = `${doNot(silent, "answer")}${doNot(idle, "vote")}${doNot(isApart ? apart : [], "reach enough others")}`;

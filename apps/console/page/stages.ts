@@ -1,4 +1,4 @@
-/** Turns the reports about one instance into the bars of the picture "One batch on its way". */
+/** Turns the reports about one instance into the bars of the diagram "One batch on its way". */
 import type { StatusAnswer } from "../../../client/admin/replica-status.ts";
 import type { InstanceSteps } from "../../../protocol/status.ts";
 import { median } from "./figures.ts";
@@ -27,7 +27,6 @@ export interface Lane {
   readonly bars: readonly Bar[];
   readonly arrivals: readonly Arrival[];
   readonly endUs: number;
-  /** A text description of the bars. */
   readonly text: string;
 }
 
@@ -36,13 +35,11 @@ export interface Journey {
   readonly leader: number;
   readonly requests: number;
   readonly lanes: readonly Lane[];
-  /** The time at the right end of the picture. */
+  /** The time at the right edge of the diagram. */
   readonly endUs: number;
 }
 
-/**
- * The picture ends at this multiple of the median time, so that a slow or lying replica cannot dwarf the other bars.
- */
+/** The diagram's time axis ends at this multiple of the median time, so that a slow or lying replica cannot dwarf the other bars. */
 const LONGEST = 10;
 
 export function milliseconds(us: number): string {

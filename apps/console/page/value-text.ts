@@ -2,7 +2,7 @@
 
 /** A longer binary value is cut off, and cannot be edited. */
 export const HEX_BYTES_MAX = 4_096;
-/** Fits on a phone screen. */
+/** Bytes per row of a hex dump; few enough to fit on a phone screen. */
 export const ROW_BYTES = 8;
 
 const strict = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
@@ -23,7 +23,7 @@ export type Shown =
   | { readonly form: "text" | keyof typeof LINE_ENDS; readonly text: string }
   | { readonly form: "hex"; readonly text: string; readonly complete: boolean };
 
-/** True without control characters other than tabs and line ends. */
+/** Whether the text has no control characters other than tabs and line breaks. */
 function isPlain(text: string): boolean {
   for (const character of text) {
     const code = character.codePointAt(0) as number;
@@ -90,7 +90,7 @@ export function lineOf(bytes: Uint8Array, charactersMax = 200): string {
   return line.length > charactersMax || start.length < bytes.length ? `${line.slice(0, charactersMax)}…` : line;
 }
 
-/** Escapes invisible characters and bidirectional controls. */
+/** Escapes invisible characters and bidirectional control characters. */
 export function visibleText(text: string): string {
   return text.replace(/[^\P{Cc}\t]|[\p{Cf}\p{Zl}\p{Zp}]/gu, (character) =>
     character === "\r" ? CR_SIGN : `\\u{${character.codePointAt(0)?.toString(16)}}`,

@@ -22,7 +22,7 @@ const NOT_PROVEN = [
 interface Context {
   /** The cluster file, and the views that are known now. */
   trusted(): Promise<VerifyOptions>;
-  /** The known names of the members and of these writers, by key. */
+  /** Looks up the names of all members and of the given writers. The result is keyed by signing key or client id. */
   names(writers: readonly string[]): Promise<ReadonlyMap<string, string>>;
 }
 
@@ -65,7 +65,6 @@ export class VerifyView {
     );
   }
 
-  /** Checks these files together with the earlier ones. */
   add(files: readonly File[]): void {
     this.#next(async () => {
       if (this.#files.length + files.length > FILES_MAX) {

@@ -56,7 +56,8 @@ export class Ages {
   }
 
   /**
-   * The time from which `before` returns at least this revision: the end of its period or, if that was removed, the start of the oldest one.
+   * The earliest time for which `before` returns at least this revision: the end of the revision's period or, if that period was removed,
+   * the start of the oldest remaining one.
    */
   passedMs(revision: number): number {
     const age = this.#ages[this.#countWhile((one) => one.revision < revision) - 1];
@@ -74,7 +75,7 @@ export class Ages {
     return low;
   }
 
-  /** Removes the entries up to `removed`, except the newest, which the next change in its period would write again. */
+  /** Removes the entries up to revision `removed`. The newest entry stays, because the next change in its period would recreate it. */
   forget(removed: number): void {
     let count = 0;
     while (count < this.#ages.length - 1 && (this.#ages[count]?.revision ?? 0) <= removed) count += 1;

@@ -60,7 +60,7 @@ export class ChangeLog {
     return this.#bytesSum;
   }
 
-  /** The values at a position never change. */
+  /** The log's storage, for saving the index. The values at a position never change. */
   get columns(): readonly Column[] {
     return [this.#changes, this.#indexes];
   }

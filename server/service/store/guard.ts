@@ -65,7 +65,7 @@ export class Guard implements LeaseAccess {
     this.#caller = caller;
   }
 
-  /** Unless this throws, the caller must commit the writes. @throws Refusal */
+  /** Checks the writes against rules and quotas. If they pass, the caller must commit them. @throws Refusal */
   check(writes: readonly StoreWrite[]): void {
     const { policy } = this;
     if (this.#caller.client === JOINT_WRITER) this.#policy = policy.after(writes, this.#store);
@@ -76,7 +76,7 @@ export class Guard implements LeaseAccess {
     }
   }
 
-  /** For `compact` and `raiseRevision`. @throws Refusal */
+  /** Checks that the caller may delete history with `compact` or `raiseRevision`. @throws Refusal */
   checkHistoryRemoval(): void {
     if (!this.protectsHistory || this.#caller.client === JOINT_WRITER) return;
     this.#refuse("NOT_PERMITTED", "delete history while there is a default quota; use kv compact --propose");
@@ -166,7 +166,7 @@ export class Guard implements LeaseAccess {
     return isCurrent ? this.#valueOfOffer(offer) : null;
   }
 
-  /** Skips oversized values, which a key that predates the rules may have. */
+  /** Reads the value of a transfer offer. Ignores oversized values, which a key written before the rules existed may have. */
   #valueOfOffer(offer: string): string | null {
     const version = (this.#store.authorOf(offer)?.valueBytes ?? 0) > NAME_LENGTH_MAX ? null : this.#store.find(offer);
     return version && latin1(version.value());

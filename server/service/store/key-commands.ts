@@ -133,7 +133,9 @@ function mayWrite(valid: ValidCommand): boolean {
   return valid.type === "transaction" ? !operationsOf(valid).every(isRead) : !isRead(valid);
 }
 
-/** At earlier levels results always fit, because they are smaller and `replyFull` reserves room. */
+/**
+ * Whether a transaction's results fit into the reply. At earlier levels they always do, because they are smaller and `replyFull` reserves room.
+ */
 function fits(
   { results }: StoreResultOf<"txn">,
   { replyBytesLeft = TXN_RESULTS_BYTES_MAX }: ExecutionContext,

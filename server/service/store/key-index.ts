@@ -16,7 +16,7 @@ export class KeyIndex {
   readonly log = new ChangeLog();
   readonly usage = new Usage();
   size = 0;
-  /** The total size of the versions outside the log, and of all newest versions. */
+  /** The total size of the versions that precede the change log, and (next field) of each key's newest version. */
   baseBytes = 0;
   currentBytes = 0;
 

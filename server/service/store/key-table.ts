@@ -9,7 +9,7 @@ import { deleteAll, entriesIn, merged, newTree, sortedKeys } from "../sorted-tre
 import { Column, Field, float64, uint16, uint32 } from "./column.ts";
 import type { Scan } from "./contract.ts";
 
-/** Bounds the Map, which could otherwise add 20% or more to the keys' memory. */
+/** Bounds the Map of recently used keys, which could otherwise add 20% or more to the memory used for keys. */
 const RECENT_KEYS_MAX = 1 << 18;
 /** The approximate overhead of a key in the heap. */
 const KEY_ENTRY_BYTES = 100;

@@ -213,7 +213,9 @@ export class KvStore implements Store, StoreHistory {
     return { changes: this.#log.size, bytes: this.#log.bytes, most: this.#retention };
   }
 
-  /** The limits that the history exceeds because its oldest change is protected (other limits are Infinity), or null. */
+  /**
+   * The retention limits that the history exceeds only because recent changes may not be removed; null if none. A limit that is met is Infinity.
+   */
   exceededLimits(nowMs: number): Pick<Retention, "changes" | "bytes"> | null {
     const log = this.#log;
     const { changes, bytes } = this.#retention;
@@ -277,7 +279,7 @@ export class KvStore implements Store, StoreHistory {
     if (log.size === 0) return wantedMs;
     const oldest = log.revision(log.start);
     const keptMs = this.#keptMs(oldest);
-    // Below level 6, only a compaction asks for batches.
+    // Below level 6, an idle store requests a batch only to carry out a compaction.
     if (this.#level() < SINCE.idleCompaction && oldest > this.#compacted) return wantedMs;
     if (keptMs === null) return wantedMs;
     return keptMs === 0 ? 0 : Math.min(this.#ages.passedMs(oldest) + keptMs, wantedMs ?? Number.MAX_SAFE_INTEGER);
@@ -412,7 +414,7 @@ export class KvStore implements Store, StoreHistory {
   #removeSinceSaved(removed: number): void {
     const { revision } = this.saved;
     if (revision === null) return;
-    // The index is too old: a deletion that it never saw may have been removed.
+    // The saved index is too old: a later deletion may already have been removed from the history.
     if (removed > revision) throw new Malformed("STORED_REVISION");
     const counted = { remove: (name: string) => this.#entries.exclude(name) };
     for (const end = this.#log.firstAbove(removed); this.#log.start < end; ) this.#removeReplaced(counted);
@@ -428,7 +430,7 @@ export class KvStore implements Store, StoreHistory {
     assert(at >= this.compacted && at <= this.#revision, "only kept revisions are read");
   }
 
-  /** A write below level 2. */
+  /** Writes a key by overwriting its entry, as levels below 2 do. */
   #replace(revision: number, { key, value }: StoreWrite): void {
     const keys = this.#keys;
     const known = keys.slot(key);

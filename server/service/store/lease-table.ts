@@ -149,7 +149,6 @@ export class LeaseTable {
     return name === undefined ? undefined : this.#byEnd.get(name);
   }
 
-  /** At most `max` expired leases, in order of expiry. */
   due(max: number): Lease[] {
     const due: Lease[] = [];
     for (const [, lease] of this.#byEnd.entries()) {
@@ -164,7 +163,7 @@ export class LeaseTable {
     for (const [at, lease] of this.#byId.entries(id)) if (at !== id) yield lease;
   }
 
-  /** Sorted by id. */
+  /** The leases that these clients own, sorted by id. */
   ownedBy(clients: ReadonlySet<Digest>): Lease[] {
     if (![...clients].some((client) => this.#owners.has(client))) return [];
     return this.#byId.valuesArray().filter(({ owner }) => clients.has(owner.client));
@@ -241,7 +240,7 @@ export class LeaseTable {
     if (first && last) this.#byEnd.deleteRange(first.name, last.name, true);
   }
 
-  /** The caller must update the two trees. */
+  /** Deletes a lease's entry and updates its owner. The caller must remove the lease from `#byId` and `#byEnd`. */
   #forget({ owner, name }: Lease): void {
     this.#entries.delete(name);
     owner.leases -= 1;
@@ -275,7 +274,7 @@ export class LeaseTable {
 }
 
 /**
- * The clock for lease expiry. Each batch advances it by its elapsed time. An outage, a suspend or a clock jump costs a lease only one second.
+ * The clock for lease expiry. Each batch advances it by its elapsed time. An outage, a suspend or a clock jump advances it by only one second.
  *
  * Invariants
  * 1. The clock never goes back.

@@ -46,7 +46,6 @@ import type { Work } from "./work.ts";
 export const ENDED_MAX = 2_048;
 /** How many keys of an expired lease are deleted at one revision. */
 export const ENDED_KEYS_MAX = 1_024;
-/** The page size of the `leases` command. */
 const LISTED_MAX = 4_096;
 
 const NO_LEASE = "\0".repeat(8);

@@ -30,16 +30,14 @@ const under = (prefix: string): Scan => ({ ...rangeOfPrefix(prefix), reverse: fa
 export class Policy {
   static readonly NONE: Policy = new Policy(new Map());
 
-  /** Sorted by prefix. */
+  /** The rules, sorted by prefix. */
   readonly rules: StoredRule[] = [];
   /** Sorted by party. */
   readonly quotas = new Map<string, number>();
   readonly sharedPrefixes: readonly string[];
-  /** False if there are no rules or quotas. */
   readonly isActive: boolean;
   readonly finder: RuleFinder<StoredRule>;
   readonly #values: ReadonlyMap<string, string>;
-  /** The first validation error. */
   readonly #fault: string | null = null;
 
   private constructor(values: ReadonlyMap<string, string>) {

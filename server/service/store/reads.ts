@@ -18,9 +18,7 @@ import type { Overlay } from "./overlay.ts";
 import { Refusal, refuse } from "./refusal.ts";
 import type { Work } from "./work.ts";
 
-/**
- * The fraction of an older version's value size that a keys-only read counts towards `RANGE_BYTES_MAX`, because the value is loaded anyway.
- */
+/** In a keys-only read, this fraction of an older version's value counts towards `RANGE_BYTES_MAX`, because the value is loaded anyway. */
 const OPENED_SHARE = 1 / 16;
 
 export type StampedRead = StoreCommandOf<"getAt" | "rangeAt" | "versions">;
@@ -74,7 +72,7 @@ export class Reads {
     return { type: "entryAt", revision: at ?? this.#view.revision, entry };
   }
 
-  /** The client continues after the last entry, so a page must not be empty and the number of examined keys is unlimited. */
+  /** Reads one page. The client continues after the last entry, so keys are examined without a limit to avoid returning an empty page. */
   range(command: StoreCommandOf<"range">): ResultOf<"page"> {
     const { limit, keysOnly } = command;
     const { entries, next } = this.#page(scanOf(command), {
@@ -162,7 +160,7 @@ export class Reads {
     return this.#stamps ? STAMP_BYTES : 0;
   }
 
-  /** Meters a keys-only read. Stamps are stored in the entry, so reading one loads even the newest version. */
+  /** Counts the bytes loaded by a keys-only read. If stamps are requested, even the newest version's entry must be loaded. */
   #open(version: Version): number {
     return this.#stamps ? this.#work.read(version).length : this.#work.open(version);
   }

@@ -23,7 +23,7 @@ export function protectedMs(retention: Retention): number {
   return Math.min(PROTECTED_HISTORY_MS, retainedMs(retention));
 }
 
-/** The age up to which the retention limits keep the log's oldest change. */
+/** The age at which the log's oldest change may be removed under the retention limits; 0 means at once. */
 export function keptMsByLimits(log: ChangeLog, retention: Retention, level: number): number {
   const { changes, bytes } = retention;
   const youngChanges = level >= SINCE.historyMinimum ? Math.max(changes, YOUNG_CHANGES_MIN) : changes;

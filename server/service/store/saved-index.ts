@@ -14,11 +14,11 @@ import { changeName, KEY_SPACE } from "./entries.ts";
 import { decodeHead, encodeHead, type Head, type HeadNumbers, partsOf, restorePart } from "./index-parts.ts";
 import type { KeyIndex } from "./key-index.ts";
 
-/** The head's name sorts before all parts. */
+/** The name of the saved index's head record, which sorts before all parts. */
 const HEAD = "";
-/** Startup loads this many changes in about half a second. */
+/** The minimum number of changes between saves of the index. Startup loads this many in about half a second. */
 const CHANGES_MIN = 100_000;
-/** An update writes all keys. Requiring one change per four keys keeps the amortized cost low. */
+/** Saving the index writes all keys, so it waits for one change per four keys to keep the amortized cost low. */
 const CHANGES_PER_KEY = 1 / 4;
 
 interface Revisions {

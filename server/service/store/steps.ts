@@ -50,13 +50,11 @@ export function decodeTransaction(command: StoreCommandOf<"txn">, level: number)
   return transaction;
 }
 
-/** All comparisons, including those of nested transactions in both branches. */
 export function comparisonsOf({ conditions, success, failure }: Transaction): Comparison[] {
   const inner = [...success, ...failure].flatMap((step) => (step.type === "transaction" ? comparisonsOf(step) : []));
   return [...conditions, ...inner];
 }
 
-/** All operations of both branches, including those of nested transactions. */
 export function operationsOf({ success, failure }: Transaction): Operation[] {
   return [...success, ...failure].flatMap((step) => (step.type === "transaction" ? operationsOf(step) : [step]));
 }

@@ -44,7 +44,7 @@ export class Usage {
   readonly #free: number[] = [];
   /** The null key is for clients without a party. */
   readonly #parties = new Map<string | null, Sums>();
-  /** The parties by which the writers are grouped. */
+  /** The list of parties for which `#parties` was computed. */
   #grouped: readonly string[] | null = null;
 
   get heldBytes(): number {

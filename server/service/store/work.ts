@@ -21,12 +21,14 @@ import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import type { Version } from "./contract.ts";
 import { refuse } from "./refusal.ts";
 
-/** Deleting a key takes about as long as examining this many. Levels below 4 use a higher number. */
+/** Deleting a key takes about as long as examining this many keys. Levels below 4 use a higher number. */
 const DELETION_KEYS = 12;
 const DELETION_KEYS_BELOW = 20;
-/** Allows a client 12,500 renewals per batch, which roughly matches the maximum debt. */
+/**
+ * The cost of a lease renewal, in examined keys. Allows a client 12,500 renewals per batch, about the most work that it can be charged for.
+ */
 const RENEWAL_KEYS = 40;
-/** Lets a client skip `LEASES_MAX` leases in a batch. */
+/** The cost of a lease that a listing skips, in examined keys. Lets a client skip `LEASES_MAX` leases in a batch. */
 const SKIPPED_LEASE_KEYS = 1 / 4;
 /** These costs allow a client about 500 client-management commands per batch, or 50 with a signature. */
 const PARTY_COMMAND_KEYS = 1_000;
@@ -99,7 +101,7 @@ export class WorkMeter {
 
 /** Counts the work of one command. Methods that count keys or read values throw a `Refusal` at a limit. */
 export class Work {
-  /** What the batch has left, what the client has used in it, and what this command has used. */
+  /** The batch's remaining budget. The next two fields are the amounts used by the client in this batch, and by this command. */
   readonly #left: Amounts;
   readonly #used: Amounts;
   readonly #own = none();
@@ -122,12 +124,10 @@ export class Work {
     this.#cost += keys * KEY_COST;
   }
 
-  /** Counts a lease that a list omits. */
   skip(): void {
     this.look(SKIPPED_LEASE_KEYS);
   }
 
-  /** Counts a client-management command for a party with this many names. */
   administer(names: number): void {
     this.look(PARTY_COMMAND_KEYS + names * KEYS_PER_NAME);
   }
@@ -136,12 +136,10 @@ export class Work {
     this.look(SIGNATURE_KEYS);
   }
 
-  /** Counts one entry of a page. */
   returned(): void {
     this.#cost += ENTRY_COST;
   }
 
-  /** Counts one entry of a plain range. */
   listed(): void {
     this.#cost += KEY_COST + ENTRY_COST;
   }

@@ -13,7 +13,7 @@ import { recordPage } from "./record.ts";
 import { rulesPage } from "./rules.ts";
 
 const REFRESH_MS = 2_000;
-/** The pause after a slow read, as a multiple of the read's duration. Large lists put load on every replica. */
+/** The refresh pause after a slow read, as a multiple of the read's duration. Large lists put load on every replica. */
 const PAUSE_FACTOR = 5;
 
 const TITLES: Readonly<Record<GovernanceRoute["type"], string>> = {
@@ -69,7 +69,7 @@ export class GovernanceView {
     if (this.#observed) patch(this.element, partiesPage(this.#observed, this.#command));
   }
 
-  /** main.ts reports failures of the local server. */
+  /** Reloads the page and schedules the next refresh. Errors of the local server are ignored here, because main.ts shows them. */
   async #refresh(place: GovernanceRoute): Promise<void> {
     const startMs = performance.now();
     const { draw, failed } = (document.hidden ? null : await this.#read(place).catch(() => null)) ?? {};

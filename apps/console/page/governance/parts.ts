@@ -6,7 +6,6 @@ import { type Attributes, button, type Child, make, write } from "../dom.ts";
 
 const COPIED_MS = 2_000;
 
-/** Renders a `kv` command for this cluster, with its purpose. */
 export type CommandOf = (purpose: string, words: string) => HTMLElement;
 
 export function commandsWith(options: string): CommandOf {
@@ -85,7 +84,6 @@ export function fields(all: readonly Field[]): HTMLElement {
   return make("dl", { class: "fields" }, ...pairs);
 }
 
-/** Renders a description without its title. */
 export function described({ fields: signed, notes, fault }: Description, more: readonly Field[] = []): Child[] {
   return [
     fields([...signed, ...more]),

@@ -156,7 +156,6 @@ function signed({ id, review, steps, state }: ProposalInfo): Child[] {
   return [common, make("ol", { class: "steps" }, ...items), state === "pending" ? quiet(sharesText(parties)) : null];
 }
 
-/** Groups parties that have equal shares. */
 function sharesText(parties: Review["parties"]): string {
   const holders = new Map<string, string[]>();
   for (const { party, replicas, administrators } of parties) {

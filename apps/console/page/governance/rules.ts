@@ -1,4 +1,4 @@
-/** The page "Rules": who the page's client is, the rules, and what each party uses. */
+/** The page "Rules": shows the console's client identity, the access rules, and each party's storage usage. */
 import { quotedBytes } from "../../../../client/base/text.ts";
 import type { Kv } from "../../../../client/browser.ts";
 import { shownName } from "../../../../protocol/governance/names.ts";
