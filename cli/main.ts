@@ -28,5 +28,5 @@ void run(exactArguments(process.argv.slice(2)), { stdin, sharesStdin: isPartlyRe
   },
 );
 
-// The compiled code is cached only after a run that has connected (build/start-program.ts).
+// The launcher (build/start-program.ts) caches compiled code only after a typical run: one that connected.
 export { hasConnected as isTypical } from "./cluster/session.ts";

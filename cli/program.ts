@@ -151,7 +151,7 @@ export function buildProgram(streams: Io, end: (code: number) => void): Command 
       program.addCommand(command);
     }
   }
-  // Added last, so that it joins the last group.
+  // Added last, so that `kv --help` lists it in the last group.
   program.helpCommand("help [command]", "show help for a command");
   const examples = ["kv dev", "kv put greeting hello", "kv get greeting -o json", "kv status"];
   return program.addHelpText("after", helpTail({ notes: EXIT_CODES, examples }));

@@ -26,7 +26,7 @@ import { lineOn } from "../terminal/progress.ts";
 import { printableText, timeText } from "../terminal/text.ts";
 import { openArchive, visit } from "./opened.ts";
 
-/** A refutation by one stretch of the archive overrides the verdicts of the others. */
+/** Precedence of the verdicts from different parts of the archive: the highest wins. */
 const WEIGHTS = { outside: 0, true: 1, false: 2, invalid: 3 } as const;
 
 const BOTH_OF_OLD_KEYS: Judgement = {

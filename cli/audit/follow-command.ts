@@ -62,7 +62,7 @@ export async function followCluster(io: Io, globals: Globals, request: FollowReq
     });
     if (once) await follower.catchUp(waitMs);
     else {
-      // Interrupted writes are safe, so do not wait for a snapshot that is being saved.
+      // Stop at once on a signal, even while a snapshot is being saved: interrupted writes are safe.
       await interruptible(({ asked }) => {
         show({ type: "following", ...place() });
         return Promise.race([follower.follow(everyMs, asked), whenAsked(asked)]);
@@ -70,7 +70,7 @@ export async function followCluster(io: Io, globals: Globals, request: FollowReq
     }
     show({ type: "kept", ...place() });
   } finally {
-    // After a signal a write may be in progress, so the lock is held until the process exits.
+    // After a signal a write may be in progress, so keep the archive locked until the process exits.
     if (!wasInterrupted()) await archive.close();
   }
 }
@@ -161,7 +161,7 @@ async function followedCluster(parts: {
   let known = await load();
   const order = async (): Promise<boolean> => {
     const ordered = await orders({ ...globals, timeout: DEFAULT_TIMEOUT_MS }, io, choice, views);
-    // Ordering fails at once if many known members are gone, but any remaining one can supply the new view.
+    // If many known members have left, ordering fails. Fetch the new view from any remaining member instead.
     if (!ordered) await followViews(globals, io, choice, views);
     known = await load();
     return ordered;

@@ -33,7 +33,6 @@ const ONCE_PAUSE_MS = 100;
 const REMIND_MS = 600_000;
 
 export interface FollowedCluster extends Pick<AdminClient, "offer" | "history"> {
-  /** The newest verified views, and their members' addresses. */
   known(): { readonly chain: ViewChain; readonly members: readonly Member[] };
   /** Orders a request that changes no key, and learns new views and addresses. False if that fails. */
   order(): Promise<boolean>;
@@ -62,7 +61,7 @@ export interface FollowerOptions {
 interface Answer {
   readonly member: Member;
   readonly askedMs: number;
-  /** The archive's last instance at `askedMs`. */
+  /** The archive's last instance when the member was asked. */
   readonly archived: number;
   readonly tookMs: number;
   readonly offer: Pick<MessageOf<"OFFER">, "view" | "decided" | "logFirst"> | null;
@@ -102,7 +101,7 @@ export class Follower {
       if (orderedMs === null && (await cluster.order())) orderedMs = performance.now();
       const more = await this.#round();
       if (orderedMs !== null) target = Math.min(target, this.#decidedSince(orderedMs) - 1);
-      // Only a new batch shows that the cluster still has the archive's history.
+      // Order another no-op: only a new batch proves that the cluster's history still matches the archive.
       if (target <= before) [orderedMs, target] = [null, Number.POSITIVE_INFINITY];
       if (archive.last.instance >= target) return;
       if (more) untilMs = performance.now() + waitMs;
@@ -111,7 +110,7 @@ export class Follower {
     }
   }
 
-  /** Runs until `signal` aborts, and survives a full disk or an outage. @throws like `catchUp` otherwise */
+  /** Runs until `signal` aborts, retrying after a full disk or an outage. @throws the other errors of `catchUp` */
   async follow(everyMs: number, signal: AbortSignal): Promise<void> {
     const { archive, cluster } = this.#options;
     await cluster.order();
@@ -224,7 +223,7 @@ export class Follower {
     if (chain === own) return;
     const { last } = archive;
     const digestOf = (link: Parameters<typeof decidedBy>[2]) => decidedBy(crypto, own.genesis.cluster, link);
-    // The archive cannot extend past the end of its newest view, unless the keys of that view have signed two histories.
+    // If the archive extends past the batch that ended its newest view, that view has signed two histories.
     const next = chain.linkFrom(own.newest.id);
     const passed = next && next.instance <= last.instance && digestOf(next) !== last.digest;
     const rival = rivalLink(crypto, own, chain) ?? (passed ? next : null);
@@ -251,7 +250,7 @@ export class Follower {
     const view = archive.chain.newest.id;
     await cluster.order();
     await this.#takeViews();
-    // Members that were not asked yet may have the log.
+    // The view has changed, and its new members may still have the log.
     if (archive.chain.newest.id > view) return true;
     const lostFrom = archive.begun ? archive.last.instance + 1 : null;
     const { instance } = await archive.addSnapshot(async (path) => {
@@ -272,7 +271,7 @@ export class Follower {
     return this.#current().flatMap(({ offer }) => offer ?? []);
   }
 
-  /** Whether the needed log is gone. The remaining members may be faulty, so the wait for them is bounded. */
+  /** Whether n-f members have truncated the log that the archive needs next. The others get `graceMs` to supply it. */
   #isGone(): boolean {
     const { archive, graceMs } = this.#options;
     const { n, f } = archive.chain.newest;
@@ -285,8 +284,8 @@ export class Follower {
   }
 
   /**
-   * Whether the cluster seems to have lost instances that the archive has. Offers that are merely older than the archive's
-   * end must not count: a comparison may read all files, and a faulty member could then cause one in each round.
+   * Whether the cluster seems to have lost archived instances. An offer is compared with the archive's end at the time of its request;
+   * otherwise a faulty member could trigger a full comparison, which may read all files, in each round.
    */
   #isBehind(): boolean {
     const behind = this.#current().filter(({ offer, archived }) => offer !== null && offer.decided < archived);

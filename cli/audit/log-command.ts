@@ -16,9 +16,9 @@ import { openArchive, visit } from "./opened.ts";
 /** All bounds are inclusive. */
 export interface LogRequest {
   readonly directory: string;
-  /** The key filter. Null shows all keys, and statements too. */
+  /** Null shows all keys, and administrators' statements too. */
   readonly keys: ((key: string) => boolean) | null;
-  /** A name, a party, or the first digits of an id or key. */
+  /** The writer filter: a name, a party, or the first digits of an id or key. */
   readonly writer: string | null;
   readonly sinceMs: number;
   readonly untilMs: number;
@@ -28,7 +28,7 @@ export interface LogRequest {
   readonly format: "simple" | "json";
 }
 
-/** Output buffer size. A small batch can print a lot, because a put can retain a large value. */
+/** Output buffer size. A small batch can print a lot, because a put can reuse a key's existing large value. */
 const PENDING_LENGTH_MAX = 64 * 1024;
 
 interface Who {
@@ -42,7 +42,7 @@ export async function printLog(io: Io, globals: Globals, request: LogRequest): P
   const warn = (text: string): void => writeErr(io, `kv: ${oneLine(text)}\n`);
   let whole = true;
   let begun = false;
-  /** The revision of the last change; statements are filtered by it. */
+  /** Administrators' statements have no revision, so the filters use that of the preceding change. */
   let revision = 0;
   await visit(archive, {
     begin({ executor }) {

@@ -10,7 +10,7 @@ const LATENCY_US_MAX = 3_600_000_000;
 const ERROR_PAUSE_MS = 50;
 const TICK_MS = 100;
 
-/** In microseconds. */
+/** A histogram of latencies in microseconds. */
 export function latencyHistogram(): RecordableHistogram {
   return createHistogram({ lowest: 1, highest: LATENCY_US_MAX, figures: 3 });
 }

@@ -1,5 +1,5 @@
 /**
- * Polls the replicas for the marks of `kv bench --timeline`: a replica stops or resumes responding, or a weak quorum reports a new leader.
+ * Polls the replicas for the events in `kv bench --timeline`: a replica stops or resumes responding, or a weak quorum reports a new leader.
  * The replicas' reports are not proven.
  */
 import { setTimeout as pause } from "node:timers/promises";

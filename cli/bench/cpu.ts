@@ -12,7 +12,7 @@ import type { ClusterFile } from "../../protocol/membership/cluster.ts";
 const TICK_US = 10_000;
 const METRICS_TIMEOUT_MS = 2_000;
 
-/** Null for a replica that does not report it. */
+/** CPU time used so far. A replica's entry is null if it does not report it. */
 export interface CpuSnapshot {
   readonly clientUs: number;
   readonly replicasUs: ReadonlyMap<number, number | null>;

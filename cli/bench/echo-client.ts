@@ -75,7 +75,7 @@ export class EchoClient {
     return this.#replicas.whenQuorumReady({ timeoutMs });
   }
 
-  /** All n replicas are connected. The measurement waits for this, because every request goes to all. */
+  /** Whether all n replicas are connected. The measurement waits for this, because every request goes to all. */
   get complete(): boolean {
     return this.#replicas.readyCount === this.#options.cluster.view.n;
   }

@@ -20,7 +20,7 @@ import { type Operation, resultBytesOf, sampleCommand, type Workload } from "./w
 const START_MS_MAX = 15_000;
 
 export interface FanOutLimit {
-  /** One for each client. */
+  /** One operation for each client. */
   readonly operations: readonly Operation[];
   close(): Promise<void>;
 }

@@ -16,7 +16,7 @@ const ASKED_AFTER: ReadonlySet<ErrorCode> = new Set([
   "DEADLINE",
   "BUSY",
 ]);
-/** An edited cluster file can also cause these. */
+/** Errors that an edited cluster file can cause. */
 const REFUSALS: ReadonlySet<ErrorCode> = new Set(["CLUSTER_MISMATCH", "REFUSED", "NOT_ADMINISTRATOR"]);
 
 export async function alarmsBehind(error: unknown, globals: Globals): Promise<readonly string[]> {

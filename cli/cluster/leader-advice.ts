@@ -12,7 +12,7 @@
 import type { StatusAnswer } from "../../client/admin/replica-status.ts";
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
 
-/** A move must save at least this fraction and this many milliseconds, which load alone seldom explains. */
+/** A leader move is recommended only if it saves at least this fraction and this many milliseconds, more than load usually explains. */
 const GAIN_SHARE_MIN = 0.1;
 const GAIN_MS_MIN = 5;
 
@@ -32,7 +32,7 @@ export interface LeaderAdvice {
   /** The leader that a quorum reports; null during a leader change. */
   readonly leader: ReplicaId | null;
   readonly quickest: ReplicaId;
-  /** The recommended leader; null unless the gain is large enough and cannot come from its own false reports. */
+  /** The recommended leader; null unless the gain is large enough and the candidate could not have faked it. */
   readonly moveTo: ReplicaId | null;
   /** One for each member that could lead now, fastest first. */
   readonly estimates: readonly Estimate[];

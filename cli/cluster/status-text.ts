@@ -1,4 +1,4 @@
-/** The replicas' unproven reports, as the output of `kv status`. */
+/** Formats the replicas' unverified reports for `kv status`. */
 
 import { bytesOnDisk, millisecondsText, roundTripsIn } from "../../client/admin/measurements.ts";
 import { levelInForce, levelsIn, type StatusAnswer } from "../../client/admin/replica-status.ts";
@@ -27,7 +27,7 @@ export interface ClusterStatus {
   readonly n: number;
   readonly f: number;
   readonly quorum: number;
-  /** Instances in a leader's turn; 0 if a leader stays until it fails. */
+  /** The number of instances after which the leader rotates; 0 if it stays until it fails. */
   readonly rotation: number;
   readonly reachable: number;
   /** Whether a change needs several administrators. Omitted from the JSON. */
@@ -107,7 +107,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
   return `${sizes}\n${tableText(header, rows)}${below.join("")}`;
 }
 
-/** A quorum can be smaller than the n-f replicas that a leader change needs. */
+/** Warns if enough replicas vote for a quorum, but fewer than the n-f that a leader change needs. */
 function leaderChangeLines({ n, f, quorum, replicas }: ClusterStatus): string[] {
   const voting = replicas.filter(({ status }) => status && isVoting(status)).length;
   if (voting < quorum || voting >= n - f) return [];
@@ -145,7 +145,7 @@ function versionLines({ replicas }: ClusterStatus): string[] {
   );
 }
 
-/** The current leader's turn, according to the most advanced replica. */
+/** Describes the leader rotation, according to the most advanced replica. */
 function turnLines({ rotation, replicas }: ClusterStatus): string[] {
   const furthest = replicas.map(({ status }) => status).sort((a, b) => (b?.decided ?? 0) - (a?.decided ?? 0))[0];
   if (rotation === 0 || !furthest) return [];

@@ -1,4 +1,4 @@
-/** `kv client encryption`: decides whether clients must encrypt their connections. */
+/** `kv client encryption`: sets whether clients must encrypt their connections. */
 
 import { Argument, type Command } from "commander";
 import { encryptionText } from "../../client/base/text.ts";

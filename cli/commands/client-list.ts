@@ -48,7 +48,7 @@ async function listOf(invocation: Invocation, adminKey: readonly string[] | unde
   } catch (error) {
     const refused = error instanceof QuorateError && (error.code === "REFUSED" || error.code === "NOT_PERMITTED");
     if (!refused || adminKey === undefined) throw error;
-    // Fall back to LIST, which older releases support. It also reports if the key is not an administrator's.
+    // Fall back to the LIST statement, which older releases support. It fails clearly without an administrator's key.
     const list = await administered(invocation, adminKey, (administration) => administration.list());
     return { ...list, names: new Map() };
   }

@@ -30,7 +30,7 @@ export function completionCommand(io: Io): Command {
     });
 }
 
-/** After these lines, zsh can use the script for bash. */
+/** A preamble that lets zsh run the bash completion script. */
 const ZSH = `autoload -U +X compinit && compinit
 autoload -U +X bashcompinit && bashcompinit
 `;

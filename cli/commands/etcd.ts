@@ -19,7 +19,6 @@ import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { oneLine } from "../terminal/text.ts";
 import { administered, administratorsOf } from "../view/administrators.ts";
 
-/** The default of `--timeout`. */
 const TIMEOUT_MS = 10_000;
 
 /** Timeout for a replica's status report. */
@@ -90,7 +89,7 @@ function listenOptions({ listen, allowRemote, tlsCert, tlsKey, tlsClientCa }: Et
   return { ...listen, tls: { cert: tlsCert, key: tlsKey, ca: tlsClientCa } };
 }
 
-/** Reads the key files once now, to fail at startup if one is unreadable. */
+/** Returns the function that moves the leader. The key files are read now too, so that an unreadable one fails at startup. */
 async function moverOf(io: Io, globals: Globals, adminKey: readonly string[]): Promise<MoveLeader> {
   const cluster = chooseCluster(globals);
   await administratorsOf(cluster, adminKey);

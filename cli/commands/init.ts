@@ -37,7 +37,7 @@ export interface InitOptions {
   readonly basePort: number;
   readonly samePorts?: true;
   readonly clients: "open" | "listed";
-  /** The ids of clients to list in addition to the new one. */
+  /** Client ids to authorize in addition to the new client.key. */
   readonly keptClients?: readonly string[];
   readonly signedRequests?: true;
   readonly faultModel?: FaultModel;
@@ -58,7 +58,7 @@ interface InitCommandOptions extends InitOptions {
   readonly rotateKey?: string | true;
 }
 
-/** A replica that joins takes these settings from its cluster. */
+/** Options that apply only to a new cluster; a joining replica inherits them. */
 const FOUNDING_OPTIONS = [
   "mode",
   "replicas",
@@ -293,7 +293,7 @@ async function restoreCluster(
   const { foundable } = await import("../snapshot/foundable.ts");
   const { restoredSettings } = await import("../snapshot/restored-settings.ts");
   const { warningsText } = await import("../snapshot/text.ts");
-  // Replaced keys cause only a warning, so that scripts written for earlier releases keep working.
+  // A snapshot signed with since-replaced keys causes only a warning, so that existing scripts keep working.
   const accepted = { unproven: options.unproven, formerView: true } as const;
   const old = await foundable(io, { file, path, old: namedCluster(globalsOf(command)) }, accepted);
   const { clusterFile, standing, instance, root, sha256, level } = old.summary;
@@ -344,7 +344,7 @@ interface Sizes {
   readonly n: number;
   readonly f: number;
   readonly quorum: number;
-  /** Instances in a leader's turn; 0 if a leader stays until it fails. */
+  /** The number of instances after which the leader rotates; 0 if it stays until it fails. */
   readonly rotation: number;
 }
 

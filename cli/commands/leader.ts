@@ -53,7 +53,7 @@ function moveCommand(io: Io): Command {
     });
 }
 
-/** Asks for confirmation if the move could stall the cluster. With `--sign-only`, `kv sign` does this. */
+/** Asks for confirmation if the move could stall the cluster. With `--sign-only`, `kv sign` asks instead. */
 async function checkRunning(invocation: Invocation, options: ProposeOptions): Promise<void> {
   const { quorum, reachable } = await knownView(invocation.cluster);
   if (quorum >= reachable || options.signOnly !== undefined) return;

@@ -143,7 +143,7 @@ async function run(lock: Lock, io: Io, { words, globals, signals }: LockTask): P
     // If this process was suspended too long, the guard has killed the command, and the SDK may not know of the loss yet.
     const stopped = safeMs() <= 0 ? new QuorateError("LEASE_NOT_FOUND", "kv was suspended for too long") : undefined;
     const lost = (lock.signal.reason as QuorateError | undefined) ?? stopped;
-    // After Ctrl-C, a shell continues its loop or script unless the program died of the signal.
+    // Re-raise SIGINT: a calling shell aborts its loop or script only if the program died of the signal.
     if (child.signalCode === "SIGINT" && tree.group === null)
       process.once("exit", () => process.kill(process.pid, "SIGINT"));
     guard.tell();

@@ -1,4 +1,4 @@
-/** `kv receipt`, and the option `--receipt` of writes. The code for receipts is loaded only when one is wanted. */
+/** `kv receipt`, and the option `--receipt` of writes. The implementation is loaded on demand. */
 import { Command, InvalidArgumentError, Option } from "commander";
 import type { ReceiptOptions } from "../../client/proofs/receipt-types.ts";
 import { withKv } from "../cluster/session.ts";

@@ -158,7 +158,7 @@ async function look(file: ClusterFile, { timeoutMs, asker, namesIn, needsProposa
   return { ...sizesOf(file), reachable, replicas, needsProposals: await needsProposals() };
 }
 
-/** Reports can be missing or stale, so if they show no quorum, a real request decides. */
+/** Reports can be missing or stale, so if they show no quorum, test the cluster with a real request. */
 async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<boolean>): Promise<ExitCode> {
   const { replicas, reachable, quorum, n } = cluster;
   const missing = missingQuorum(replicas, cluster);
@@ -181,7 +181,7 @@ async function verdictOn(io: Io, cluster: ClusterStatus, serves: () => Promise<b
   return EXIT.UNAVAILABLE;
 }
 
-/** The last status after `count` reports; null if interrupted. */
+/** Returns the last status after `count` reports; null if interrupted. */
 async function watch(
   io: Io,
   options: StatusOptions & { file: ClusterFile; asking: Asking; format: Format },

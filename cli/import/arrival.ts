@@ -23,8 +23,8 @@ export interface ArrivalOptions {
 }
 
 /**
- * The revision is raised to a multiple of this, at least half a step above etcd's. That leaves room for later etcd writes, and makes a
- * repeated raise a no-op.
+ * The revision is raised to a multiple of this, at least half a step above etcd's. That leaves room for later etcd writes, and keeps
+ * repeated imports from raising it again.
  */
 const REVISION_STEP = 1_000_000_000;
 const READS_IN_FLIGHT_MAX = 64;
@@ -32,7 +32,7 @@ const READS_IN_FLIGHT_MAX = 64;
 export class Arrival {
   readonly leasedKeys: ArrivalOptions["leasedKeys"];
   readonly leftOut = new NamedKeys();
-  /** The source has data that the import did not see. */
+  /** True if the source has data that the import could not read. */
   incomplete = false;
   readonly #reserved = new NamedKeys();
   #hasPolicy: boolean | undefined;

@@ -29,7 +29,7 @@ export interface ImportFile {
 export interface FileEvents {
   readonly onEtcdRevision: (revision: number) => void;
   readonly note: (text: string) => void;
-  /** The source has keys that are not in the file. */
+  /** Reports that the source has keys that are missing from the file. */
   readonly omit: (text: string) => void;
 }
 
@@ -133,7 +133,7 @@ function* groupOf(texts: readonly Uint8Array[], share: number | null, parse: (te
   }
 }
 
-/** Yields the objects that `objects` finds as records, and returns the JSON around them, which may be several texts. */
+/** Yields the records that `objects` extracts, and returns the remaining JSON, which may be several documents. */
 async function* objectRecords(
   file: ImportFile,
   objects: JsonObjects,
@@ -176,7 +176,7 @@ async function* etcdRecords(file: ImportFile, { onEtcdRevision, note, omit }: Fi
   let [count, withValue] = [0, 0];
   const groups = objectRecords(file, objects, (fields) => {
     const { key, value = "", lease = 0 } = fields;
-    // etcd omits empty values, so a misspelled field would look like one.
+    // etcd omits empty values, so a misspelled `value` field would import as an empty value.
     const unknown = value === "" && Object.keys(fields).find((name) => name !== "value" && !ETCD_FIELDS.test(name));
     if (unknown) throw new LineError(`unknown field ${JSON.stringify(unknown)}; ${UNCHANGED_ETCD}`);
     count++;
@@ -207,7 +207,7 @@ async function* etcdRecords(file: ImportFile, { onEtcdRevision, note, omit }: Fi
   }
 }
 
-/** One etcdctl response after `JsonObjects` has extracted its records: `kvs` has a 0 for each. */
+/** An etcdctl response whose records `JsonObjects` has extracted and replaced with 0 in `kvs`. */
 interface EtcdAnswer {
   readonly header?: { readonly revision?: unknown };
   readonly kvs?: readonly unknown[] | null;
@@ -244,7 +244,7 @@ function revisionOf(field: unknown): number {
 /** The flags with which Consul marks the keys of its locks and semaphores, rounded as `JSON.parse` rounds them. */
 const CONSUL_LOCKS: readonly unknown[] = [Number(0x2ddc_cbc0_58a5_0c18n), Number(0xe0f6_9a2b_aa41_4de0n)];
 
-/** Only the user knows whether a value that looks like base64 is meant as such. */
+/** Suggests how to convert an unsupported list. Values are not decoded automatically, since text can look like base64. */
 function listAdvice(fields: Fields): string {
   if ("Key" in fields) {
     return "convert a response from Consul's HTTP API with: jq 'map({key: .Key, flags: (.Flags // 0), value: .Value})'";
@@ -259,7 +259,7 @@ async function* consulRecords(file: ImportFile, { note }: FileEvents): AsyncGene
   let flagged = 0;
   const lists = yield* objectRecords(file, new JsonObjects(1), (fields) => {
     const { key, flags, value, ...others } = fields;
-    // Otherwise the text values of another format would be decoded as base64.
+    // Require `flags`, or the plain-text values of another format would be decoded as base64.
     if (flags === undefined)
       throw new LineError(`flags is missing, so this list is not from consul kv export; ${listAdvice(fields)}`);
     if (typeof flags !== "number") throw new LineError("flags is not a number; write 0 if the key has none");

@@ -24,7 +24,6 @@ export type EtcdSource = Pick<EtcdClient, "count" | "pages" | "leaseSeconds" | "
 export interface EtcdCopy extends ImportCount {
   readonly etcdRevision: string;
   readonly leases: number;
-  /** How many keys the comparison has found equal. */
   readonly equal: number;
 }
 
@@ -90,7 +89,7 @@ function noteV2Keys(arrival: Arrival, keys: readonly string[] | null): void {
   arrival.omit(`${found}; v2 keys are neither copied nor compared, so ${todo}`);
 }
 
-/** Null if the entry is left out. */
+/** The record to write for an etcd entry; null if it is skipped. */
 function wantedFor({ key, value, lease }: EtcdEntry, { arrival, leases }: Begun): KeyValue | null {
   if (lease === undefined || arrival.leasedKeys === "permanent") return { key, value };
   const id = leases.idOf(lease);

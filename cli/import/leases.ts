@@ -70,7 +70,7 @@ export class CopiedLeases {
     const id = fromHex(etcdId);
     let result = await this.#commands.write({}, () => ({ type: "grantLease", id, seconds }), same);
     if (result.type === "refused" && result.code === "LEASE_EXISTS") {
-      // An earlier import may have created it. Otherwise the id belongs to another client, or is reserved for replicas.
+      // The id is taken. Reuse the lease if an earlier import created it; otherwise let the cluster choose an id.
       const kept = await this.#repeat({ type: "keepLeases", ids: [id] });
       if (kept.type === "leasesKept" && kept.seconds[0] === seconds) return { id: etcdId, seconds, renewedMs };
       result = await this.#commands.write({}, () => ({ type: "grantLease", id: null, seconds }), same);

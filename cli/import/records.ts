@@ -75,7 +75,7 @@ function windowFailure(error: unknown, imported: number): unknown {
   return new QuorateError(error.code, message, error.detail, error);
 }
 
-/** The puts in flight: at most one for each key or queue. Retries transient errors, and keeps the first final one. */
+/** The puts in flight: at most one for each key or queue. Retries transient errors, and records the first permanent one. */
 class PutWindow {
   imported = 0;
   repeated = 0;
@@ -90,7 +90,7 @@ class PutWindow {
     this.#target = target;
   }
 
-  /** @throws the first failure */
+  /** @throws the error of the first failed put */
   hasRoom(key: string): boolean {
     if (this.failure !== null) throw this.failure;
     return this.#keys.size < RECORDS_IN_FLIGHT_MAX && this.#bytes < BYTES_IN_FLIGHT_MAX && !this.#keys.has(key);

@@ -22,7 +22,7 @@ export interface Globals {
   readonly cluster?: string;
   readonly identity?: string;
   readonly output: Format;
-  /** `output` comes from the environment, so a command without that format uses its default instead of failing. */
+  /** True if `output` comes from KV_OUTPUT. A command without that format then uses its default instead of failing. */
   readonly outputIsHabit?: boolean;
   /** In milliseconds. Undefined unless given, because some commands have a longer default. */
   readonly timeout?: number;

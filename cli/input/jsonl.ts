@@ -18,13 +18,13 @@ export interface KeyValue {
 /** Enough for the largest key and the largest value with every byte escaped (`\u0000`). */
 export const LINE_BYTES_MAX = 10 * 1024 * 1024;
 
-/** `kv range -o json` also writes these; an import ignores them. */
+/** Fields that `kv range -o json` adds and an import ignores. */
 const PASSED_OVER = new Set(["createRevision", "modRevision", "version"]);
 const KNOWN = new Set(["key", "keyBase64", "value", "valueBase64", "lease", ...PASSED_OVER]);
 
 export const UNCHANGED_ETCD = "import the unchanged output of etcdctl get -w json";
 
-/** `unread`: the error is in the line after the last one that the caller counted. */
+/** An invalid input line. If `unread`, the caller has not counted that line yet. */
 export class LineError extends Error {
   override name = "LineError";
   readonly unread: boolean;

@@ -11,7 +11,7 @@ export function programWord(name: "kv" | "kv-server", { env }: Pick<Io, "env">):
   return env.npm_execpath ? `npx ${name}` : name;
 }
 
-/** Repeats ` --cluster FILE` if the running command got it. */
+/** Returns ` --cluster FILE` if the running command was given that option. */
 export function sameCluster({ cluster }: Pick<Globals, "cluster">): string {
   return cluster === undefined ? "" : ` --cluster ${shellPath(cluster)}`;
 }

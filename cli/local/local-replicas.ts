@@ -95,7 +95,7 @@ export class LocalReplicas implements Changeable {
       slot.condition = "running";
       return;
     }
-    // Cleared first, so that the exit does not count as a crash.
+    // Clear the process first, so that its exit does not count as a crash.
     slot.process = null;
     slot.condition = "stopped";
     if (condition === "stopped") process?.kill("SIGKILL");

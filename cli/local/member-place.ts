@@ -1,4 +1,4 @@
-/** Chooses the id of a replica that will join, and refuses an id or address that the next view could not contain. */
+/** Chooses the id of a replica that will join, and rejects an id or address that is already taken or invalid. */
 import { addressUsed } from "../../protocol/membership/next-view.ts";
 import type { Address } from "../../protocol/membership/reconfiguration.ts";
 import { memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
@@ -8,7 +8,7 @@ export interface JoinRequest {
   /** By default the lowest id that was never used. */
   readonly id: ReplicaId | undefined;
   readonly address: Address;
-  /** The new replica may take over this member's address. */
+  /** The member being replaced, whose address the new replica may reuse. */
   readonly replaces: ReplicaId | undefined;
 }
 

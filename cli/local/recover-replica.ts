@@ -116,12 +116,10 @@ async function refuseRunning(config: ServerConfig, admin: AdminAddress): Promise
   await refuseLocked(config.dataDir);
 }
 
-/** A possible lack of quorum while this replica does not vote. */
+/** A warning that the cluster may lack a quorum while this replica recovers. */
 interface Shortage {
   readonly text: string;
-  /**
-   * True if the others are certainly too few, or in an unknown view. A silent member may still vote, since older releases report only on the admin port.
-   */
+  /** False if members that did not respond could complete the quorum: older releases report only on the admin port. */
   readonly certain: boolean;
   readonly remedy: string;
 }
@@ -157,7 +155,7 @@ async function shortageWithout(config: ServerConfig, chain: ViewChain): Promise<
   return { text, certain, remedy: "start them first" };
 }
 
-/** With --yes there is no prompt, so a certain shortage needs --force. @throws CommandExit */
+/** With --yes there is no prompt, so a confirmed lack of quorum requires --force. @throws CommandExit */
 function warnOrRefuse(io: Io, { text, certain, remedy }: Shortage, { yes, force }: RecoverOptions): void {
   if (certain && yes && !force) throw new CommandExit(EXIT.UNAVAILABLE, `${text}; ${remedy}, or add --force`);
   writeErr(io, `kv: warning: ${text}\n`);

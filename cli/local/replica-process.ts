@@ -100,7 +100,7 @@ export function startReplica(options: {
     retired,
     kill,
     async stop() {
-      // On Windows every signal kills at once.
+      // Windows has no graceful signals, so request the stop by closing stdin.
       if (process.platform === "win32") child.stdin?.end();
       else kill("SIGTERM");
       const force = setTimeout(() => kill("SIGKILL"), STOP_GRACE_MS);

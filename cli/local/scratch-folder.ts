@@ -1,6 +1,6 @@
 /**
- * A temporary folder for one task. It is deleted afterwards, even after a signal or an early exit. What a killed process
- * leaves is deleted by the next task in the same parent folder.
+ * A temporary folder for one task. It is deleted afterwards, even after a signal or an early exit. Folders left by a killed process are
+ * deleted by the next task in the same parent folder.
  */
 import { createHash } from "node:crypto";
 import { lstatSync, mkdtempSync, readdirSync, readlinkSync, rmSync, utimesSync } from "node:fs";
@@ -18,7 +18,7 @@ export function isScratchName(name: string): boolean {
   return NAME.test(name);
 }
 
-/** `visible` omits the leading dot. */
+/** Creates a hidden temporary folder, unless `visible` is set. */
 export function newScratchFolder(parent: string, { visible } = { visible: false }): string {
   removeAbandoned(parent);
   return mkdtempSync(join(parent, `${visible ? "" : "."}quorate-tmp-${machineTag()}-${process.pid}-`));
@@ -49,7 +49,7 @@ export async function inScratchFolder<T>(parent: string, use: (folder: string) =
   }
 }
 
-/** Retried, because unfinished writes may still create files there. */
+/** Retries, because unfinished writes may still create files in the folder. */
 function removeFolder(folder: string): void {
   rmSync(folder, { recursive: true, force: true, maxRetries: 10 });
 }

@@ -36,18 +36,17 @@ export interface NewCluster {
   readonly samePorts?: boolean;
   /** "open" accepts every client, for development; "listed" only the new client.key. */
   readonly clients: "open" | "listed";
-  /** The ids of further clients to list. */
+  /** Client ids to authorize in addition to the new client.key. */
   readonly keptClients?: readonly string[];
   readonly signedRequests: boolean;
   /** "plain" by default; "malicious" requires signed requests. */
   readonly faultModel?: FaultModel;
-  /** Instances in a leader's turn, in the malicious fault model. */
+  /** The number of instances after which the leader rotates, in the malicious fault model. */
   readonly rotation?: number;
   /** A verified snapshot that gives the cluster its initial state. */
   readonly origin?: NewOrigin | null;
   /** The newest level by default. */
   readonly level?: number | undefined;
-  /** The setting `mirrored` of every replica. */
   readonly mirrored?: readonly string[] | undefined;
   /** The last check before the directory is created; if it throws, no files are left. */
   readonly accept?: ((file: ClusterFile) => Promise<void>) | undefined;
@@ -56,7 +55,6 @@ export interface NewCluster {
 export interface NewOrigin {
   readonly file: string;
   readonly origin: ClusterOrigin;
-  /** The level of the state in the snapshot. */
   readonly level: number;
 }
 

@@ -13,7 +13,7 @@ import { administratorFiles } from "../view/administrators.ts";
 
 const NO_MAIN_CLIENT = ["KEY_FILE_UNREADABLE", "REFUSED", "NOT_PERMITTED", "LEVEL_TOO_LOW"];
 
-/** Returns the revoked client's id, or null to leave it to administrators (always if enough of their keys are present). */
+/** Returns the revoked client's id, or null if the caller should revoke it with administrator keys instead. */
 export async function revokeOwnClient(
   invocation: Invocation,
   options: ProposeOptions,

@@ -1,5 +1,5 @@
 /**
- * Collects the parties of a founding. The user's own party is identified by the secret key in its directory, never by a file name, because
+ * Collects the parties that found a cluster. The user's own party is identified by the secret key in its directory, never by a file name, because
  * the files may have been swapped in transit.
  */
 import { existsSync, readdirSync } from "node:fs";

@@ -42,7 +42,7 @@ export function refoundingLines(refounding: Refounding): string[] {
   ];
 }
 
-/** Nothing proves that a name still refers to the same organisation. */
+/** Warns that a party inherits data by name alone, although the name may now belong to another organisation. */
 function inheritanceLines({ inCharter: { formerNames, kept }, contents }: Refounding): string[] {
   const owners = [...new Set((formerNames ?? kept?.names)?.map(({ name }) => partyOf(name)))].sort().join(", ");
   if (!formerNames && !contents.rules?.rules.length) return [];

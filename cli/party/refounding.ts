@@ -1,5 +1,5 @@
 /**
- * What a charter takes from a snapshot (protocol section 11, "Founding"). It depends only on the file and the options,
+ * Derives a new cluster's charter from a snapshot (protocol section 11, "Founding"). The result depends only on the file and the options,
  * never on the clock or on the views that one party knows, so that all parties get the same bytes.
  */
 import { bytesOf, type Digest, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
@@ -38,7 +38,7 @@ export function refoundingOf(
   const { grants, rules, clients: listed } = old.contents;
   const revoked = listed.filter(({ id }) => grants.isFinal(latin1(id))).map(({ id }) => hex(id));
   const isAdded = ({ id }: ListedClient): boolean => grants.parentOf(latin1(id)) !== null;
-  // Below this level, the charter must match what earlier releases write.
+  // Without support for rules, the charter must be identical to the one that earlier releases write.
   const hasRules = parties.every(({ file }) => file.level >= SINCE.rules);
   if (!hasRules && (rules?.rules.length || rules?.quotas.length || (options.keep && listed.some(isAdded))))
     throw usageError(`the snapshot has rules, quotas or added clients, which need ${RULES_LEVEL}`);
@@ -52,7 +52,7 @@ export function refoundingOf(
   const always = { mode, faultModel, signedRequests, ...rotation };
   const { open, maxClients, history, clientsMustEncrypt } = old.contents.settings;
   const clients = options.clients ?? (open && options.keep ? "open" : "own");
-  // Drop names in an open cluster, where a revoked key could use its name to change its party's data.
+  // An open cluster keeps no names: it accepts revoked keys, which could then write as their former party.
   const names = hasRules && clients !== "open" ? namesToKeep(old, null, new Set()) : [];
   const inCharter = { snapshot, formerNames: some(names) };
   if (!options.keep) return { ...old, file, inherited: always, inCharter, keptClients: null };
@@ -78,18 +78,18 @@ export function refoundingOf(
     ...always,
     clients,
     threshold: view.administratorThreshold,
-    // The parties' new clients count, too.
+    // Leave room for each party's new client.
     maxClients: Math.min(Math.max(maxClients, keptClients.length + parties.length), CLIENTS_MAX),
   };
   return { ...old, file, inherited, inCharter: { ...inCharter, kept }, keptClients };
 }
 
-/** An empty list is left out of the charter. */
+/** Returns undefined for an empty list, so that the charter omits it. */
 const some = <T>(list: T[]): T[] | undefined => (list.length > 0 ? list : undefined);
 
 /**
- * Returns the party's new main client, with the rights of the longest-lasting old ones, and then its added clients, with their current
- * rights. The new main client becomes their parent, so an old one can be dropped.
+ * The grants that a party keeps in the new cluster. Its new main client comes first, with the rights of the old main clients that expire
+ * last. The clients that it added follow, with their current rights and the new main client as their parent.
  */
 function handedOver(old: Foundable, { name, client }: Party) {
   const { grants, names, rules } = old.contents;
@@ -120,7 +120,7 @@ function refuseOldKeys(
   const oldKeys = signingKeysIn(chain);
   const stale = parties.find(({ name, file, replica, admin, client }) => {
     const id = clientIdOf(nodeCrypto, client);
-    // A stolen client key would inherit its former data.
+    // Reject a client key that was revoked or belonged to another party: it would inherit that key's data.
     const isForeign = file.level >= SINCE.rules && (grants.isFinal(id) || partyOf(names.get(id) ?? name) !== name);
     return isForeign || [replica, admin].some(({ signKey }) => oldKeys.has(latin1(signKey)));
   });
@@ -146,7 +146,7 @@ function droppedIds({ contents }: Foundable, ids: readonly string[]): Set<string
   throw usageError(`--drop-client ${unknown}: the snapshot has no such client; kv snapshot dump shows the full ids`);
 }
 
-/** As of the snapshot's time. */
+/** The clients that had rights at the time of the snapshot. */
 function clientsWithRights({ summary, contents }: Foundable): ListedClient[] {
   return contents.clients.filter((client) => {
     if (client.type !== "granted") return client.type === "founding";

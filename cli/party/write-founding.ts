@@ -102,7 +102,7 @@ function writtenOver(folders: { directory: string; data: string }, charter: Char
   const charterWas = textIn(join(directory, CHARTER_FILE));
   const clusterWas = textIn(join(directory, CLUSTER_FILE));
   const earlier = charterIn(charterWas ?? "");
-  // Either file identifies the cluster, so a lost one can be restored.
+  // Compare the cluster file, or the charter if that file was lost and must be restored.
   if (clusterWas ? clusterWas.includes(clusterId) : earlier && charterText(earlier) === charterText(charter)) {
     return "unchanged";
   }

@@ -29,7 +29,7 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { writeDirectory } from "../local/new-directory.ts";
 import { writeJoiningFiles } from "../local/write-member.ts";
 
-/** Other parties need only the client and peer ports. */
+/** The admin port listens on loopback only, because other parties do not need it. */
 export const PARTY_LISTEN = { adminHost: "127.0.0.1" } as const;
 
 const ANY_HOST = /^[0.:]+$/;
@@ -38,9 +38,9 @@ export interface NewPartyFolder {
   readonly directory: string;
   readonly name: string;
   readonly address: Address;
-  /** Null for a party that will found a cluster. */
+  /** The cluster to join; null for a party that will found one. */
   readonly joins: { readonly clusterFile: ClusterFile; readonly known: KnownAddresses; readonly id: ReplicaId } | null;
-  /** Only for a party that joins. */
+  /** The prefixes to mirror; only for a party that joins. */
   readonly mirrored?: readonly string[] | undefined;
 }
 

@@ -1,6 +1,6 @@
 /**
- * Applies a multi-step change without a proposal, because enough administrator keys are available. They also sign a joining replica's
- * READY, so clients of every release can follow.
+ * Applies a multi-step change without a proposal, because enough administrator keys are available. The signatures then cover a joining
+ * replica's READY, which older clients need to verify the new view.
  */
 
 import { requireAdministrators } from "../../client/admin/statements.ts";

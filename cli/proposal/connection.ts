@@ -1,4 +1,4 @@
-/** A command's connection for proposals, names and the record, using a key from the party's directory. */
+/** A command's connection for proposals, names and the audit log, using a key from the party's directory. */
 
 import { existsSync } from "node:fs";
 import { dirname, join } from "node:path";

@@ -1,4 +1,4 @@
-/** `kv proposal log`: the record and the view links, described as in a proposal's review. */
+/** `kv proposal log`: prints past administrative and membership changes, in the format of a proposal's review. */
 
 import { descriptionLines } from "../../client/governance/describe.ts";
 import type { Description } from "../../client/governance/description.ts";
@@ -13,7 +13,7 @@ interface Entry extends Pick<Description, "type" | "title" | "fields"> {
   readonly instance: number;
   readonly time: string;
   readonly executed: boolean;
-  /** Why the cluster refused it. */
+  /** Why the cluster refused the change, or null. */
   readonly refusal: string | null;
   readonly signers: readonly { readonly key: string; readonly name: string | null }[];
   readonly number: number;

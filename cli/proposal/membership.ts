@@ -58,14 +58,14 @@ export async function changeMembership(signing: Signing, wanted: (view: View) =>
   const ready = await awaitReady(signing, change, { replan });
   if ("ready" in ready) await requireConsentToStop(invocation, options, await signing.absence(change));
   await replan();
-  // Rebuild a change without a READY, because its defaults come from the current view.
+  // Unless the change carries a READY, rebuild it, because its defaults depend on the current view.
   const signed = administration.signChange("ready" in ready ? ready : current());
   if (signOnly !== undefined) return await writeStatementFile(invocation, signOnly, administration.view, signed);
   const next = await administration.order(signed);
   await writeOut(io, format === "json" ? planJson(plan, true, warnings) : appliedText(next, format));
 }
 
-/** Ordered first, so that nothing changes if the level does not support names. A rotated key keeps its name. */
+/** The steps that name the new keys; a rotated key keeps its name. They run first, so that nothing changes if the level lacks names. */
 async function nameSteps({ invocation, options, administration }: Signing, change: MembershipChange): Promise<Step[]> {
   const context = change.type === "rotateKey" ? await contextIfTold(invocation, options) : null;
   const steps = stepsOf(nodeCrypto, change, {
@@ -76,7 +76,7 @@ async function nameSteps({ invocation, options, administration }: Signing, chang
   return steps.filter(({ type }) => type === "name");
 }
 
-/** Checks once, without waiting. */
+/** Whether the joining replica is ready now. Does not wait. */
 async function isReady(signing: Signing, change: Change, replan: () => Promise<void>): Promise<boolean> {
   try {
     await awaitReady(signing, change, { replan, invitation: null, waitMs: 0 });

@@ -74,7 +74,7 @@ export async function withSigning<T>(
   }
 }
 
-/** Connects only if the keys are not those of the newest known view's administrators. @throws QuorateError NOT_ADMINISTRATOR */
+/** Works offline if the keys belong to administrators of the newest known view. @throws QuorateError NOT_ADMINISTRATOR */
 export async function signToFile(
   invocation: Invocation,
   options: ProposeOptions,
@@ -95,7 +95,7 @@ export async function signToFile(
 interface Waiting {
   /** Checks the plan against the current view. @throws QuorateError REFUSED if the change has become impossible */
   readonly replan?: () => Promise<void>;
-  /** Null sends no invitation. With a pre-signed one, any READY is accepted, because the change is signed later. */
+  /** A pre-signed invitation, or null to send none. With a pre-signed one, any READY is accepted, because the change is signed later. */
   readonly invitation?: SignedStatement | null;
   readonly waitMs?: number;
 }

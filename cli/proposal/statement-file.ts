@@ -54,8 +54,8 @@ export async function signStatementFile(
 }
 
 /**
- * The file has one statement, so an invitation without a join is allowed. Risks are only warnings, because scripts call `kv sign` without
- * `--force`. @throws QuorateError REFUSED
+ * Reviews a statement before it is signed. Unlike in a proposal, an invitation may appear without its membership change. Risks are only
+ * warnings, because scripts call `kv sign` without `--force`. @throws QuorateError REFUSED
  */
 async function reviewed(
   { invocation, administration, options, absence }: Signing,

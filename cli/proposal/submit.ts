@@ -31,17 +31,16 @@ export interface Outcome {
 interface SettingSubmission {
   readonly kind: "setting";
   readonly change: () => ProposedChange | Promise<ProposedChange>;
-  /** A function applies the change itself, instead of ordering its steps. */
+  /** The output to print, or a function that applies the change itself and returns the output. */
   readonly outcome: Outcome | ((administration: Administration) => Promise<Outcome>);
   /** The level in force, if the steps depend on it. */
   readonly level?: number;
   /** Shows the effects; a proposal has its own review instead. */
   readonly preview?: () => Promise<void>;
-  /** The confirmation prompt. */
   readonly question?: string | null;
 }
 
-/** Without a proposal, the user sees the plan of a `membership` change, and every step of a `reviewed` one. */
+/** A change to submit. Without a proposal, the user first sees the plan (`membership`) or every step (`reviewed`). */
 export type Submission =
   | SettingSubmission
   | { readonly kind: "membership"; readonly change: (view: View) => MembershipChange }

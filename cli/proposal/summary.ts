@@ -34,7 +34,7 @@ export async function summaryOf(review: Review, read: () => Promise<PresentAcces
   return summaryLines(review, review.steps.some(({ access }) => access) ? await read().catch(unknown) : null);
 }
 
-/** `present` is null if it is not known. Grants come first, so that none can hide behind revocations. */
+/** `present` is null if the current rights are unknown. Grants come first, so that truncation cannot hide them. */
 export function summaryLines({ title, steps, warnings, risks }: Review, present: PresentAccess | null): string[] {
   const changes = steps
     .flatMap(({ access, ...step }, index) => (access ? [{ access, index, ...step }] : []))
@@ -86,7 +86,7 @@ function rightsText(rights: RightsWords | null): string {
   return `read ${prefixesText(rights.read)}; write ${prefixesText(rights.write)}; expires ${rights.expires}`;
 }
 
-/** The shortest come first, because they cover the most keys. */
+/** Lists the shortest prefixes first, because they cover the most keys. */
 function prefixesText(prefixes: readonly string[]): string {
   const shown: string[] = [];
   for (const prefix of prefixes.toSorted((a, b) => a.length - b.length)) {

@@ -13,7 +13,7 @@ import type { ProposeOptions } from "./options.ts";
 /** The context for steps that are built offline. Steps for the founding level are valid at every level. */
 export const NO_CONTEXT = { level: FOUNDING_LEVEL, names: new Map(), clients: { open: false, clients: [] } };
 
-/** Null if the cluster does not provide it, as with older releases. The change itself will report any real problem. */
+/** The context for a review; null if the cluster cannot provide it, as with older releases. The change itself reports real errors. */
 export async function contextIfTold(invocation: Invocation, options: ProposeOptions): Promise<ReviewContext | null> {
   try {
     return await reading(invocation, options, (governance) => governance.reviewContext());
@@ -26,7 +26,7 @@ export async function contextIfTold(invocation: Invocation, options: ProposeOpti
   }
 }
 
-/** Reviews steps that are signed without a proposal. These include the READY, so old clients can follow. */
+/** Reviews steps that are signed without a proposal. They stay compatible with older clients, so that check is skipped. */
 export async function reviewOfSteps(
   steps: readonly Step[],
   context: ReviewContext,

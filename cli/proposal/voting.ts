@@ -89,7 +89,7 @@ export async function approveProposal(invocation: Invocation, id: string, option
     writeReport(io, "stderr", reviewText(found.review));
     requireApprovable(found.review, options);
     await requireReleases(voting, found.review);
-    // Not in `confirm`, which the SDK skips if the first key has already approved.
+    // Prompt here, because the SDK skips its `confirm` callback if the first key has already approved.
     await requireConsent(invocation, options, {
       warnings: found.review.warnings,
       summary: () => summaryOf(found.review, () => presentAccess(governance)),

@@ -19,11 +19,10 @@ import { isStdout } from "../input/piped-files.ts";
 import { inScratchFolder, newScratchFolder } from "../local/scratch-folder.ts";
 import { CommandExit, usageError } from "../terminal/exit.ts";
 
-/** Devices and the open files of processes are written into, not replaced. */
+/** Paths under /dev and /proc are written in place, not replaced. */
 const SYSTEM_FOLDERS = /^\/(?:dev\/(?!shm\/)|proc\/)/;
 
 export interface ReceiptFile {
-  /** The path as the user typed it. */
   readonly name: string;
   /** The resolved path; null for a pipe or a device. */
   readonly path: string | null;

@@ -39,7 +39,7 @@ export function subjectOf(done: Done): Subject {
     return { asked: changes([done.keys]), changed: true, deletions: done.deleted };
   }
   const { txn, committed } = done;
-  // Without results the changes are unknown, so show the keys, whose stamps reveal them.
+  // The results were lost, so request the keys themselves; their stamps show what changed.
   if (committed.results === null) return { asked: keys(namedIn(txn, committed)), changed: true };
   const written = writtenBy(txn, committed);
   return written.length === 0
@@ -80,8 +80,8 @@ function namedIn(txn: NestedTxn<Uint8Array>, committed: Committed | undefined): 
 }
 
 /**
- * Merges ranges until they fit into a note. The gaps reveal nothing, since a revision holds one transaction, but they need read access. So
- * ranges with the longest common prefix are merged first.
+ * Merges ranges until a receipt can hold them all. The added gaps leak no changes, since a revision holds one transaction, but they need
+ * read access. So ranges with the longest common prefix are merged first.
  */
 function bridged(written: readonly Keys[]): Keys[] {
   const scope = new Scope(utf8);

@@ -13,12 +13,11 @@ import { type Done, subjectOf } from "./subjects.ts";
 
 export { receiptFileAt };
 
-/** How long to wait for further members after a quorum; a false note from one of them is evidence. */
+/** How long to wait for more signatures after a quorum, to catch members that sign a false statement. */
 const GRACE_MS = 250;
 
 export interface Taken {
   readonly receipt: Receipt;
-  /** The file with evidence against a member, if there is any. */
   readonly evidence: string | null;
 }
 
@@ -51,7 +50,10 @@ export interface ReceiptedWrite<T> {
   done(result: T): Done;
 }
 
-/** Does not write if the receipt is bound to fail. A later failure has exit code 3, because 2 and 4 mean that nothing was written. */
+/**
+ * Performs a write and fetches its receipt, unless the receipt is certain to fail. A failure after the write has exit code 3, because 2 and
+ * 4 mean that nothing was written.
+ */
 export async function writeAndTake<T>(globals: Globals, io: Io, name: string, steps: ReceiptedWrite<T>): Promise<void> {
   const file = await beforeWrite(() => receiptFileAt(name));
   await withKv(globals, io, async (kv) => {

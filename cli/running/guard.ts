@@ -7,7 +7,7 @@ import { endTree, type Tree } from "./process-tree.ts";
 
 export interface Order {
   readonly tree: Tree;
-  /** The tree is terminated unless another order arrives within this time. */
+  /** The process tree is terminated unless another message arrives within this time. */
   readonly withinMs: number;
 }
 

@@ -11,7 +11,7 @@ export interface Guard {
   dismiss(): void;
 }
 
-/** `safeMs` returns how long the lock is certainly held. */
+/** `safeMs` returns how much longer the lock is guaranteed to be held. */
 export function startGuard(tree: Tree, safeMs: () => number, failed: (error: Error) => void): Guard {
   const [file, ...args] = programCommand(siblingProgram("../running/guard"));
   // Detached, so that job-control signals for `kv` do not reach the guard.

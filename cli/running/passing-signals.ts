@@ -4,7 +4,7 @@ import { send, type Tree } from "./process-tree.ts";
 
 /** Signals that would terminate `kv`, besides those that cli/terminal/interrupt.ts handles. */
 const FURTHER = ["SIGQUIT", "SIGALRM"] as const;
-/** These signals are usually meant for one program, and would kill its children. */
+/** Signals sent only to COMMAND, not to its process group, because they would kill its children. */
 const FOR_ONE: readonly NodeJS.Signals[] = ["SIGUSR1", "SIGUSR2", "SIGALRM"];
 
 export interface Passing {
@@ -26,7 +26,7 @@ export function passingTo(tree: Tree, { ownGroup }: { readonly ownGroup: boolean
 
 function toGroup(tree: Tree): Passing {
   const pass = (signal: NodeJS.Signals): void => {
-    // Do not forward SIGHUP: Node cannot detect nohup, so without a terminal `kv` assumes it.
+    // Do not forward SIGHUP: `kv` may be running under nohup, which Node cannot detect.
     if (signal === "SIGHUP" || tree.root === null) return;
     send([FOR_ONE.includes(signal) ? tree.root : -tree.root], signal);
   };
@@ -60,7 +60,7 @@ function inSameGroup(tree: Tree): Passing {
 function startWitness(): () => Promise<NodeJS.Signals | null> {
   const child = spawn("sh", ["-c", "ulimit -c 0; exec cat"], { stdio: ["pipe", "ignore", "ignore"] });
   const ended = new Promise<NodeJS.Signals | null>((resolve) => {
-    // Windows has no sh, and gives Ctrl-C to all programs of a console.
+    // The spawn fails on Windows, where Ctrl-C reaches every process of the console anyway.
     child.on("error", () => resolve("SIGINT")).on("exit", (_, signal) => resolve(signal));
   });
   child.stdin.on("error", () => undefined);

@@ -72,7 +72,7 @@ function finder({ root, group, mark, sparesDaemons }: Tree): () => number[] {
     const all = listed(root);
     const own = all.find(({ pid }) => pid === process.pid);
     const ownBegun = own?.begun ?? 0;
-    // A COMMAND with its own group leads its own session.
+    // A daemon has left COMMAND's session (whose id is `group`, if set), or runs under nohup.
     const isDaemon = ({ pid, session }: Listed): boolean =>
       (session !== 0 && session !== (group ?? own?.session)) || isUnderNohup(pid);
     const others = all.filter((each) => each !== own);
@@ -93,7 +93,9 @@ function withDescendants(roots: readonly Listed[], all: readonly Listed[]): List
   return [...found];
 }
 
-/** Checks whether SIGHUP (the lowest bit) is ignored. Some programs reset that, so also checks `_`, which bash and zsh set to nohup. */
+/**
+ * Checks whether SIGHUP (the lowest bit) is ignored. Some programs reset that, so it also checks the variable `_`, which bash and zsh set to nohup's path.
+ */
 function isUnderNohup(pid: number): boolean {
   if (/^SigIgn:.*[13579bdf]$/m.test(textOf(`/proc/${pid}/status`))) return true;
   return textOf(`/proc/${pid}/environ`)

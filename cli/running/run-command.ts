@@ -29,7 +29,7 @@ export function wordsOf(command: Command): {
   const dashes = given.indexOf("--");
   const { args } = command;
   const length = given.length - dashes - 1;
-  // A `--` before the verb does not begin a COMMAND.
+  // A `--` before the subcommand does not begin a COMMAND.
   if (dashes < 0 || length > args.length) return { own: args, after: null };
   return { own: args.slice(0, args.length - length), after: args.slice(args.length - length) };
 }
@@ -95,7 +95,7 @@ export function startCommand(
   });
   const ended = new Promise<number>((end) => {
     child.on("error", (error: NodeJS.ErrnoException) => {
-      // After a later error, such as a failed kill, the child is still running.
+      // If the child has started, the error is a later one, such as a failed kill, and the child is still running.
       if (child.pid !== undefined) return;
       const missing = error.code === "ENOENT";
       const why = missing ? "was not found" : `cannot be started (${error.code ?? error.message})`;

@@ -22,7 +22,7 @@ export type Fetched<T> =
 export interface AdminClientOptions extends Asker {
   /** Addresses that replace those in the view. */
   readonly members?: readonly MemberAddress[];
-  /** Per request. */
+  /** The timeout for each request. */
   readonly timeoutMs: number;
 }
 
@@ -38,7 +38,7 @@ export class AdminClient {
     this.#options = options;
   }
 
-  /** If `rootsFrom` is above 0, the offer must have a root of that instance or a later one. */
+  /** If `rootsFrom` is above 0, the member is asked for a signed state root at that instance or later. */
   offer(member: MemberAddress, rootsFrom: number): Promise<Fetched<MessageOf<"OFFER">>> {
     return this.#ask(member, rootsFrom > 0 ? `/snapshot/offer?fresh=${rootsFrom}` : "/snapshot/offer", "OFFER");
   }

@@ -14,7 +14,7 @@ export type Destination =
   | { readonly type: "pipe"; readonly path: string }
   | { readonly type: "stdout" };
 
-/** Devices and the open files of processes: the snapshot is copied into them. */
+/** Paths under /dev and /proc are written in place, not replaced. */
 const SYSTEM_FOLDERS = /^\/(?:dev|proc)\//;
 
 /** Checked before the snapshot is fetched, which may take long. @throws CommandExit (usage) */

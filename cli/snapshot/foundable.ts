@@ -1,5 +1,5 @@
 /**
- * Verifies the snapshot for a new cluster. A file that is not current must be accepted explicitly, because the new cluster will vouch for
+ * Verifies the snapshot for a new cluster. A file that current members have not signed must be accepted explicitly, because the new cluster will vouch for
  * its content permanently.
  */
 

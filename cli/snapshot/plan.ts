@@ -63,7 +63,7 @@ export function credibleDecided(view: View, offers: readonly CheckedOffer[]): nu
   return claims[view.weakQuorum - 1] ?? 0;
 }
 
-/** All plans, best first: fewest members' roots (any may be false), then the latest end, then the shortest log. */
+/** All plans, best first: fewest roots needed from other members (any may be false), then latest end, then shortest log. */
 export function plansOf(crypto: Crypto, chain: ViewChain, offers: readonly CheckedOffer[]): Plan[] {
   const view = chain.newest;
   const proven = Math.max(0, ...offers.map((offer) => offer.proven));

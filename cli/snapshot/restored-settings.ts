@@ -19,13 +19,13 @@ export interface Chosen {
 export interface Restored {
   readonly options: {
     clients?: "listed";
-    /** Clients to list in addition to the new client.key. */
+    /** Client ids to authorize in addition to the new client.key. */
     keptClients?: readonly string[];
     faultModel?: "malicious";
     rotation?: number;
     signedRequests?: true;
   };
-  /** For stderr. */
+  /** Warnings and notes for stderr. */
   readonly lines: readonly string[];
 }
 

@@ -27,7 +27,7 @@ import { usageError } from "../terminal/exit.ts";
 
 export interface SalvageOptions {
   readonly config: ServerConfig;
-  /** An earlier snapshot. */
+  /** The path of an earlier snapshot to extend with the replica's log. */
   readonly base: string | null;
   /** The name to show in messages if `base` is a temporary copy. */
   readonly baseName?: string;
@@ -38,9 +38,8 @@ export interface SalvageOptions {
 
 interface Written {
   readonly chain: ViewChain;
-  /** The last instance of the base; null if none was used. */
+  /** The last instance of the base snapshot; null if none was used. */
   readonly base: number | null;
-  /** The last instance in the replica's log. */
   readonly logLast: number;
   /** Warnings about the data, one sentence each. */
   readonly remarks: readonly string[];
@@ -106,13 +105,13 @@ async function refuseBase(path: string, { standing, instance, digest }: Snapshot
   if (standing === "unproven")
     throw usageError(`--base ${path} is unproven; specify a file that kv snapshot save wrote`);
   const own = await survivor.digestAt(instance);
-  // The last batch of a log may be undecided.
+  // A mismatch in the log's last batch is harmless, because that batch may be undecided.
   if (own === null || own === digest || instance === survivor.log.last) return;
   const why = `the replica's log has a different history from ${path} at instance ${instance}, so one of them is false`;
   throw usageError(`${why}; keep both as evidence, and use the snapshot alone or another replica's data`);
 }
 
-/** Why the log cannot continue the base; null if it can, or if it has nothing newer. */
+/** Why the replica's log cannot extend the base snapshot; null if it can, or has nothing newer. */
 function obstacleTo({ instance, view, chain }: SnapshotSummary, { log }: Survivor): string | null {
   if (log.last <= instance) return null;
   if (view.mode === "cft") return "in crash mode the log has no signatures";
@@ -142,7 +141,7 @@ async function writeFile(path: string, addRecords: (writer: SnapshotWriter) => P
   }
 }
 
-/** The records of the base, with the certified log before its roots. */
+/** Copies the base snapshot, and inserts the replica's newer certified log before the roots. */
 async function addContinued(
   writer: SnapshotWriter,
   { basePath, base, survivor }: { basePath: string; base: SnapshotSummary; survivor: Survivor },

@@ -60,7 +60,7 @@ interface Problem {
 export async function saveSnapshot(options: SaveOptions): Promise<SnapshotSummary> {
   const { crypto, path, clusterFile, onTrouble } = options;
   const tried = new Set<string>();
-  /** Donors whose state is not a key-value store. A weak quorum of them includes a correct one. */
+  /** Members that sent a state that is not a key-value store. A weak quorum of them includes a correct one. */
   const foreign = new Set<number>();
   for (;;) {
     const { plan, offers } = await choosePlan(options, tried);
@@ -114,7 +114,7 @@ async function choosePlan(
     const fresh = (candidate: Plan): boolean => !options.fresh || (least !== null && candidate.end >= least);
     const plan = plansOf(crypto, chain, offers).find((candidate) => fresh(candidate) && !tried.has(nameOf(candidate)));
     if (plan) return { plan, offers };
-    // Each replica computes a root at or after `rootsFrom`. Roots are comparable only at the same instance, so in an idle cluster ask for the last one.
+    // Replicas compute a root at or after `rootsFrom`. Roots are comparable only at the same instance, so if the cluster is idle, request the latest.
     if (rootsFrom === 0 || decided === decidedBefore) rootsFrom = decided;
     decidedBefore = decided;
     if (isDenied(view, offers, problems)) throw denied();
@@ -253,7 +253,7 @@ class Download {
     }
   }
 
-  /** The first verifiable part of the log starting at `from`. The donor is asked last, because it has the most work. */
+  /** Fetches a verified part of the log starting at `from`. The member that sends the checkpoint is asked last, to spread the load. */
   async #segment(from: number, previous: string) {
     const { crypto, chain, client } = this.#options;
     const { donor, end } = this.#plan;

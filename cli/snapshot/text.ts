@@ -22,7 +22,7 @@ function entriesText({ entries, leased }: SnapshotSummary, unit = ""): string {
   return `${entries}${unit}${leased === 0 ? "" : ` (${leased} with a lease, which are not restored)`}`;
 }
 
-/** Why the snapshot is not current, as a sentence about `path`; null if it is. */
+/** A sentence that explains why the snapshot is not proven by current members; null if it is. */
 export function doubtAbout(path: string, { standing, view, chain, signedBy }: SnapshotSummary): string | null {
   if (standing === "current") return null;
   if (standing === "unproven") {

@@ -24,9 +24,9 @@ export interface Io {
   readonly sharesStdin: () => boolean;
   readonly stdout: OutputStream;
   readonly stderr: OutputStream;
-  /** Whether stdout must not be folded. */
+  /** Whether long lines on stdout must not be wrapped. */
   readonly isVerbatim?: () => boolean;
-  /** Reserves stdout for a file's content and returns it. From then on, `stdout` is stderr. */
+  /** Reserves stdout for a file's content and returns it. Later writes to `stdout` go to stderr. */
   readonly takeStdout?: () => OutputStream;
   readonly env: Readonly<Record<string, string | undefined>>;
   readonly network?: Network;
@@ -36,7 +36,7 @@ export interface Io {
 const DEFAULT_COLUMNS = 80;
 
 /**
- * On a terminal all text counts as untrusted: control characters are escaped, and long lines are folded. Files and pipes
+ * On a terminal all text counts as untrusted: control characters are escaped, and long lines are wrapped. Files and pipes
  * get it unchanged.
  */
 function shownOn({ isTTY, columns }: OutputStream, text: string): string {
@@ -52,7 +52,7 @@ async function write(stream: OutputStream, chunk: string | Uint8Array): Promise<
   if (!stream.write(chunk)) await once(stream, "drain");
 }
 
-/** Bytes (a stored value or a file) are never folded. */
+/** Writes to stdout. Bytes (a stored value or a file) are never wrapped. */
 export function writeOut(io: Io, chunk: string | Uint8Array): Promise<void> {
   if (typeof chunk !== "string" || io.isVerbatim?.()) return writeVerbatim(io, chunk);
   return write(io.stdout, shownOn(io.stdout, chunk));
@@ -70,7 +70,7 @@ export function writeErr({ stderr }: Pick<Io, "stderr">, text: string): void {
 
 /**
  * Writes reviews and verdicts, which are also read in pagers and logs. All untrusted text in them is quoted, and lines with quotes are
- * folded even in a pipe.
+ * wrapped even in a pipe.
  */
 export function writeReport(io: Io, to: "stdout" | "stderr", text: string): void {
   const columns = io[to].columns || io.stderr.columns || DEFAULT_COLUMNS;

@@ -7,7 +7,7 @@ export interface ShownStamp extends Stamped {
 }
 
 export const STAMP_HEADINGS = ["TIME", "WRITER"];
-/** For help texts. */
+/** The JSON fields of a stamp, as listed in help texts. */
 export const STAMP_FIELDS =
   '"timeMs", "writer" (a client id, or null if a lease ended) and, if it has one, "writerName"';
 

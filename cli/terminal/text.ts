@@ -3,9 +3,7 @@ import { hex, textOf } from "../../protocol/base/bytes.ts";
 
 export { formatBytes, timeText } from "../../client/base/text.ts";
 
-/**
- * One line that cannot move the cursor; different bytes give different texts. Bytes that are not UTF-8 become `\xNN`.
- */
+/** Escapes bytes into one terminal-safe line; distinct inputs stay distinct. Bytes that are not UTF-8 become `\xNN`. */
 export function printable(bytes: Uint8Array): string {
   const text = textOf(bytes);
   if (text !== null) return printableText(text);

@@ -28,7 +28,7 @@ interface Word {
   readonly quoted: boolean;
 }
 
-/** The fields for the words after an operation's name: `put a b` has the key `a` and the value `b`. */
+/** The names of each operation's positional arguments: `put a b` has the key `a` and the value `b`. */
 const PLACES: Readonly<Record<string, readonly string[]>> = {
   put: ["key", "value"],
   get: ["key"],
@@ -40,9 +40,9 @@ const FLAGS: ReadonlySet<string> = new Set(["reverse", "keysOnly"]);
 const BOUNDS = ["key", "prefix", "from", "to"];
 /** Some editors display these characters as line breaks. */
 const OTHER_LINE_END = /[\v\f\u0085\u2028\u2029]/;
-/** Text that was copied from a web page may contain these. */
+/** Invisible characters, often from text copied from a web page. */
 const INVISIBLE = /[\p{Cc}\u00ad\u200b\u200e\u200f\u202a-\u202e\u2060]/u;
-/** Editors substitute these for " and '. */
+/** Typographic quotes, which editors substitute for " and '. */
 const TYPOGRAPHIC = "\u00ab\u00bb\u2018-\u201f\u2039\u203a\uff02\uff07";
 /** Matches typographic quotes around whole words; elsewhere they are data. */
 const TYPOGRAPHIC_PAIR = new RegExp(`^[${TYPOGRAPHIC}].*[${TYPOGRAPHIC}"'](?:\\s|$)`, "s");
@@ -153,7 +153,6 @@ function conditionIn(words: readonly Word[]): Fields {
   );
 }
 
-/** Converts option names to their JSON form. */
 function optionsIn(words: readonly Word[]): { fields: Fields; others: string[] } {
   const fields: Fields = Object.create(null);
   const others: string[] = [];

@@ -25,10 +25,10 @@ import { programWord, sameCluster } from "../input/pasted.ts";
 import { outputName, writeOutput } from "../input/piped-files.ts";
 import { type Io, writeVerbatim } from "../terminal/io.ts";
 
-/** Default validity of such a statement: long enough to circulate the file. */
+/** Default validity of a `--sign-only` statement: long enough to circulate the file. */
 export const SIGN_ONLY_VALID_MS = 24 * 60 * 60_000;
 
-/** The largest statement, as hexadecimal digits in UTF-16. */
+/** Large enough for the largest statement, hex-encoded in a UTF-16 file. */
 const FILE_BYTES_MAX = 2 * 1024 * 1024;
 
 export type Order =

@@ -8,11 +8,11 @@ import type { ReportedStatus } from "../../protocol/status.ts";
 import { tableText } from "../terminal/text.ts";
 
 export interface PlainClients {
-  /** Whether the cluster refuses such clients. */
+  /** Whether the cluster refuses unencrypted clients. */
   readonly refused: boolean;
-  /** How many connected, or tried to, in the last 7 days. */
+  /** How many clients connected without encryption, or tried to, in the last 7 days. */
   readonly count: number;
-  /** The most recent of them; the list may be incomplete. */
+  /** The most recent unencrypted clients; the list may be incomplete. */
   readonly newest: readonly { readonly client: string; readonly lastMs: number }[];
 }
 

@@ -9,7 +9,6 @@ import { tableText } from "../terminal/text.ts";
 import type { Levels } from "./levels.ts";
 import { type PlainClients, plainClientsJson, plainClientsText } from "./plain-clients.ts";
 
-/** What the members report. */
 export interface Observed {
   readonly states: ReadonlyMap<ReplicaId, Pick<ReplicaState, "connected" | "encrypted">>;
   readonly levels: Levels;

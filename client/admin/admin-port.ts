@@ -71,7 +71,7 @@ export async function adminGet(member: AdminAddress, path: string, options: Admi
   const sealed = (): Promise<HttpBytes | null> => sealedGet({ ...member, boxKey }, path, { ...options, asker });
   if (!secret && isLoopback(member.host)) {
     const answer = await plain();
-    // A loopback address may lead into a container or a tunnel, where this request does not look local.
+    // Retry with a signature: through a container or tunnel, a loopback request does not look local.
     return answer.problem !== null && answer.status === FORBIDDEN ? ((await sealed()) ?? answer) : answer;
   }
   return (await sealed()) ?? plain();

@@ -32,7 +32,7 @@ export interface AdminSession {
 }
 
 interface ViewChecks {
-  /** If this accepts the known view, the current one is not fetched. */
+  /** If this returns true for the locally known view, the current view is not fetched. */
   readonly suffices?: (view: View) => boolean;
   /** Throws unless the keys may sign. Also called after a refused connection, for a clearer error. */
   readonly requireKeys?: (view: View, cause?: unknown) => void;

@@ -27,7 +27,7 @@ import { areAdministrators, requireAdministrators, signersOf, submitStatement } 
 /** A statement is valid for the call's timeout plus this long, in cluster time. */
 const VALID_MS = 60_000;
 const ATTEMPTS_MAX = 8;
-/** How often `moveLeader` checks the locally known leader. */
+/** How often `moveLeader` polls for the new leader. */
 const LOOK_MS = 5;
 /** Higher than every client's id. Listing from here returns only the highest statement number. */
 const LAST_ID = latin1(new Uint8Array(32).fill(0xff));
@@ -159,8 +159,8 @@ export class Administration implements AsyncDisposable {
   }
 
   /**
-   * @internal Sets the limits that `next` derives from the current ones. The statement takes the very next number, so a concurrent change
-   * makes it fail and retry. From level 6, a concurrently finished proposal with a lower number is silently overwritten.
+   * @internal Updates the history limits by read-modify-write, and retries if another statement intervenes. From level 6, it does not
+   * detect a proposal with a lower number that finishes concurrently, and overwrites it.
    */
   async changeHistory(next: () => Promise<HistoryLimits>): Promise<HistoryLimits> {
     for (let attempt = 1; ; attempt++) {

@@ -1,5 +1,5 @@
 /**
- * The connection to one member for sealed requests; member-requests.ts lists the guarantees.
+ * The connection to one member for sealed (encrypted and signed) requests; member-requests.ts lists the guarantees.
  *
  * gateway HELLO -> client ASK_CAPABILITIES, AUTH -> gateway CAPABILITIES, WELCOME -> client SEALED* / gateway SEALED_ANSWER*
  */
@@ -35,12 +35,11 @@ export interface MemberRequest {
   /** At most `SEALED_BODY_BYTES_MAX` bytes. */
   readonly body?: Uint8Array;
   readonly timeoutMs: number;
-  /** The maximum size of the response body. */
   readonly bytesMax: number;
 }
 
 export interface MemberProblem {
-  /** Text to follow "replica 2". Never chosen by the member. */
+  /** A phrase that follows "replica 2" in messages. It never contains text from the member. */
   readonly problem: string;
   /**
    * - "unreachable": no connection, or it was lost. The client port is also closed while a replica fetches a state.

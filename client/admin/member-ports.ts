@@ -46,7 +46,6 @@ const OLD_AND_SHUT = "runs an older release, and its admin port is closed";
 export type MemberAddress = AdminAddress & { readonly clientPort?: number; readonly signKey?: Uint8Array | string };
 
 export interface MemberGet extends AdminGet {
-  /** Defaults to the real network. */
   readonly transport?: Transport;
   /** If set, the client port can be queried without an `asker`. */
   readonly clusterId?: string;
@@ -88,7 +87,7 @@ export async function askMember(address: MemberAddress, path: string, options: M
   const client = answer.problem === null ? sealedBytes(answer) : failureOf(answer, options);
   if (client.problem === null) return client;
   const tried = portText("client", member.clientPort, client);
-  // After FORBIDDEN, try the admin port: it may not need a signature, which fails with a wrong clock.
+  // FORBIDDEN can mean that a wrong clock invalidated the signature, so try the admin port, which may need none.
   const isFinal = answer.problem === null ? answer.status !== FORBIDDEN : answer.cause === "timeout" && !early;
   if (isFinal) return { ...client, tried };
   const admin = await (early ??

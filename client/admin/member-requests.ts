@@ -23,7 +23,6 @@ export interface MemberRequestsOptions {
   readonly transport: Transport;
   readonly clock: Clock;
   readonly cluster: Digest;
-  /** A client's or an administrator's identity. */
   readonly identity: Identity;
 }
 

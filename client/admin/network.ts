@@ -9,7 +9,7 @@ import type { Transport } from "../base/ports.ts";
 export interface Network {
   readonly transport: Transport;
   readonly fetch?: typeof fetch;
-  /** Some replicas answer only signed requests. */
+  /** The identity that signs requests, which some replicas require. */
   readonly asker?: Asker | null;
 }
 

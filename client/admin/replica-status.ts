@@ -48,7 +48,7 @@ export async function askReplicas(
   );
 }
 
-/** A replica that is fetching state is connected to its peers, but its client port is closed. */
+/** Shown for a replica that is connected to its peers but not to clients, as during state transfer. */
 const CLOSED = "runs, but its ports are closed";
 
 function isLinked(replica: number, answers: readonly StatusAnswer[], file: ClusterFile): boolean {

@@ -14,7 +14,7 @@ export function isVoting(status: ReportedStatus): boolean {
   return status.votes ?? hasVotingState(status);
 }
 
-/** Whether one of the `absent` replicas leads, or gets turns as leader. Replacing it needs n-f replicas. */
+/** Whether the leader is among the `absent` replicas, or leaders rotate. A leader change needs n-f replicas. */
 export function needsNewLeader(answers: readonly StatusAnswer[], absent: readonly number[], rotation = 0): boolean {
   const present = answers.filter(({ replica }) => !absent.includes(replica));
   return rotation > 0 || present.some(({ status }) => status && absent.includes(status.leader));

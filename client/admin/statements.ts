@@ -65,7 +65,6 @@ export async function submitStatement(
   signed: SignedStatement,
   wait: WaitOptions,
 ): Promise<Exclude<AdministrationResult, { type: "refused" | "overtaken" }>> {
-  /** Adds the given and required signature counts to the error. */
   const counted = (error: unknown): unknown => {
     if (!(error instanceof QuorateError && error.code === "NOT_ADMINISTRATOR")) return error;
     const keys = signed.signatures.map(({ key }) => ({ signKey: key }));

@@ -66,7 +66,7 @@ export function countOf(count: number, name: string): number {
   throw new QuorateError("INVALID_ARGUMENT", `${name} must be a non-negative integer, not ${JSON.stringify(count)}`);
 }
 
-/** A revision, 0 for "absent", or null for no condition. */
+/** Returns the required revision, 0 if the key must be absent, or null for no condition. */
 export function conditionOf(options: {
   readonly ifRevision?: bigint | undefined;
   readonly ifAbsent?: true | undefined;
@@ -102,7 +102,7 @@ export function leaseIdOf(lease: LeaseId | { readonly id: LeaseId }): Uint8Array
   );
 }
 
-/** If `at`, the next page begins at the key instead of after it. In reverse it always begins below the key. */
+/** Decodes a continuation. The next page begins at `key` if `at` is set, otherwise after it; in reverse, always below it. */
 export function continuationKey(continuation: string): { readonly key: Uint8Array; readonly at: boolean } {
   try {
     const at = continuation.startsWith(AT);

@@ -24,7 +24,7 @@ export class ConflictError extends QuorateError {
   }
 }
 
-/** Advice for programs. `kv` replaces it, because its users have no `error` object. */
+/** The advice in an UnknownOutcomeError's message. The CLI replaces it with its own. */
 export const ASK_OUTCOME = "call outcome(error.requestId) before writing again";
 
 /**

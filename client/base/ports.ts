@@ -16,8 +16,8 @@ export interface Channel {
   /** How many bytes of an incomplete frame have arrived. Missing if the channel cannot see this, as in browsers. */
   readonly arrivingBytes?: number | undefined;
   /**
-   * True if no intermediary can read or change the frames. Otherwise an attacker may have turned the encryption off,
-   * so the client sends no requests until the replica has proved that it does not encrypt.
+   * True if no intermediary can read or change the frames. Otherwise an attacker may have disabled encryption, so the client sends no
+   * requests until the replica proves that it does not support encryption.
    */
   readonly encrypted?: boolean;
   /** True if the gateway can encrypt. Then the client's AUTH begins the encryption. */

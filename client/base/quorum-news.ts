@@ -31,7 +31,7 @@ export class QuorumNews {
     return () => void this.#listeners.delete(listener);
   }
 
-  /** `why` is null while there is a quorum. */
+  /** Advances the outage timer by `stepMs`. `why` is null while there is a quorum. */
   look(stepMs: number, why: string | null): void {
     const wasLost = this.#why !== null;
     this.#lackedMs = why === null ? 0 : this.#lackedMs + stepMs;

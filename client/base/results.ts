@@ -50,7 +50,7 @@ export function unexpected(what: string, orElse = ""): QuorateError {
 }
 
 /**
- * Below a command's level, the cluster reports it as malformed. This substitutes the real reason.
+ * A cluster reports a command from a higher level as malformed. This function reports the real reason instead.
  * @throws QuorateError LEVEL_TOO_LOW
  */
 export function atLevel(command: StoreCommand, result: StoreResult): StoreResult {
@@ -78,7 +78,7 @@ export function refusal(result: StoreResult): QuorateError {
   }
   if (result.type !== "refused") return unexpected(`"${result.type}" to another command`, NOT_THE_STORE);
   const { code } = result;
-  // Released levels fix this text, but its advice works only for administrators.
+  // Replicas cannot change this message, but its advice applies only to administrators.
   const message = result.message.replace("kv client list shows", "an administrator can run kv client list to see");
   if (REFUSAL_CODES.has(code)) return new QuorateError(code as ErrorCode, message);
   return new QuorateError("REFUSED", `${message} (${code})`, { reason: code });

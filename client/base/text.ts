@@ -15,7 +15,7 @@ export function quoted(text: string): string {
   return `"${text.replace(HIDDEN, escaped)}"`;
 }
 
-/** Beyond ASCII, different letters can look the same, so the bytes are shown too. */
+/** Quotes bytes as text. Non-ASCII text is also shown in hex, because different letters can look the same. */
 export function quotedBytes(bytes: Uint8Array): string {
   const text = textOf(bytes);
   if (text === null) return `hex ${hex(bytes)}`;

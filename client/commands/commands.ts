@@ -89,7 +89,7 @@ export class Commands {
     });
   }
 
-  /** Gateways refuse a large forbidden write, and any request of a revoked client, without a message. */
+  /** Builds the error message for a refusal without one, as gateways send for a large forbidden write or a revoked client. */
   #forbiddenText(command: StoreCommand): string {
     const what = "key" in command ? `to write ${keyText(latin1(command.key))}` : "for this command";
     const client = shownName(null, this.service.clientId);
@@ -108,7 +108,7 @@ export class Commands {
     const bytes = encodeStoreCommand(made);
     const begunAt = this.clock.monotonicMs();
     let result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
-    // Try other replicas: the revision may come from an earlier page, served by one that is ahead.
+    // Try other replicas: an earlier page, and its revision, may have come from a replica that is ahead of this one.
     for (let asked = 1; consistency === "local" && isFuture(result) && asked < this.service.view.n; asked++) {
       result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
     }

@@ -71,7 +71,7 @@ export function getEntry<T>(
   });
 }
 
-/** The reads share a request, so they normally see one revision. Any older ones are repeated at the newest. */
+/** The reads share a request, so they normally see one revision. A read that saw an older revision is repeated at the newest. */
 export async function getMany<T>(
   commands: Commands,
   scope: Scope<T>,

@@ -27,7 +27,7 @@ import { readStamped, withStamp } from "./stamps.ts";
 
 type AnyPage<T> = Page<KeyEntry | Entry<T>>;
 
-/** Uses `rangeAt` only with a revision, because levels below 2 do not know it. */
+/** Uses `rangeAt` only if a revision is given, because levels below 2 do not support it. */
 export function pageCommand(
   scope: Scope<unknown>,
   options: PageOptions,
@@ -135,7 +135,7 @@ export function deletedRangeOf(result: StoreResult): StoreResultOf<"deletedRange
   return result;
 }
 
-/** Repeats, because one command deletes a limited number of keys. */
+/** Sends as many commands as needed, because each deletes a limited number of keys. */
 export async function deletePrefix(
   commands: Commands,
   scope: Scope<unknown>,

@@ -1,4 +1,4 @@
-/** Reads with stamps, the agreed time, and the names of writers (protocol section 12, "Stamps"). */
+/** Reads stamps (who changed a key, and when), the cluster's time, and the names of writers (protocol section 12, "Stamps"). */
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isName } from "../../protocol/governance/names.ts";
@@ -37,8 +37,8 @@ function isBelowLevel(error: unknown): boolean {
 }
 
 /**
- * Like `Commands.read`. With `stamps`, a `get` may be answered like a `getAt`, and a `range` like a `rangeAt`. Below level 6
- * no version has a stamp, so the plain read gives the answer.
+ * Like `Commands.read`, but requests stamps if `stamps` is set; the result may then have the type of `getAt` or `rangeAt`. Below level 6
+ * there are no stamps, so it falls back to a plain read.
  */
 export function readStamped<R>(
   commands: Commands,

@@ -16,7 +16,7 @@ import { readStamped, withStamp } from "./stamps.ts";
 import { hasStamps, WatchSource } from "./watch-source.ts";
 import type { Change, WatchOptions } from "./watch-types.ts";
 
-/** Previous entries read at once; few, because each may be large. */
+/** How many previous entries are fetched at once; few, because each may be large. */
 const TOLD_AT_ONCE = 64;
 
 export async function* watch<T, O extends WatchOptions>(
@@ -64,7 +64,7 @@ export async function* watch<T, O extends WatchOptions>(
           yield told(toldOf(scope, change, options, entry));
         }
       }
-      // Report progress now, because no further report may come.
+      // Report progress now, because the replicas may not report this revision again.
       if (progress && upTo > (changes.at(-1)?.revision ?? 0)) yield told(progressAt(upTo));
     }
   } catch (error) {
@@ -126,9 +126,7 @@ function oldest(commands: Commands, signal: AbortSignal | undefined): Promise<nu
   );
 }
 
-/**
- * Maps each deletion to a put of the same key in the same transaction (possible from level 4). That put is the previous entry, which no revision has.
- */
+/** Maps each deletion to an earlier put of that key in the same transaction (possible from level 4). No read can return that put. */
 function deletedPuts(changes: readonly WireChange[]): ReadonlyMap<WireChange, WireChange> {
   const puts = new Map<string, WireChange>();
   const deleted = new Map<WireChange, WireChange>();

@@ -41,12 +41,12 @@ import { Uploads } from "./uploads.ts";
 import type { LinksVerdict } from "./view-follower.ts";
 
 const BACKOFF_MS_MIN = 100;
-/** Short, because attempts are cheap and calls wait for the quorum. */
+/** The maximum reconnect backoff. Short, because attempts are cheap and calls are waiting. */
 const BACKOFF_MS_MAX = 1_000;
 /** The backoff if the replica belongs to another cluster or refuses this identity. */
 const DEFINITE_BACKOFF_MS = 5_000;
 const LINKS_PAUSE_MS = 500;
-/** The allowed gap between large frames. */
+/** After a large frame, the replica still counts as sending for this long. */
 const FRAME_GAP_MS = 100;
 const ADDRESSES_PAUSE_MS = 5_000;
 
@@ -59,7 +59,7 @@ export interface ConnectionFault {
 
 const UNEXPECTED = "it sent an unexpected frame";
 const SILENT: ConnectionFault = { code: "TIMEOUT", message: "does not answer", definite: false };
-/** Gateways do not say whether the grant is missing, revoked or expired. */
+/** The fault for an unauthorized client. Gateways do not say whether its grant is missing, revoked or expired. */
 export const NO_GRANT: ConnectionFault = {
   code: "REFUSED",
   message: "this identity is not authorized as a client",
@@ -80,9 +80,9 @@ export interface ConnectionEvents {
   onRequestState(position: number, state: RequestState): void;
   onNegotiated(): void;
   onLeaderHint(): void;
-  /** May move this connection to a newer view, or close it. */
+  /** Receives view links. The handler may move this connection to a newer view, or close it. */
   onLinks(links: Links): LinksVerdict;
-  /** Null if the replica has no list. */
+  /** Receives the replica's signed address list, or null if it has none. */
   onAddresses(list: Uint8Array | null): void;
   onFault(position: number, fault: ConnectionFault): void;
 }
@@ -301,7 +301,7 @@ export class Connection {
 
   #connect(): void {
     const { transport, clock, member, reachedAt } = this.#options;
-    // Alternate between the address list, which may be stale, and the view. A wrong address is harmless, since replicas authenticate.
+    // Alternate between the address from the signed list, which may be stale, and the view's. A wrong one is harmless, since replicas authenticate.
     this.dialled = this.#attempts % 2 === 0 && reachedAt ? reachedAt(member) : member;
     this.#greeted = false;
     this.#misplaced = false;

@@ -12,7 +12,7 @@ import type { Channel, ChannelEvents } from "../base/ports.ts";
 const PING_MS_MAX = IDLE_CONNECTION_MS_MAX / 6;
 /** After this silence, the replica counts as absent and an unanswered test channel is replaced. */
 const ABSENT_MS = 3_000;
-/** The interval of the gateway's notices, the only sign of life while a ping is stuck behind large frames. */
+/** The interval of the gateway's keepalives, the only sign of life while a ping is queued behind large frames. */
 const NOTICES_MS = 3_000;
 /** The minimum bandwidth assumed for an announced frame. */
 const BYTES_PER_MS_MIN = 4;
@@ -29,7 +29,7 @@ export class Heartbeat {
   #arrivingBytes = 0;
   #announcedBytes = 0;
   #sentBytes = 0;
-  /** The value of `#sentBytes` at each unanswered ping, and at the last answered one. */
+  /** The number of bytes sent before each unanswered ping, and before the last answered one. */
   readonly #pings: number[] = [];
   #confirmedBytes = 0;
   #test: { readonly channel: Channel; readonly sinceMs: number; answered: boolean } | null = null;
@@ -62,7 +62,7 @@ export class Heartbeat {
 
   onNotice(frameBytes: number): void {
     this.#announcedBytes = frameBytes;
-    // A notice counts only during a large transfer, because the other direction may be dead.
+    // A bare keepalive counts only during an upload; otherwise it could hide that our frames are being lost.
     this.#heard ||= frameBytes > 0 || this.#uploads;
   }
 
@@ -114,7 +114,7 @@ export class Heartbeat {
 
   #beginTest(sinceMs: number): void {
     this.stop();
-    // A refused connection counts as an answer: a busy replica would not refuse.
+    // A refused test connection also counts as a response: it shows that the replica is not merely busy.
     const answer = (): void => {
       test.answered = true;
     };

@@ -44,9 +44,7 @@ export interface ReplicaState {
 
 /** Connection status, for error messages. */
 export interface Reach {
-  /** Connected replicas. */
   readonly have: number;
-  /** The quorum size. */
   readonly need: number;
   /** One line about the replicas that are not connected, or "". */
   readonly missing: string;
@@ -280,12 +278,12 @@ export class Replicas {
     return times.sort((a, b) => a - b)[this.#view.quorum - 1] ?? 0;
   }
 
-  /** Skips the replica for `SUSPECT_MS`, because it failed to send a full result. */
+  /** Stops asking this replica for full results for `SUSPECT_MS`, because it failed to send one. */
   suspect(position: number): void {
     this.#suspectUntil[position] = this.#clock.monotonicMs() + SUSPECT_MS;
   }
 
-  /** Without a quorum only local reads are sent, so a write that times out meanwhile was certainly not sent. */
+  /** Whether a quorum is connected. Until then writes are not sent, so one that times out was certainly not executed. */
   get quorumReady(): boolean {
     return this.readyCount >= this.#view.quorum;
   }
@@ -366,7 +364,7 @@ export class Replicas {
   }
 
   /**
-   * The error that fails all waiting calls. Unlike `refusal`, it needs a quorum, so that a lagging replica and a faulty one cannot end a watch.
+   * The error that permanently fails all pending calls. It needs a quorum of refusals, so that one lagging and one faulty replica cannot end a watch.
    */
   get ending(): QuorateError | null {
     const { quorum } = this.#view;

@@ -1,6 +1,6 @@
 /**
- * Limits how long timers wait for a replica that is sending a large frame (protocol section 3, "Slow links"). If the client's own link is
- * slow, correct replicas are delayed too, which earns more time.
+ * Limits how long timers wait for a replica that is sending a large frame (protocol section 3, "Slow links"). If correct replicas are slow
+ * too, the client's own link is the cause, and the limit rises.
  * Guarantee: a faulty replica can delay a session by `OWN_MS` at once and by 5% in the long run, plus `SHARED_TIMES` the delay of a correct one.
  */
 
@@ -21,7 +21,7 @@ export class SlowLinkBudget {
   constructor({ n, weakQuorum }: { readonly n: number; readonly weakQuorum: number }) {
     this.#waitedMs = new Array<number>(n).fill(0);
     this.#paidUntil = new Array<number>(n).fill(0);
-    // At least two, so that a single slow site is bypassed in crash mode too.
+    // At least two replicas must be slow before the client blames its own link, even in crash mode.
     this.#witnesses = Math.min(n, Math.max(2, weakQuorum));
   }
 

@@ -10,12 +10,12 @@ import type { Channel, Clock } from "../base/ports.ts";
 const FAST_MS = 10;
 const FAST_BYTES_PER_MS = 10_000;
 const SLOW_BYTES_PER_MS = 2_500;
-/** Frames of up to this multiple of a fast upload are sent whole. */
+/** A frame is sent in one piece if it is at most this many times the size of an earlier fast upload. */
 const WHOLE_TIMES = 8;
 /** Traffic shapers allow short bursts, so a link counts as fast only after this many bytes. */
 const BURST_BYTES = 256 * 1024;
 const DOUBT_MS = 10_000;
-/** Longer than one TCP retransmission timeout. */
+/** An upload counts as stalled after this time, which is longer than one TCP retransmission timeout. */
 const STALL_MS = 500;
 /** More unacknowledged frames than this means that the gateway is misbehaving. */
 const UNACKNOWLEDGED_MAX = 8_192;
@@ -41,7 +41,7 @@ export class Uploads {
     this.#roundTripMs = roundTripMs;
   }
 
-  /** Asks once for the gateway's capabilities. Sessions with only small requests never do. */
+  /** Asks once for the gateway's capabilities. Not needed for small requests. */
   negotiate(): void {
     if (!this.#asked) this.#channel.send(encodeSignal("ASK_CAPABILITIES"));
     this.#asked = true;
@@ -86,7 +86,7 @@ export class Uploads {
     return now - this.#acknowledgedAt < STALL_MS;
   }
 
-  /** Called when a large request is late. Returns to multipart uploads, in case the link has slowed. */
+  /** Called when a large request is late. Switches back to multipart uploads, in case the link has slowed. */
   doubt(now: number): void {
     this.#wholeBytesMax = PART_BYTES;
     this.#doubtUntil = now + DOUBT_MS;

@@ -40,7 +40,7 @@ export interface ViewStore {
 /** `nothing`: no new view. `invalid`: a link has no valid proof. */
 export type LinksVerdict = "advanced" | "nothing" | "invalid";
 
-/** Returns only the first view and no list if the store has nothing for this cluster. */
+/** Loads the stored views and addresses. Returns only the initial view if there are none for this cluster. */
 export async function storedViews(crypto: Crypto, genesis: View, store: ViewStore | null): Promise<KnownAddresses> {
   const start: KnownAddresses = { chain: ViewChain.of(genesis), list: null };
   const bytes = await loaded(() => store?.load());
@@ -110,7 +110,7 @@ export class ViewFollower {
     return "advanced";
   }
 
-  /** Returns false for an old or not yet verifiable list; neither is a fault. */
+  /** Adopts a newer address list. Returns false if it is old or cannot be verified yet; neither is a fault. */
   takeAddresses(bytes: Uint8Array): boolean {
     const list = newestValidList(this.#crypto, this.known, bytes);
     if (list === null || !replaces(list, this.#list)) return false;

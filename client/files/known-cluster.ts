@@ -36,7 +36,7 @@ export async function knownView(cluster: ClusterChoice): Promise<View> {
   return (await knownChain(cluster)).newest;
 }
 
-/** With their current addresses. */
+/** The members of the newest known view, with their current addresses. */
 export async function knownMembers(cluster: ClusterChoice): Promise<readonly Member[]> {
   return reachedMembers(await knownAddresses(cluster));
 }

@@ -30,7 +30,7 @@ import type { Finding } from "./description.ts";
 export const STOPS_CLUSTER = "STOPS_CLUSTER";
 
 const STATUS = { path: "/status", timeoutMs: 2_000, bytesMax: 1024 * 1024 };
-/** Members briefly stop voting after startup or a view change. */
+/** How long to wait for a member that is not voting, as happens briefly after startup or a view change. */
 const SETTLE_MS = 1_000;
 
 export interface AbsenceSources {
@@ -42,7 +42,6 @@ export interface AbsenceSources {
 
 export type PlannedChange = Pick<Reconfiguration, "expected" | "change">;
 
-/** Why each absent member is unavailable. */
 type Absent = Map<ReplicaId, string>;
 
 /** Steps that cannot be decoded are left out; the review refuses them. */
@@ -70,7 +69,7 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
       unchecked.set(placed.id, placed);
       absent.delete(placed.id);
     }
-    // The proposer chooses these addresses, so they are contacted only if the result depends on them.
+    // The proposer controls these addresses, so contact them only if they could change the result.
     if (absentIn(view, absent).length + unchecked.size <= view.f) continue;
     for (const member of unchecked.values()) {
       const why = await whyNotThere(sources, member, memberOf(now, member.id));
@@ -86,7 +85,7 @@ export async function absenceWarnings(sources: AbsenceSources, changes: readonly
   return [{ code: "ABSENT_MEMBERS", text }];
 }
 
-/** If the quorum is smaller than n-f, a cluster can be serving but unable to change its leader. */
+/** Warns if fewer than n-f members are running: they may form a quorum, but cannot change the leader. */
 export async function leaderMoveWarnings(sources: AbsenceSources): Promise<Finding[]> {
   const view = reachedView(sources.known());
   if (view.quorum >= view.reachable) return [];
@@ -117,7 +116,7 @@ function stagesOf(crypto: Crypto, first: View, changes: readonly PlannedChange[]
   });
 }
 
-/** The member that must be reachable at a new address. Not one that still has to send READY, which proves reachability. */
+/** The member whose new address must be checked, if any. A member that must send READY proves its reachability that way. */
 function placedBy(change: Change, { now, view }: { now: View; view: View }): Member | undefined {
   if ("member" in change) return awaitsReady(change) ? undefined : change.member;
   if (change.type !== "setAddress") return undefined;

@@ -80,7 +80,7 @@ function returningNames(before: NamedView, after: NamedView): string[] {
     .map((party) => `the name ${party} was used before, so this party inherits the keys of its former clients`);
 }
 
-/** A party exists only while an administrator key has its name, and whoever submits the steps can skip a NAME. */
+/** Warns if a party would lose its last named administrator key, and so cease to exist, when the submitter skips a NAME step. */
 function unnamedSuccessors(before: NamedView, after: NamedView): string[] {
   const administering = ({ view, names }: NamedView) =>
     view.administrators.flatMap((key) => partyOfKey(names, hex(key)) ?? []);
@@ -110,7 +110,7 @@ function grantedParties(changes: readonly AccessChange[], { names }: NamedView):
   return [...new Set(all.flatMap((name) => (name ? [partyOf(name)] : [])))];
 }
 
-/** The submitter can skip a NAME step, so the GRANT itself must assign the client's party. */
+/** Warns of grants whose client gets its party only from a separate NAME step, which the submitter could skip. */
 function separableNames(changes: readonly AccessChange[], before: NamedView, after: NamedView): string[] {
   return changes.flatMap((change) => {
     if (change.type !== "grant") return [];

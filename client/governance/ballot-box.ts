@@ -69,7 +69,7 @@ export interface BallotBoxOptions {
   readonly nowMs: () => number;
 }
 
-/** A member's failure. A `passing` one is transient. */
+/** A failed request to a member. `passing` means transient. */
 interface Failure {
   readonly text: string;
   readonly kind: "passing" | "lasting" | "forbidden";
@@ -81,7 +81,7 @@ const FALSE_BALLOT: Failure = { text: "sent an invalid ballot", kind: "lasting" 
 interface Reading {
   readonly timeoutMs: number;
   readonly ballots: Map<string, Ballot>;
-  /** Heads whose signatures are verified. */
+  /** The ballot headers whose signatures are verified. */
   readonly genuine: Set<string>;
   /** The ballots being fetched. Each promise resolves when another member should be asked. */
   readonly claims: Map<string, Promise<void>>;
@@ -100,7 +100,7 @@ export class BallotBox {
   }
 
   /**
-   * Quota errors are ignored for ballots `carried` for others, so that one administrator cannot fail the whole post.
+   * Sends ballots to a quorum. If they are other administrators' (`carried`), quota errors are ignored, so that one cannot fail the rest.
    * @throws QuorateError QUORUM_UNAVAILABLE, NOT_PERMITTED, ABORTED
    */
   async post(ballots: readonly Ballot[], wait: WaitOptions, { carried = false } = {}): Promise<void> {
@@ -115,8 +115,8 @@ export class BallotBox {
   }
 
   /**
-   * Returns the current administrators' ballots, with verified heads. A faulty administrator may have several for one
-   * proposal. Members get the ballots that they lack. @throws the errors of `post`
+   * Returns the current administrators' ballots, with verified headers. A faulty administrator may have several for one
+   * proposal. Ballots are also written back to members that lack them. @throws the errors of `post`
    */
   async read(wait: WaitOptions): Promise<Ballot[]> {
     const reading: Reading = {

@@ -186,7 +186,7 @@ export class Finisher {
     throw new QuorateError("LEVEL_UNKNOWN", message, { level, replicas });
   }
 
-  /** The newest level that the member supports; 0 without an answer. */
+  /** The newest level that the member supports; 0 if it does not respond. */
   async #levelOf(member: Member): Promise<number> {
     const request = { path: "/status", timeoutMs: this.#wait.timeoutMs, bytesMax: STATUS_BYTES_MAX };
     const answer = await this.#parts.members.ask(member, request);
@@ -197,7 +197,7 @@ export class Finisher {
     }
   }
 
-  /** Waits until this client is in a later view, whose administrators must sign the next step. */
+  /** Waits for the next view, whose administrators must sign the next step. */
   async #leave(ended: string): Promise<void> {
     const { clock } = this.#parts;
     const { timeoutMs, signal } = this.#wait;

@@ -306,7 +306,7 @@ export class Governance implements AsyncDisposable {
     });
   }
 
-  /** Reads the ballots again afterwards, so that at least one of two concurrent approvers sees both. */
+  /** Posts ballots and then rereads them, so that of two concurrent approvers at least one sees both approvals. */
   async #post(
     id: string,
     ballots: readonly Ballot[],
@@ -335,7 +335,7 @@ export class Governance implements AsyncDisposable {
     requireOpen(survey, tally);
     const steps = await new Finisher(this.#parts, tally, survey.stepsOf(tally), options).run();
     const changesView = tally.proposal.steps.some(({ type }) => type === "reconfigure");
-    // Learn the new view, and send the ballots to a new member. This fails if the proposal removed our key.
+    // Reread the proposals to learn the new view and copy the ballots to new members. This fails if our key was removed.
     const after = changesView ? await Survey.take(this.#parts, options).catch(() => survey) : survey;
     return after.infoOf(tally, { steps });
   }

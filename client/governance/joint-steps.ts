@@ -1,4 +1,4 @@
-/** Turns a joint write, a rule or a quota into an APPLY (docs/internals/rules.md, "Joint writes"). */
+/** Encodes a write, rule or quota that administrators approve jointly as an APPLY statement (docs/internals/rules.md, "Joint writes"). */
 import { bytesOf, EMPTY, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
@@ -47,7 +47,7 @@ export function jointStep(change: JointChange, present?: Present | null): Step {
   const operations = operationsOf(change);
   const conditions = change.type === "write" ? (change.if ?? []).map((each) => comparisonOf(scope, each)) : [];
   const pinned = operations.map(rangeOf);
-  // A key's last writer becomes its owner, so the keys under a new rule must not change after approval.
+  // Under an `owned` rule the last writer owns a key, so the keys under a new rule must not change after approval.
   if (change.type === "rule" && change.kind === "owned" && !present?.rules.includes(latin1(boundOf(change.prefix))))
     pinned.push(rangeOfPrefix(latin1(boundOf(change.prefix))));
   const guarded = guardedBy(conditions);

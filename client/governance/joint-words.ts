@@ -1,4 +1,4 @@
-/** Describes an APPLY, with the guarantees of describe.ts. The `now` fields are not signed: they show what it replaces. */
+/** Describes an APPLY statement (a joint write), with the guarantees of describe.ts. The unsigned `now` fields show the current values. */
 import { bytesOf, hex, latin1, prefixEnd } from "../../protocol/base/bytes.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";

@@ -25,8 +25,8 @@ export interface ChangeLog {
   /** Pass this as `before` to get the next page. Null on the last page. */
   readonly before: number | null;
   /**
-   * Why older statements are missing from the log, or null if it is complete. `cut`: the record was full. `before-level-6`: lower levels keep no
-   * record. Membership changes are never missing.
+   * Why older statements are missing from the log, or null if it is complete. `cut`: the oldest were dropped for space. `before-level-6`:
+   * lower levels keep no log. Membership changes are never missing.
    */
   readonly missing: "cut" | "before-level-6" | null;
 }
@@ -40,7 +40,7 @@ export function loggedChange(context: Parameters<typeof describeStatement>[0], e
     timestampMs,
     number: statement.number,
     notAfterMs: statement.notAfterMs,
-    // Notes and faults concern the current view, not past changes.
+    // Omit notes and faults, which apply only to changes that are not executed yet.
     description: { ...description, notes: [], fault: null },
     signers: signers.sort((a, b) => ((a.name ?? a.key) < (b.name ?? b.key) ? -1 : 1)),
     refusal: result.type === "refused" ? result.message : null,

@@ -39,11 +39,11 @@ export function sharesOf({ view, names }: NamedView): PartyShare[] {
   }));
 }
 
-/** Warns if a change gives a party too much power, or increases an existing excess. */
+/** Warns if a party would gain more than f replicas, or several administrator keys. */
 export function concentrations(before: NamedView, after: NamedView): string[] {
   const shares = sharesOf(before);
   const { f } = after.view;
-  // If f is 0 already, every replica is trusted anyway.
+  // If f is already 0, every replica is trusted, so one replica per party needs no warning.
   const most = (view: View): number => (before.view.f === 0 ? Math.max(1, view.f) : view.f);
   return sharesOf(after).flatMap(({ party, replicas, administrators }) => {
     if (party === null) return [];

@@ -19,7 +19,7 @@ import {
   type View,
 } from "../../protocol/ordering/view.ts";
 
-/** A new replica may skip this many ids without a note. */
+/** A new replica's id may skip this many numbers before the plan points it out. */
 const IDS_SKIPPED_MAX = 1_000;
 
 export interface Sizes {
@@ -40,7 +40,7 @@ export interface Plan {
 }
 
 /**
- * `reached` are the members at the addresses of a list, if one is in force.
+ * `reached` lists the members with their current addresses, which may differ from the view's.
  * @throws QuorateError REFUSED if the cluster would refuse the change; INVALID_ARGUMENT for an invalid host
  */
 export function planOf(crypto: Crypto, view: View, change: Change, reached = view.members): Plan {

@@ -15,7 +15,6 @@ import { accessChangeOf } from "./access.ts";
 import type { GovernanceReads } from "./reads.ts";
 
 export interface Present extends ClientList {
-  /** The prefixes that have a rule. */
   readonly rules: readonly string[];
   /** The current content of each range that a step writes, and of the prefix of each rule that it sets. */
   of(range: KeyRange): PresentPage["ranges"][number] | undefined;

@@ -31,7 +31,7 @@ export interface Facts {
 export interface Rights {
   /** The ids of the clients that are not revoked, in hexadecimal digits. */
   readonly clients: ReadonlySet<string>;
-  /** The bodies of their GRANTs, as latin1 strings. */
+  /** The encoded grants of those clients, as latin1 strings. */
   readonly grants: ReadonlySet<string>;
 }
 
@@ -65,7 +65,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
   if (step.type === "reconfigure") return viewChangeInfo(step, facts.chain);
   const level = step.type === "upgrade" ? decoded(() => decodeUpgrade(step.body)) : null;
   if (typeof level === "number" && level <= facts.level) return DONE;
-  // An already revoked client must not block the removal of its party.
+  // A step that is already in effect is done, so that an already revoked client does not block its party's removal.
   if (facts.rights && needsRights(step, outcome) && isInForce(step, facts.rights)) return DONE;
   switch (outcome.state) {
     case "open":
@@ -91,7 +91,7 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
 
 const LATER_CHANGE = "a newer change was executed first, which below level 6 voids all older ones";
 
-/** Also done if another proposal produced the same view. */
+/** The state of a membership step. It is also done if another proposal produced the same view. */
 function viewChangeInfo({ body }: Step, chain: ViewChain): StepInfo {
   const signed = decoded(() => decodeReconfiguration(body));
   if (isRejection(signed)) return voided("it is not a membership change");

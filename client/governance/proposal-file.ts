@@ -58,7 +58,7 @@ const schema = z.strictObject({
 });
 
 export interface ProposalFile {
-  /** 64 hexadecimal digits. */
+  /** The proposal's id, in hex. */
   readonly id: string;
   readonly proposal: Proposal;
   readonly chain: ViewChain;

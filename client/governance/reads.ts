@@ -1,5 +1,5 @@
 /**
- * Reads names, clients, the record and the standing (protocol section 11). Each page comes from a quorum of matching
+ * Reads names, clients, the audit log and the outcomes of administrators' statements (protocol section 11). Each page comes from a quorum of matching
  * answers and has its own timeout. Pages are read sequentially, so a long list is not a snapshot.
  */
 import { bytesOf, hex } from "../../protocol/base/bytes.ts";
@@ -144,7 +144,7 @@ export class GovernanceReads {
     return { level: newest.level, highest: newest.highest, statements: outcomes };
   }
 
-  /** Reads the record and the membership changes. @throws QuorateError INVALID_ARGUMENT */
+  /** Reads a page of the audit log, including membership changes. @throws QuorateError INVALID_ARGUMENT */
   async log(options: LogOptions = {}): Promise<LogPage> {
     const { limit = LOG_ENTRIES, before = Number.MAX_SAFE_INTEGER } = options;
     if (!Number.isSafeInteger(limit) || limit < 1 || !Number.isSafeInteger(before) || before < 0) {
@@ -155,7 +155,7 @@ export class GovernanceReads {
     }
     const { level } = await this.standing([], options);
     const found: LogEntry[] = [];
-    /** The instance of the last entry of the page, once there are enough. */
+    /** The instance at which the page ends; 0 until `limit` entries are found. */
     const lastInstance = (): number => found[limit - 1]?.instance ?? 0;
     let position: number | null = Number.MAX_SAFE_INTEGER;
     let missing: LogPage["missing"] = null;
@@ -194,7 +194,7 @@ function outcomeOf(verdict: Verdict): Outcome {
     : { state: "executed" };
 }
 
-/** Oldest first. The chain has verified that each batch holds one RECONFIGURE. */
+/** The membership changes, oldest first. The chain has verified that each batch holds one RECONFIGURE. */
 function viewChangesIn(crypto: Crypto, chain: ViewChain): LogEntry[] {
   return chain.linksFrom(0).map((link, from) => {
     const { instance, timestampMs, requests } = decodeBatch(crypto, link.batch);

@@ -197,12 +197,10 @@ const DROPS_OLD_CLIENTS =
 /** Simulates the steps in order, tracking the view, names and level under which each one runs. */
 class DryRun implements NamedView {
   readonly #context: ReviewContext;
-  /** The views that the steps create. */
   readonly later: View[] = [];
   readonly steps: Description[] = [];
   readonly refusals: Finding[] = [];
   readonly names: Map<string, string>;
-  /** The names that the steps assign. */
   readonly given = new Set<string>();
   view: View;
   level: number | null;
@@ -241,7 +239,7 @@ class DryRun implements NamedView {
       this.later.push(this.view);
       return;
     }
-    // The step may be done already.
+    // If the resulting view exists, the step was already executed.
     for (let id = 1; id <= chain.newest.id; id++) if (chain.of(id)?.digest === resulting) return;
     this.#refuse("OTHER_VIEW", "it was signed for a view other than the one it would apply to; propose it again");
   }
@@ -282,7 +280,7 @@ function titleOf({ steps, given: names }: DryRun, ofParties: ReturnType<typeof p
   return `${(ofParties ?? main)?.title ?? "nothing"}${kinds.length > 0 ? `; also ${[...new Set(kinds)].join(", ")}` : ""}`;
 }
 
-/** A statement number far in the future would block other changes to its subject, and could undo them. */
+/** Refuses an expired or future-dated proposal. A future date would block later changes to the same subject, and could undo them. */
 function timeRefusals({ number, notAfterMs }: Pick<Proposal, "number" | "notAfterMs">, nowMs: number): Finding[] {
   const madeMs = Math.floor(number / 1_000);
   if (madeMs > nowMs + PROPOSAL_AHEAD_MS_MAX) {

@@ -8,10 +8,9 @@ import { subjectOf } from "../../protocol/governance/record.ts";
 import type { View } from "../../protocol/ordering/view.ts";
 
 export interface PendingProposal {
-  /** 64 hexadecimal digits. */
+  /** The proposal's id, in hex. */
   readonly id: string;
   readonly proposal: Proposal;
-  /** The approvers' signing keys. */
   readonly approvers: readonly Uint8Array[];
 }
 
@@ -24,7 +23,7 @@ interface Contest {
   readonly proposal: Proposal;
   readonly others: readonly PendingProposal[];
   readonly level: number | null;
-  /** The view before the proposal; `later` has those that it creates. */
+  /** The view before the proposal; `later` has the views that the proposal creates. */
   readonly before: View;
   readonly later: readonly View[];
 }
@@ -60,7 +59,7 @@ export function rivalries(crypto: Crypto, { proposal, others, level, before, lat
   });
 }
 
-/** Invitations and membership changes do not consume a number. */
+/** The steps that consume a statement number: all but invitations and membership changes. */
 function numbered(crypto: Crypto, proposal: Proposal): { subject: string; number: number }[] {
   return statementsOf(proposal)
     .filter(({ type }) => type !== "invite" && type !== "reconfigure")

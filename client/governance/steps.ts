@@ -182,7 +182,7 @@ function named(key: Uint8Array | string, name: string | undefined): Step[] {
   return name === undefined ? [] : [nameStep({ key: hex(key), name })];
 }
 
-/** A NAME step must still follow, because only a NAME voids the client's earlier ones. */
+/** From level 7 the grant includes the name. A NAME step is still needed, to invalidate earlier NAME statements for this client. */
 function namedGrant({ level }: StepContext, grant: Uint8Array, name: string | undefined): Step {
   return { type: "grant", body: name && level >= SINCE.partyAccess ? encodeNamedGrant(grant, name) : grant };
 }
@@ -274,7 +274,7 @@ function requireParties({ view, names }: StepContext, leaves: string | null, joi
   }
 }
 
-/** Lowers f first if too few replicas would remain for it. */
+/** Lowers f first if the remaining replicas could not tolerate f faults. */
 function memberChanges({ n, f, mode }: View, leaving: readonly ReplicaId[], member: Member | null): Change[] {
   const [first, ...others] = leaving;
   const removed = member ? others : leaving;

@@ -40,7 +40,7 @@ export class Tallies {
   }
 
   /**
-   * Returns all proposals, oldest first. Step signatures are verified only once a proposal has enough ballots, so a flood is cheap. Until
+   * Returns all proposals, oldest first. To keep floods cheap, step signatures are verified only once a proposal has enough ballots. Until
    * then, an administrator can fake only its own approval.
    */
   all(view: View, ballots: readonly Ballot[]): Tally[] {

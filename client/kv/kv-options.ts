@@ -21,7 +21,7 @@ import type { LockOptions } from "../locking/lock.ts";
 import type { ReceiptOptions } from "../proofs/receipt-types.ts";
 import type { AddClientOptions } from "./party-types.ts";
 
-/** The compiler checks that no name is missing. */
+/** The names of all options of `O`; the compiler checks that none is missing. */
 export type Known<O> = Readonly<Record<keyof Required<O>, true>>;
 
 const CALL: Known<CallOptions> = { signal: true, timeoutMs: true };

@@ -347,8 +347,8 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   }
 
   /**
-   * Lists the leases of all clients, which needs all rights. With rules or quotas, it lists only the caller's party's leases, and main
-   * clients may call it too.
+   * Lists the leases of all clients, which needs all rights. If the cluster has rules or quotas, it lists only the leases of the caller's
+   * party, and a party's main client may also call it.
    * @throws QuorateError NOT_PERMITTED, LEVEL_TOO_LOW, and the errors of `page`, during the iteration
    * @example
    * ```ts
@@ -451,7 +451,7 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
 
   /**
    * Deletes the history before `revision`. The store waits until the changes are 30 seconds old, so that running watches and reads can
-   * continue. It needs all rights; with a default quota, only a proposal can compact.
+   * continue. It needs all rights. If a default quota is set, compaction requires a proposal instead.
    * @returns the oldest revision that can still be read after that. It is higher than `revision` if more history was already deleted.
    * @throws QuorateError NOT_PERMITTED, FUTURE_REVISION, LEVEL_TOO_LOW, and the errors of `put`, except CONFLICT
    * @example

@@ -64,7 +64,7 @@ export function compare(of: Key | Bounds): Comparable {
 export interface Operations {
   /** Writes a key. Without `lease`, the key is detached from its lease. The result is `Written`. */
   put<T>(key: Key, value: T, options?: { readonly lease?: Lease | LeaseId | undefined }): PutOperation<T>;
-  /** Reads a key with the changes of earlier operations, or at `revision`. The result is an `Entry`, or null. */
+  /** Reads a key. It sees earlier writes of this transaction, unless `revision` is given. The result is an `Entry`, or null. */
   get(key: Key, options?: { readonly revision?: bigint | undefined }): GetOperation;
   /** Deletes a key. The result is `Deleted`. */
   delete(key: Key): DeleteOperation;

@@ -17,7 +17,7 @@ export class LeaseGranting {
     this.#random = random;
   }
 
-  /** Whether the cluster was below level 6 at the last grant. */
+  /** True if the client chooses lease ids itself, as it does below level 6. */
   get choosesIds(): boolean {
     return this.#choosesIds;
   }
@@ -34,7 +34,7 @@ export class LeaseGranting {
     return this.grant(seconds, write);
   }
 
-  /** Null if the cluster has reached level 6, where clients cannot choose reserved ids. */
+  /** Grants a lease with a random id. Null if the cluster has reached level 6 and refuses such ids. */
   async #choose(seconds: number, write: Write): Promise<StoreResultOf<"leaseGranted"> | null> {
     const result = await write({ type: "grantLease", id: bytesOf(randomReservedId(this.#random(8))), seconds });
     if (result.type !== "refused" || result.code !== "LEASE_EXISTS") return grantedOf(result);

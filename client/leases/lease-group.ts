@@ -14,18 +14,18 @@ import type { Scheduled } from "../base/ports.ts";
 import { refusal } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 
-/** Four replicas on two cores need about 0.2 s to end this many leases. */
+/** The maximum group size. Four replicas on two cores need about 0.2 s to expire this many leases. */
 export const GROUP_LEASES_MAX = 5_000;
 /** Renewals per TTL. */
 const RENEWALS = 3;
-/** Staggers the groups: its multiples modulo 1 are spread evenly, for any number of groups. */
+/** Staggers the groups' renewals: multiples of this ratio, modulo 1, are evenly spread for any number of groups. */
 const GOLDEN_RATIO = (Math.sqrt(5) - 1) / 2;
-/** A failed renewal is retried this many times sooner. */
+/** After a failed renewal, the renewal interval is divided by this. */
 const SOONER = 4;
 /** Safety margin for a slow clock: a lease counts as lost this long before it expires (at most a third of its TTL). */
 const UNUSED_SECONDS = 10;
 
-/** Each renewal checks the owners of this many leases with reusable ids, round-robin. */
+/** Each renewal also checks, round-robin, that the ids of this many leases were not reused by another client. */
 const OWNERS_CHECKED_MAX = 64;
 
 /** How long after sending a renewal the client can rely on the lease. */
@@ -136,7 +136,7 @@ export class LeaseGroup {
 
   async #renew(leases: readonly KeptLease[], sentAt: number): Promise<void> {
     const command = () => ({ type: "keepLeases", ids: leases.map(({ id }) => fromHex(id)) }) as const;
-    // After this time, a lease already counts as lost.
+    // Time out when the shortest lease would count as lost anyway.
     const timeoutMs = leases.reduce(
       (shortest, { seconds }) => Math.min(shortest, safeMsOf(seconds)),
       Number.POSITIVE_INFINITY,

@@ -27,7 +27,7 @@ const LOCK_SECONDS = 30;
 const UNWATCHED_MS = 200;
 /** How long `close` waits for waiters' keys to be deleted. */
 const CLOSE_MS_MAX = 3_000;
-/** The minimum lease time left when a lock is returned; after an outage there may be less. */
+/** A lock is returned only if its lease has this much time left, which may not be so after an outage. */
 const TRUSTED_MS_MIN = 5_000;
 const LEAVE_AGAIN_MS = 1_000;
 const NO_TIMEOUT = Number.POSITIVE_INFINITY;
@@ -227,9 +227,7 @@ class Locks {
     return { queue: shared.queue, leave };
   }
 
-  /**
-   * Like `#turn`, but survives an outage: lease clocks stop meanwhile, so the lease and its key often still exist. Returns "expired" if not.
-   */
+  /** Like `#turn`, but continues after an outage, during which leases do not age. Returns "expired" if the lease has ended anyway. */
   async #outlast(
     waiter: Waiter,
     queue: Queue,

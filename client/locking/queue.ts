@@ -1,6 +1,6 @@
 /**
- * One connection's view of a lock's queue (docs/internals/store.md, "Locks and elections"). Only its first waiter reads the store, so
- * thousands cost no more than one. New keys join at the end, so one read shows every key that can ever be ahead.
+ * One connection's view of a lock's queue (docs/internals/store.md, "Locks and elections"). Only the first waiter reads the store, so
+ * thousands of waiters cost no more than one. New keys join at the end, so one read shows every key that can ever be ahead.
  */
 import { hex, latin1, prefixEndBytes } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";

@@ -9,7 +9,7 @@ import { watch } from "../commands/watch.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import { WHOLE } from "./queue.ts";
 
-/** This many waits per connection use a watch. The rest poll in step, and so share requests. */
+/** This many waits per connection use a watch. The rest poll simultaneously, and so share requests. */
 const WATCHES_MAX = WATCH_RANGES_MAX / 4;
 const READ_MS = 700;
 

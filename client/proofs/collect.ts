@@ -1,5 +1,5 @@
 /**
- * Collects the signatures of a quorum for one note (protocol section 12, "Signing notes"). Invariants:
+ * Collects the signatures of a quorum for one note, the signed text of a receipt (protocol section 12, "Signing notes"). Invariants:
  * 1. A signature counts only if it is verified, with the key that its sender has in the client's view, and once for each member.
  * 2. The result has Q signatures of one view on one text, and values that match the hashes in that text.
  * 3. A call ends early only with a reason that a correct replica has given (declines.ts).
@@ -33,7 +33,7 @@ const ROUND_MS_MAX = 8_000;
 export interface CollectOptions extends CallOptions {
   /** How long to wait for the remaining members after a quorum has signed, to detect false notes. 0 by default. */
   readonly graceMs?: number | undefined;
-  /** Called once if a quorum is not ready. It rejects if waiting would not help, which fails the collection. */
+  /** Called once if a quorum reports that it is not ready. If waiting cannot help, it rejects, and the collection fails. */
   readonly explain?: (() => Promise<void>) | undefined;
 }
 
@@ -73,10 +73,9 @@ interface MemberState {
   readonly position: number;
   /** The member's last valid signature; later failures do not clear it. */
   signed: { readonly text: string; readonly signature: Uint8Array; values: readonly Uint8Array[] | null } | null;
-  /** The member's last answer. */
   said: Reason | "SIGNED" | "NOT_READY" | "INVALID" | null;
   oldest: number;
-  /** In the current round. */
+  /** Whether the member was asked for the values in this round. */
   askedForValues: boolean;
   waiting: boolean;
   retryMs: number;
@@ -95,9 +94,9 @@ class Collection implements PollEvents {
   readonly #caller: Caller;
   #view: View;
   #heard: readonly MemberState[] = [];
-  /** Cached, so that the values are hashed only once. */
+  /** The verified values, cached so that they are hashed only once. */
   #values: readonly Uint8Array[] | null = null;
-  /** Saved, because a faulty signer may switch to another note during the grace period. */
+  /** The complete result, kept because a faulty signer may sign another note during the grace period. */
   #complete: Collected | null = null;
   /** The position of the member that sends large values. */
   #replier = 0;
@@ -245,7 +244,7 @@ class Collection implements PollEvents {
     return most;
   }
 
-  /** A silent replier is replaced in the next round. */
+  /** Asks another signer for the values, unless a request is pending. An unresponsive one is replaced in the next round. */
   #askForValues(signers: readonly MemberState[]): void {
     const { connections } = this.#around.replicas;
     if (this.#heard[this.#replier]?.waiting) return;

@@ -6,13 +6,13 @@ import { NOTE_BYTES_MAX, NOTE_ENTRIES_MAX } from "../../protocol/proofs/note.ts"
 import { type Decline, NOTE_AHEAD_MS_MAX, NOTE_LOOKS_MAX, NOTE_VALUE_BYTES_MAX } from "../../protocol/proofs/sign.ts";
 import { levelTooLow } from "../base/results.ts";
 
-/** LEVEL_TOO_LOW: the replica does not know `sign`. */
+/** LEVEL_TOO_LOW means that the replica does not support the `sign` command. */
 export type Reason = Decline | "LEVEL_TOO_LOW";
 
 /** Transient reasons: a correct replica may give them while it lags or its clock is wrong, so they need a quorum. */
 const PASSING: ReadonlySet<Reason> = new Set(["NOT_PERMITTED", "LEVEL_TOO_LOW", "TIME_AHEAD"]);
 
-/** A permanent reason counts once the remaining members cannot form a quorum; a correct member has then given it. */
+/** How many members must give this reason. For a permanent one: enough to rule out a quorum, which includes a correct member. */
 export function membersToBelieve(reason: Reason, { n, quorum }: View): number {
   return PASSING.has(reason) ? quorum : n - quorum + 1;
 }

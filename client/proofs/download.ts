@@ -40,7 +40,6 @@ export async function download(url: string, { clock, timeoutMs, signal }: Downlo
   }
 }
 
-/** Stops reading once `bytesMax` is exceeded. */
 async function bodyOf({ body }: Response, bytesMax: number): Promise<Uint8Array> {
   const reader = body?.getReader();
   let bytes: Uint8Array = new Uint8Array(0);

@@ -29,7 +29,7 @@ export interface Signer {
 }
 
 export interface Contradicted {
-  /** Positions among the files, or among the notes of one file of evidence. */
+  /** The indexes of the two conflicting files, or of two notes within an evidence file. */
   readonly between: readonly [number, number];
   readonly why: string;
   /** The replicas that signed both notes. */
@@ -57,7 +57,6 @@ export type Verdict =
   | { readonly type: "refused"; readonly reason: RefusalReason; readonly message: string };
 
 export interface Judgement {
-  /** One verdict per file. */
   readonly verdicts: readonly Verdict[];
   /** Contradictions between receipts, including those with too few signatures. */
   readonly contradictions: readonly Contradicted[];

@@ -16,7 +16,7 @@ import { chainWith, type OpenedNote, openNote, type Trust } from "../../protocol
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import { quotedBytes } from "../base/text.ts";
 
-/** Mirrors and caches serve only a few heads at a time. */
+/** The cache size for verified tree heads. Mirrors serve only a few at a time. */
 const HEADS_KEPT = 8;
 
 export interface Accepted extends ProvenPage {
@@ -24,7 +24,7 @@ export interface Accepted extends ProvenPage {
   readonly parts: SignedNote & Pick<ReceiptParts, "proof">;
 }
 
-/** `detail.reason` of STALE. The last two may resolve with time. */
+/** The `detail.reason` of a STALE error. BEHIND and OLD_VIEW may be transient. */
 type Staleness = "TOO_OLD" | "FUTURE" | "BEHIND" | "OLD_VIEW";
 
 const decoder = new TextDecoder("utf-8", { ignoreBOM: true });

@@ -20,7 +20,7 @@ export interface Receipt {
   /** The whole receipt, to be saved as UTF-8. Its keys include any namespace prefix. */
   readonly text: string;
   readonly revision: bigint;
-  /** An agreed time, in milliseconds since 1970. The revision has every change made before it, and none made after it. */
+  /** The cluster's time, in milliseconds since 1970. `revision` includes every change made before this time, and none made after it. */
   readonly timeMs: number;
   /** The view whose members signed. */
   readonly view: number;

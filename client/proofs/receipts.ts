@@ -23,7 +23,7 @@ import { type Collected, collectNote } from "./collect.ts";
 import { declinedError } from "./declines.ts";
 import type { Receipt, ReceiptOptions } from "./receipt-types.ts";
 
-/** The revision may be compacted before the replicas sign; the client then retries with a later one. */
+/** Attempts per receipt: if the revision is compacted before the replicas sign, the client retries with a later one. */
 const ATTEMPTS_MAX = 3;
 
 export async function takeReceipt(
@@ -64,7 +64,7 @@ function now(commands: Commands, options: CallOptions): Promise<{ revision: numb
   return commands.repeat(options, () => ({ type: "now" }) as const, momentOf);
 }
 
-/** A single replica cannot tell whether it lags or the revision does not exist, so ask a quorum. This also detects another service. */
+/** Asks a quorum whether the revision exists, since one replica may just be lagging. Also fails if the service is not a key-value store. */
 async function requireReached(commands: Commands, revision: number, options: CallOptions): Promise<void> {
   const asked = { consistency: "linearizable", ...options } as const;
   const state = await commands.read(asked, () => ({ type: "history" }) as const, historyStateOf);
@@ -100,7 +100,7 @@ function rangesOf(scope: Scope<unknown>, options: ReceiptOptions): KeyRange[] {
   );
 }
 
-/** `{ key }` used as bounds would select all keys, and leak the whole store into the receipt. */
+/** Detects `{ key }` passed as bounds, which would select all keys and leak the whole store into the receipt. */
 function lacksItsKey(one: Key | Bounds): boolean {
   if (typeof one !== "object" || one === null || !("key" in one)) return false;
   const { prefix, from, to } = one as Bounds;
@@ -114,7 +114,7 @@ export function rangeOf(scope: Scope<unknown>, one: Key | Bounds): KeyRange {
   return { from: latin1(from), to: to && latin1(to) };
 }
 
-/** The receipt's text, with all view links and each value once. `proof` is passed for a head. */
+/** The receipt's text, with all view links and each value once. `proof` is the Merkle proof, if the note is a tree head. */
 export function collectedText(crypto: Crypto, collected: Collected, proof: Uint8Array | null = null): string {
   const { note, chain } = collected;
   const puts = entriesOf(note).filter((entry) => entry.type === "put");

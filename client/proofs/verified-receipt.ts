@@ -58,7 +58,7 @@ export interface VerifiedReceipt {
   readonly cluster: string;
   /** The store revision at `timeMs`. */
   readonly revision: bigint;
-  /** An agreed time, in milliseconds since 1970. The revision has every change made before it, and none made after it. */
+  /** The cluster's time, in milliseconds since 1970. `revision` includes every change made before this time, and none made after it. */
   readonly timeMs: number;
   /** Null unless the kind is "changes". */
   readonly after: bigint | null;

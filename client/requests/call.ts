@@ -64,7 +64,7 @@ export interface ReplicaReply {
 
 export interface Call {
   readonly command: Uint8Array;
-  /** The current lane; `asked` is the caller's choice. */
+  /** The lane now in use, which may differ from the one that the caller `asked` for. */
   lane: Lane;
   readonly asked: Lane;
   /** The deadline in milliseconds since 1970; 0 means none. */
@@ -91,7 +91,7 @@ export interface Call {
 
 /** A request's delivery state on one channel. */
 export interface Delivery {
-  /** "sent", or the gateway's last report. Initially null. */
+  /** Whether the gateway has the request body: "sent", its last report, or initially null. */
   body: BodyState | "sent" | null;
   /** Set while a REPEAT is unanswered. */
   asked: "probe" | "repeat" | null;
@@ -114,11 +114,11 @@ export interface InFlight {
   readonly calls: readonly Call[];
   /** Callers of `outcome()` that ask about this request. */
   readonly waiters: Call[];
-  /** Votes from the view for which `proof` was made. */
+  /** The replies counted in the current view. */
   votes: Votes;
   readonly sentAt: number;
   proof: RequestProof;
-  /** Null for a request that is never repeated by digest. */
+  /** The delivery state per channel. Null if resends always carry the full request. */
   readonly deliveries: WeakMap<Uploads, Delivery> | null;
   /** The position of the member that must send the full result. */
   replier: number;
@@ -126,14 +126,13 @@ export interface InFlight {
   route: Route;
   attempts: number;
   resendAt: number;
-  /** Bytes of earlier requests and large results; they extend the wait. */
+  /** Bytes queued ahead of this request, which delay its resend. */
   otherBytes: number;
-  /** When the replicas could start on the request; Infinity between BUSY and the resend. Progress on a slow link resets it. */
+  /** When the replicas could first process the request; Infinity from BUSY until the resend. Transfer progress resets it. */
   heldSince: number;
   timeoutAt: number;
   open: number;
   abandoned: boolean;
-  /** The pending RESOLVE for this request. */
   resolver: Call | null;
 }
 

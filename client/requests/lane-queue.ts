@@ -42,7 +42,7 @@ export class LaneQueue {
     return this.#bytes;
   }
 
-  /** 0 if the results are small. */
+  /** The expected total size of these commands' results; 0 if they are small. */
   largeResultBytes(commands: number): number {
     return this.#resultBytes > SMALL_RESULT_BYTES ? commands * this.#resultBytes : 0;
   }

@@ -4,7 +4,7 @@
  */
 import { BANDWIDTH_MBIT_MIN } from "../../protocol/ordering/progress.ts";
 
-/** Caps the latency recorded for a resent request, which is ambiguous. */
+/** Caps the latency recorded for a resent request, since the reply may belong to either attempt. */
 const RESENT_MS_MAX = 400;
 /** The minimum latency decays over about this many answers, because the network may have become slower. */
 const QUICKEST_KEPT = 1_024;
@@ -43,14 +43,14 @@ export class Latency {
     this.#quickestMs = quickestMs + (latencyMs - quickestMs) / QUICKEST_KEPT;
   }
 
-  /** Resent samples count too; otherwise a client of a slow cluster would keep sending everything twice. */
+  /** Records a broadcast request's latency. Resent ones count too, or a client of a slow cluster would keep sending everything twice. */
   sampled(latencyMs: number, resent = false): void {
     const counted = resent ? Math.min(latencyMs, RESENT_MS_MAX) : latencyMs;
     if (resent && counted < this.#usualMs) return;
     this.#usualMs = this.#usualMs === 0 ? counted : this.#usualMs + (counted - this.#usualMs) * this.#gain;
   }
 
-  /** A non-sample can only lower the estimate, and only if it was much faster. */
+  /** Records a request that was not broadcast. It can only lower the estimate, and only if it was much faster. */
   undercut(latencyMs: number): void {
     if (2 * latencyMs < this.#usualMs) this.sampled(2 * latencyMs);
   }

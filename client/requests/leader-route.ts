@@ -18,27 +18,29 @@ import { type Route, SAMPLE } from "./call.ts";
 import type { Latency } from "./latency.ts";
 import { credibleMaximum } from "./quorum.ts";
 
-/** The maximum number of requests, and the maximum time, between two samples. */
+/** The maximum number of requests, and the maximum time, between two samples (requests sent to all replicas). */
 const SAMPLED = 255;
 const SAMPLE_MS = 4_000;
-/** Extends `SAMPLE_MS` for large requests, which are expensive as samples. */
+/** Lengthens the interval between samples for large requests, which are expensive to broadcast. */
 const SAMPLE_MS_PER_KIB = 10;
 /** Extends `SAMPLE_MS` by this many latencies, so that samples stay rare in a slow cluster. */
 const SAMPLE_LATENCIES = 32;
-/** A larger request goes only to the leader, even if its hint says `direct`. At 100 Mbit/s, three more copies take 16 ms. */
+/**
+ * A larger request goes only to the leader, even if the leader asks clients to send to all. At 100 Mbit/s, three more copies take 16 ms.
+ */
 const DIRECT_BYTES_MAX = 64 * 1024;
 const DISTRUST_MS_MIN = 10_000;
 const DISTRUST_MS_MAX = 600_000;
-/** The leader may take twice as long as a sample, plus this margin. Any excess is its *delay*. */
+/** The leader may take twice as long as a broadcast request, plus this margin. Any excess is its *delay*. */
 const SLOWER_MS = 5;
 /** When recent delays add up to this, the next request goes to all replicas for comparison. */
 const DELAY_MS_MAX = 100;
-/** The shortcut is suspended after this many samples confirm that the leader is slow. */
+/** Sending only to the leader is suspended after this many comparisons confirm that it is slow. */
 const CONFIRMATIONS_MAX = 4;
 const FAULTS_MAX = 4;
 /** Each good answer reduces the fault count by this much. */
 const FAULTS_PER_ANSWER = 1 / 8;
-/** A sample is *slow* above this plus 1 ms for each KiB, and above `SLOW_TIMES` the accepted latency. */
+/** A broadcast request is *slow* if it takes longer than both this plus 1 ms per KiB, and `SLOW_TIMES` the accepted latency. */
 const SLOW_MS = 200;
 const SLOW_TIMES = 3;
 /** The replicas need this many proposals to detect that a leader is slow (protocol section 5, "Slow leader"). */
@@ -51,13 +53,13 @@ class LeaderStats {
   answers = 0;
   answersMs = 0;
   late = 0;
-  /** The delay confirmed by samples, minus time saved by fast answers; and the number of those samples. */
+  /** The leader's excess latency over broadcasts, minus time saved by fast answers; and how many broadcasts confirmed it. */
   confirmedMs = 0;
   confirmations = 0;
   /** Consecutive slow samples, and when the last was answered. */
   slowSamples = 0;
   slowSampleAt = Number.NEGATIVE_INFINITY;
-  /** The latency accepted as normal because the replicas kept their leader despite slow samples; otherwise 0. */
+  /** If the replicas kept their leader despite slow broadcasts, the latency that now counts as normal; otherwise 0. */
   acceptedMs = 0;
 
   /** Total delay of the recent answers, relative to a sample of `sampleMs`. Negative if they were fast. */
@@ -157,7 +159,7 @@ export class LeaderRoute {
     return Math.min(this.#latency.usualMs, 2 * this.#stats.lastSampleMs);
   }
 
-  /** A positive delay is judged only by the next sample. */
+  /** Records an answer from the leader. If it was slow, the verdict waits for the next broadcast to compare with. */
   answered(latencyMs: number, bytes: number): void {
     const stats = this.#stats;
     stats.faults = Math.max(0, stats.faults - FAULTS_PER_ANSWER);
@@ -178,7 +180,7 @@ export class LeaderRoute {
     if (stats.judge(delayMs)) this.#distrusted(this.#member, now);
   }
 
-  /** After a slow sample, all requests go to all replicas until one is fast or `SLOW_SAMPLES_MAX` is reached. */
+  /** After a slow sample, keeps broadcasting until a request is fast or `SLOW_SAMPLES_MAX` is reached. */
   #countIfSlow(latencyMs: number, bytes: number, now: number): void {
     const stats = this.#stats;
     if (latencyMs <= Math.max(SLOW_MS + bytes / 1_024, SLOW_TIMES * stats.acceptedMs)) {
@@ -196,8 +198,8 @@ export class LeaderRoute {
   }
 
   /**
-   * A single fault is tolerated, since correct leaders are sometimes late. But `lostMs` counts as latency, so frequent lateness counts as
-   * slowness. A `late` fault is dropped if the next sample is slow too.
+   * Records a failure of the leader. One is tolerated, but `lostMs` counts as latency, so frequent failures count as slowness. Lateness is
+   * excused if the next broadcast is slow too.
    */
   failed(position: number, { lostMs, late }: { lostMs: number; late: boolean }, now: number): void {
     const stats = this.#stats;

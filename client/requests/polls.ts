@@ -1,5 +1,5 @@
 /**
- * A *poll* is an unordered request that is never ordered, and whose answers differ from member to member, as signatures do (protocol
+ * A *poll* is a request that always bypasses consensus, and whose answers differ from member to member, as signatures do (protocol
  * section 12). Its owner chooses which members to ask and when, and judges the answers. Invariants:
  * 1. The owner gets only authenticated replies, and only from members of the newest known view.
  * 2. It gets at most as many replies from a member as it has sent requests there.
@@ -17,7 +17,7 @@ import type { LoneRequest, Sender } from "./sender.ts";
 /** Members are given by their positions in the view. */
 export interface PollEvents {
   answered(position: number, reply: Reply): void;
-  /** Earlier requests to this member are lost. */
+  /** The member has reconnected, so earlier requests to it are lost. */
   connected(position: number): void;
   disconnected(position: number): void;
   /** Positions now refer to the new view, and earlier requests will not be answered. */
@@ -106,7 +106,7 @@ export class Polls {
       const connection = connections[position];
       if (owed.replies === 0 || !connection?.authenticates(reply)) return true;
       owed.replies--;
-      // A single member may demand a signature here: it is cheap, and affects only this poll.
+      // One member's demand for a signature is enough here, because signing is cheap and affects only this poll.
       if (reply.status === "MUST_SIGN" && !poll.signed) Object.assign(poll, { signed: true, request: null });
       if (reply.view > view.id) connection.onNamedView(reply.view);
       // A reply from another view is treated as NOT_READY, which causes a retry.

@@ -25,21 +25,21 @@ export class ReadRoute {
   readonly #replicas: Replicas;
   /** Reads are faster than ordered requests and rarely sampled, so they have their own estimate, with a higher gain. */
   readonly #latency = new Latency(1 / 4);
-  /** Routes to the members of `#view` that answered the last sample first. */
+  /** Routes to the members that were fastest on the last read sent to all. */
   #quorum = SAMPLE;
   #weakQuorum = SAMPLE;
   #view: View | null = null;
   #reads = 0;
   #sinceSample = 0;
   #sampledMs = Number.NEGATIVE_INFINITY;
-  /** A token bucket for the time that reads may lose on the shortcut. Each read earns half of the usual latency. */
+  /** A token bucket that limits the time lost by asking only a quorum. Each read adds half of the usual latency. */
   #creditMs = 0;
 
   constructor(replicas: Replicas) {
     this.#replicas = replicas;
   }
 
-  /** After this time, a read sent to a quorum is sent to all replicas; one sent to all is ordered. */
+  /** How long to wait before escalating a read: from a quorum to all replicas, or from all replicas to an ordered read. */
   waitMs({ type }: Route): number {
     const leastMs = type === "quorum" ? QUORUM_WAIT_MS_MIN : ALL_WAIT_MS_MIN;
     const firstMs = this.#latency.usualMs === 0 ? FIRST_WAIT_HANDSHAKES * this.#replicas.handshakeMs : 0;
@@ -83,7 +83,7 @@ export class ReadRoute {
     this.#latency.sampled(now - sentAt);
     this.#sinceSample = 0;
     this.#sampledMs = now;
-    // More voters than a quorum means that the answers differed.
+    // If more than a quorum had to answer, the answers differed, so keep reading from all replicas.
     this.#view = votes.voters === view.quorum ? view : null;
     const positions = view.members.map((_, position) => position);
     const spared = positions.filter((position) => !votes.has(position));

@@ -33,7 +33,7 @@ export class RequestTable {
     return this.#nextOrdered;
   }
 
-  /** From 0 to SESSION_WINDOW. */
+  /** The number of sequence numbers in use, from 0 to SESSION_WINDOW. */
   get windowUsed(): number {
     return this.#nextOrdered - this.#lowest;
   }
@@ -69,7 +69,7 @@ export class RequestTable {
     return entry && LANE_KINDS[entry.lane] === reply.kind ? entry : undefined;
   }
 
-  /** False if it was already removed. */
+  /** Returns false if the request was already removed. */
   remove(entry: InFlight): boolean {
     const table = isUnordered(entry.lane) ? this.unordered : this.ordered;
     if (table.get(entry.sequence) !== entry) return false;

@@ -38,7 +38,7 @@ import { Timeouts } from "./timeouts.ts";
 import { Unexecuted } from "./unexecuted.ts";
 
 const TICK_MS = 50;
-/** How long to wait for more expiry reports before declaring the outcome of writes unknown. */
+/** After a session expires, how long to wait for reports that prove its writes unexecuted. */
 const REPORTS_MS_MAX = 1_000;
 /** Each local read has its own request, so that a large result cannot delay the others. */
 const LOCAL_IN_FLIGHT_MAX = 256;
@@ -96,7 +96,7 @@ export class Requests {
   }
 
   enqueue(call: Call): void {
-    // Only when the queue was empty; rechecking on every call would keep resetting the refusals.
+    // Recheck only for the first queued call; otherwise a stream of calls would keep clearing the revocations.
     if (this.queues[call.lane].empty)
       for (const connection of this.#replicas.connections) connection.recheckRevocation();
     this.queues[call.lane].push(call);
@@ -265,7 +265,7 @@ export class Requests {
   /** Rejects one call. The request continues if other callers wait for it. */
   giveUp(call: Call, error: unknown): void {
     const { entry } = call;
-    // A weak quorum includes a correct replica.
+    // The write was executed if a weak quorum, and so a correct replica, has replied OK.
     const executed = entry?.lane === "write" && entry.votes.countStatus("OK") >= this.#replicas.view.weakQuorum;
     this.#calls.reject(call, executed ? asExecuted(error) : error);
     if (!entry || entry.open > 0 || entry.abandoned) return;
@@ -333,7 +333,7 @@ export class Requests {
     return this.#opening.mustEnd || this.#table.windowUsed >= SESSION_WINDOW / 2;
   }
 
-  /** The window cannot move past an unknown outcome, so the client resolves it even if no caller asks. */
+  /** Resolves abandoned writes even if no caller asks, because the sequence window cannot move past an unknown outcome. */
   #keepWindowOpen(): void {
     if (!this.#windowNarrows) return;
     for (const entry of this.#table.ordered.values()) if (entry.abandoned) this.#resolve(entry);
@@ -418,7 +418,7 @@ export class Requests {
   viewChanged(): void {
     const now = this.#clock.monotonicMs();
     this.#router.leader.refresh();
-    // The reports of former members prove nothing.
+    // Discard the session-expiry reports, which may come from former members.
     this.unexecuted.reset();
     for (const { ready, member } of this.#replicas.connections) {
       if (ready) this.unexecuted.connected(member.id, this.#table.nextSequence);
@@ -432,7 +432,7 @@ export class Requests {
   }
 
   /**
-   * Ends the session at the replicas, without waiting, so that it does not displace a live one. Skipped if a write's outcome may be
+   * Asks the replicas to free this session's slot, without waiting for a reply. Skipped if a write's outcome may be
    * unknown, because another program may query it.
    */
   endSession(): void {
@@ -533,7 +533,7 @@ export class Requests {
     if (slowReplier) this.#replicas.suspect(replier);
     this.#router.failed(entry, "late", now);
     if (route.type === "quorum") this.#sender.askSpared(entry, route.spared, now);
-    // Ordering the read would make every replica send the large result.
+    // Try another replica: ordering the read would make every replica send the large result.
     else if (route.type === "one" || (slowReplier && attempts <= view.f)) this.#sender.elsewhere(entry, now);
     else this.issueAgain(entry);
   }

@@ -136,7 +136,7 @@ export class Sender {
     return { sequence, bytes, digest, proof: this.#credentials.prove(digest, signed || this.signed) };
   }
 
-  /** The replica at `replier` sends results in full. */
+  /** Sends a request to one replica. Only the replica at `replier` returns results in full. */
   transmitAlone(request: LoneRequest, position: number, replier: number): void {
     const { view } = this.#cluster;
     const keys = this.#credentials.publicKeys;
@@ -204,13 +204,13 @@ export class Sender {
     return deliveries.get(uploads);
   }
 
-  /** Whether the request body can be skipped: the replica has already sent a large result, or gets a REPEAT. */
+  /** Whether the request body can be skipped: the replica has already sent a large result, or is sent only the digest (REPEAT). */
   #sparesBody(entry: InFlight, position: number): boolean {
     const vote = entry.votes.at(position);
     if (vote?.status === "OK" && vote.result.length > LARGE_RESULT_BYTES && entry.lane === "write") return true;
     const { body, asked } = this.#deliveryOf(entry, position) ?? {};
     if (asked) return true;
-    // A short request that was never delivered is not worth the round trip of a REPEAT.
+    // Send a small, undelivered request directly, which saves the round trip of a REPEAT.
     if (body === "missing" || (body === null && entry.bytes.length <= PART_BYTES)) return false;
     return this.#ask(entry, position, "repeat");
   }
@@ -227,7 +227,7 @@ export class Sender {
     return true;
   }
 
-  /** Asks for the state of a request that was sent only to the leader. */
+  /** Asks the replicas that have not answered whether they have a request that was sent only to the leader. */
   probe(entry: InFlight): void {
     for (const position of this.#replicas.connections.keys()) {
       if (!entry.votes.has(position)) this.#ask(entry, position, "probe");
@@ -262,7 +262,7 @@ interface FrameOptions {
   readonly replier: number;
 }
 
-/** Null if the request is signed. */
+/** The frame that all replicas get; null for a signed request, which has one per replica. */
 function sharedFrame(entry: LoneRequest, options: FrameOptions): Uint8Array | null {
   const { macs, signature } = entry.proof;
   return signature ? null : frameWith(entry, options, { type: "vector", macs });

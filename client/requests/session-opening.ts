@@ -11,7 +11,7 @@ const LOW = 1_024;
  * Range of the random offset from the watermark (67 s). It keeps two processes with one identity and slow clocks from choosing the same session number.
  */
 const ABOVE_FLOOR = 2 ** 26;
-/** Session numbers are monotonic unless they get 20 min ahead of the clock. */
+/** Session numbers only increase, unless the last one is this far (20 min) ahead of the clock. */
 const AHEAD_MAX = 20 * 60_000_000;
 
 /** Creates the session numbers of a process. Only simulators need their own, which they pass to every connection. */

@@ -77,7 +77,7 @@ export class SlowLinks {
     return hopeful[route.position] === true && hopeful.filter(Boolean).length > view.weakQuorum;
   }
 
-  /** Whether a correct follower has reported that large proposals are arriving. */
+  /** Whether a weak quorum reports that it is receiving large proposals, which may contain this request. */
   isExpected({ deliveries }: InFlight): boolean {
     const { connections, view } = this.#replicas;
     const expecting = connections.filter(({ uploads }) => uploads && deliveries?.get(uploads)?.body === "expected");

@@ -8,7 +8,7 @@ import { type Call, type InFlight, isUnordered } from "./call.ts";
 const RECENT_MS = 200;
 
 export class Timeouts {
-  /** Timeouts count from the last answer of the same kind, or from `begin`. */
+  /** The time of the last ordered or unordered answer, from which default timeouts count. */
   #ordered = Number.NEGATIVE_INFINITY;
   #unordered = Number.NEGATIVE_INFINITY;
   #oldest: InFlight | undefined;

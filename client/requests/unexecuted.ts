@@ -8,7 +8,7 @@
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
 export class Unexecuted {
-  /** Per member that has not reported yet: the lowest sequence number that its report can cover. */
+  /** For each member whose expiry report is pending: the lowest sequence number that the report can cover. */
   readonly #awaited = new Map<ReplicaId, number>();
   /** Per member: the sequence number from which it reports writes as unexecuted. */
   readonly #cleared = new Map<ReplicaId, number>();
@@ -33,7 +33,7 @@ export class Unexecuted {
     this.#awaited.delete(member);
   }
 
-  /** "cleared": never executed. "open": further reports may still show that. */
+  /** Returns "cleared" if the write was provably never executed, or "open" if more reports may prove that. */
   verdict(sequence: number, { weakQuorum }: Pick<View, "weakQuorum">): "cleared" | "open" | "unknown" {
     const covering = (firsts: ReadonlyMap<ReplicaId, number>): ReplicaId[] =>
       [...firsts].flatMap(([member, first]) => (first <= sequence ? [member] : []));

@@ -16,7 +16,7 @@ interface CallOptions {
 }
 
 export interface RevisionFloorOptions {
-  /** Must be linearizable. */
+  /** Performs a linearizable read. */
   read(command: Uint8Array, options: CallOptions): Promise<Uint8Array>;
   onBroken(error: QuorateError): void;
 }
@@ -42,7 +42,7 @@ export class RevisionFloor {
     return this.#error;
   }
 
-  /** Until `check` has succeeded, a result may come from an older state. */
+  /** True while a rollback is possible, until `check` has ruled it out. */
   get inDoubt(): boolean {
     return this.#doubtsCleared < this.#doubts;
   }
@@ -52,7 +52,8 @@ export class RevisionFloor {
   }
 
   /**
-   * Checks for a rollback once a weak quorum has reconnected. A rollback always disconnects that many members, and faulty ones alone cannot.
+   * Checks for a rollback once a weak quorum has reconnected. A rollback restarts at least that many members, and faulty ones alone cannot
+   * trigger the check.
    */
   connected(member: ReplicaId, weakQuorum: number): void {
     if (this.#known.has(member)) this.#reconnected.add(member);

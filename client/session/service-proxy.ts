@@ -296,7 +296,7 @@ export class ServiceProxy implements AsyncDisposable {
     } catch (error) {
       if (!(error instanceof QuorateError)) throw error;
       const { outcome, requestId } = error.detail as { outcome?: string; requestId?: RequestId };
-      // The call ended early, but its result may still arrive.
+      // Return "executed" only if the result is gone. After a timeout or abort, it may still be retrievable.
       if (outcome === "executed" && error.code === "UNKNOWN_OUTCOME" && error.detail.have === undefined)
         return { type: "executed" };
       if (requestId) return this.outcome(requestId, options);

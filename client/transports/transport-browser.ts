@@ -9,7 +9,7 @@ import { encrypting } from "./encryption.ts";
 import { failedChannel } from "./failed-channel.ts";
 import { gatewayUrl } from "./gateway-url.ts";
 
-/** The project is compiled without DOM types. */
+/** The part of `WebSocket` that is used here; the project is compiled without DOM types. */
 interface BrowserSocket {
   binaryType: string;
   readonly readyState: number;

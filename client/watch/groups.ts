@@ -15,7 +15,7 @@ export interface Watch {
   groupMax: number;
 }
 
-/** The maximum spread of `after` within a new group, whose stream starts at the lowest value. */
+/** The maximum difference between the start revisions of watches that share a new stream. */
 const DISTANCE_MAX = 1_000;
 /** The maximum total size of the keys in one stream's request. */
 const KEY_BYTES_MAX = 64 * 1024;

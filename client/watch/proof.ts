@@ -25,13 +25,13 @@ import { credibleMaximum } from "../requests/quorum.ts";
 const HELD_BYTES_MAX = 16 * 1024 * 1024;
 /** The maximum number of reports by which a member may be ahead of the sender. */
 const WAITING_MAX = 4_096;
-/** Members often confirm the same interval, so digests are cached. */
+/** The size of the digest cache; members often confirm the same interval. */
 const DIGESTS_MAX = 32;
 /** Approximate memory per change, excluding key and value. */
 const CHANGE_BYTES = 128;
 const STAMP_HELD_BYTES = 96;
 
-/** Covers the revisions after the member's last report, up to `upTo`. */
+/** A member's digest of the changes since its last report, up to revision `upTo`. */
 export interface Report {
   readonly upTo: number;
   /** SHA-256 of the encoded changes in this interval. */
@@ -92,7 +92,7 @@ export class Proof {
     this.#members = view.members.map(() => ({ state: "absent", confirmed: after, waiting: [] }));
   }
 
-  /** New requests to members start after this revision. */
+  /** A quorum has confirmed the changes up to this revision. */
   get proven(): number {
     return this.#proven;
   }
@@ -240,8 +240,7 @@ export class Proof {
   }
 
   /**
-   * Above the size limit, stops retaining changes for the members in `behind`, which must be asked again. `room` is false if the sender is
-   * still too far ahead.
+   * If the buffer is full, stops retaining changes for the lagging members in `behind`, which must be asked again. `room` is false if it is still full.
    */
   makeRoom(): { readonly room: boolean; readonly behind: readonly number[] } {
     const behind: number[] = [];

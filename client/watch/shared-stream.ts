@@ -56,7 +56,7 @@ export class SharedStream {
     });
   }
 
-  /** The remaining watches, with `after` brought up to date. */
+  /** The remaining watches, each with its position (`after`) updated. */
   present(): readonly Watch[] {
     for (const watch of this.#watches) this.#move(watch);
     return [...this.#watches];
@@ -112,7 +112,7 @@ export class SharedStream {
   }
 }
 
-/** The result is canonical, so that a replica can send one answer to all clients with the same watches. */
+/** The union of the watches' ranges, in canonical form, so that a replica can share one answer among clients. */
 function wantedBy(watches: readonly Watch[]): Wanted {
   const [first] = watches as [Watch];
   const ranges = new Map(watches.flatMap(({ wanted }) => wanted.ranges).map((range) => [nameOf(range), range]));

@@ -46,7 +46,6 @@ const NOT_READY_MS_MAX = 2_000;
 /** Replicas report at least every 10 s, so one that is silent this long has lost the request. */
 const SILENCE_MS_MAX = 25_000;
 
-/** The watched keys and kinds of changes. */
 export type Wanted = Omit<StoreCommandOf<"watch">, "type" | "after"> & { readonly stamps?: boolean };
 
 /** Sends requests to single replicas. */
@@ -113,9 +112,7 @@ export class Stream {
     return this.#after;
   }
 
-  /**
-   * A revision that the cluster is known to have reached. `after` could be a future revision, so it counts only once a quorum has answered.
-   */
+  /** A revision that the cluster is known to have reached. 0 until a quorum has answered, since the start may be a future revision. */
   get reached(): number {
     return this.#answered.size >= this.#options.replicas.view.quorum ? this.#after : 0;
   }

@@ -21,7 +21,7 @@ import type { Post, Stream, Wanted } from "./stream.ts";
 
 /** How often busy streams are merged. */
 const LOOK_MS = 1_000;
-/** Interval at which `groupMax` doubles, since the replicas may have capacity again. */
+/** Interval at which the limit on watches per stream doubles, since the replicas may have capacity again. */
 const GROW_MS = 60_000;
 
 export interface WatchesOptions {
@@ -49,7 +49,7 @@ export class Watches implements Post {
   #grownAt = 0;
   /** Streams, keyed by member position and request digest. */
   readonly #waiting = new Map<string, Stream>();
-  /** A single replica may demand signatures here: they are cheap, and affect only watches. */
+  /** Whether watch requests are signed. One replica's demand is enough, because signing them is cheap. */
   #signed = false;
 
   constructor(options: WatchesOptions) {
@@ -108,7 +108,6 @@ export class Watches implements Post {
     if (stream.isWasteful) this.#release(stream);
   }
 
-  /** Closes the stream and reassigns its watches. */
   #release(stream: SharedStream): void {
     this.#streams.delete(stream);
     stream.stream.close();
