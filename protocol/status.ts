@@ -79,7 +79,7 @@ const statusSchema = z.object({
         prefix: z.string().max(KEY_BYTES_MAX),
         keys: count,
         bytes: count,
-        /** The tree's update backlog; 0 or 1 while it keeps up with writes. */
+        /** Pending updates of the mirrored prefix's hash tree; 0 or 1 while it keeps up with writes. */
         waitingCuts: count,
         headTimeMs: timeMs.nullable(),
       }),

@@ -13,7 +13,7 @@ const node = (globalThis as { Buffer?: typeof Buffer }).Buffer;
 
 export const EMPTY = new Uint8Array(0);
 
-/** Unlike `instanceof` alone, also accepts arrays of another realm, such as an iframe's or a test runner's. */
+/** Unlike `instanceof` alone, also accepts arrays from another JavaScript realm, such as an iframe or a test runner. */
 export function isBytes(value: unknown): value is Uint8Array {
   return (
     value instanceof Uint8Array ||
@@ -21,7 +21,7 @@ export function isBytes(value: unknown): value is Uint8Array {
   );
 }
 
-/** A view of the same memory in this realm, for packages that recognize bytes by `instanceof`. */
+/** Wraps the same memory in this realm's Uint8Array, for packages that check with `instanceof`. */
 export function inThisRealm(bytes: Uint8Array): Uint8Array {
   if ((bytes as unknown) instanceof Uint8Array) return bytes;
   return new Uint8Array(bytes.buffer, bytes.byteOffset, bytes.byteLength);
@@ -29,7 +29,7 @@ export function inThisRealm(bytes: Uint8Array): Uint8Array {
 
 /** Strings up to this length are encoded into a shared buffer and copied, which is several times faster than a new buffer. */
 const SHORT_CHARACTERS = 256;
-/** UTF-8 needs at most three bytes for a character of a JavaScript string. */
+/** UTF-8 needs at most three bytes per UTF-16 code unit. */
 const encoded = new Uint8Array(3 * SHORT_CHARACTERS);
 
 /** Returns the UTF-8 bytes of a string. */
@@ -64,7 +64,7 @@ export function copyOf(bytes: Uint8Array): Uint8Array {
   return copy;
 }
 
-/** For long-lived bytes: copies them if they fill less than half of their buffer, which they would otherwise keep alive. */
+/** Copies bytes that fill less than half of their buffer, so that retaining them does not keep the whole buffer alive. */
 export function keepable(bytes: Uint8Array): Uint8Array {
   return 2 * bytes.length >= bytes.buffer.byteLength ? bytes : copyOf(bytes);
 }

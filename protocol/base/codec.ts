@@ -22,7 +22,10 @@ import {
 } from "./flat-codec.ts";
 
 const DEPTH_MAX = 8;
-/** The error CBOR_ITEMS appears in results, so changing this limit for commands or statements needs a new level. */
+/**
+ * Maximum CBOR items per input. The error CBOR_ITEMS appears in replicated results, so changing this for commands or statements
+ * needs a new level.
+ */
 const ITEMS_MAX = 200_000;
 
 const cbor = new Encoder({
@@ -201,7 +204,7 @@ export function encode<T>(schema: Schema<T>, value: T): Uint8Array {
 }
 
 /**
- * Byte strings in the result share the memory of `input`. Each number, byte string, list and so on is an item. @throws
+ * Byte strings in the result share the memory of `input`. `itemsMax` limits the number of CBOR items. @throws
  * Malformed
  */
 export function decode<T>(schema: Schema<T>, input: Uint8Array, itemsMax = ITEMS_MAX): T {

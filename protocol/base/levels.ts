@@ -21,7 +21,7 @@ export const SINCE = {
   etcdTransactions: 4,
   historyMinimum: 4,
   largeDeletions: 4,
-  /** `QBT3`: large requests are hashed once. */
+  /** Batch format `QBT3`, in which large requests are hashed only once. */
   outlinedBatches: 5,
   valueFiles: 5,
   allMembersVote: 6,
@@ -40,18 +40,18 @@ export const SINCE = {
   sessionEnd: 6,
   snapshotCopies: 6,
   stamps: 6,
-  /** Statements are numbered by subject and recorded. */
+  /** Administrators' statements are logged, and numbered separately for each client or setting that they affect. */
   statementRecord: 6,
   metering: 7,
   /** A refusal names the client, the key and the missing right. */
   namedRefusals: 7,
-  /** REVOKE of a party, and named GRANTs. */
+  /** REVOKE can name a whole party, and GRANT can name its client. */
   partyAccess: 7,
-  /** Old statements and RESOLVEs are answered without ordering. */
+  /** Replayed statements and RESOLVEs are answered without consensus. */
   replayLookups: 7,
   requestRefusals: 7,
   revocationEndsLeases: 7,
-  /** APPLY, rules, quotas, and the clients that a party adds. */
+  /** Joint writes (APPLY), key rules, quotas, and clients that a party adds itself. */
   rules: 7,
   spaceReports: 7,
 } as const;

@@ -22,22 +22,22 @@ export const BATCH_REQUESTS_MAX = 4_000;
 export const ADMINISTRATORS_MAX = 16;
 /** Maximum number of clients that one party may add by itself. */
 export const ADDED_CLIENTS_MAX = 64;
-/** A party with this many names cannot add a client. A revoked client keeps its name. */
+/** Maximum client names per party, including revoked clients. At this limit the party cannot add a client. */
 export const PARTY_NAMES_MAX = 4_096;
 /** Maximum encoded size of an added client's grant. */
 export const ADDED_GRANT_BYTES_MAX = 16 * KIB;
-/** Also limits the number of quotas. */
+/** Maximum number of key rules, and of quotas. */
 export const RULES_MAX = 256;
 /** Low, because the signatures of statements are verified during execution. */
 export const BATCH_STATEMENTS_MAX = 16;
 export const STATEMENT_BODY_BYTES_MAX = 256 * KIB;
-/** Applies separately to read prefixes and write prefixes. */
+/** Maximum read prefixes per grant, and separately write prefixes. */
 export const GRANT_PREFIXES_MAX = 256;
 export const GRANTS_PAGE_MAX = 512;
 export const GRANTS_PAGE_BYTES = 128 * KIB;
 /** A statement's number is a timestamp, which may be this far ahead of its batch's timestamp. */
 export const STATEMENT_AHEAD_MS_MAX = 60 * 60 * 1000;
-/** If the replicas cannot decide an UPGRADE, later requests wait until it expires. */
+/** How long an UPGRADE is valid. Short, because one that cannot be decided blocks later requests until it expires. */
 export const UPGRADE_VALID_MS = 30_000;
 export const FRAME_BYTES_MAX = 8 * MIB;
 /** Maximum size of a WebSocket message from a client. */
@@ -53,15 +53,15 @@ export const SESSIONS_MAX = 1_024;
 /** A session number is a timestamp. It may be this far ahead of the batch that contains the session's first request. */
 export const SESSION_AHEAD_MS_MAX = 60 * 60 * 1000;
 /**
- * Replaces `SESSION_AHEAD_MS_MAX` while the client table is full, from level 1 on. Lower is better, because a client cannot be evicted
- * until agreed time reaches its newest session. But the SDK may number a new session 67 s above an expired one.
+ * Replaces `SESSION_AHEAD_MS_MAX` while the client table is full, from level 1 on. It is small because a client with a session in the
+ * future cannot be evicted, but must exceed the 67 s by which the SDK may skip ahead after a session expires.
  */
 export const SESSION_AHEAD_FULL_MS_MAX = 70 * 1000;
 /** Clients idle for this long are evicted, with their sessions. */
 export const CLIENT_IDLE_MS_MAX = 30 * 24 * 60 * 60 * 1000;
-/** From level 1 on: how many evicted clients are remembered, in addition to the regular ones. */
+/** From level 1 on: how many evicted clients are remembered, not counting those under `REGULAR_CLIENTS_MAX`. */
 export const FORMER_CLIENTS_MAX = 100_000;
-/** From level 1 on: the maximum number of *regular* clients, which new clients cannot displace. */
+/** From level 1 on: the maximum number of *regular* (long-standing) clients, which new clients cannot displace. */
 export const REGULAR_CLIENTS_MAX = 50_000;
 /** A client becomes regular when its first and its latest request are this far apart. */
 export const REGULAR_AFTER_MS = 60 * 60 * 1000;
@@ -133,7 +133,7 @@ export const BATCH_KEPT_BYTES_MAX = BATCH_BYTES_MAX;
 /** Maximum count and total length of the keys deleted by a lease revocation, or by a range deletion at levels 2 and 3. */
 export const DELETED_KEYS_MAX = 10_000;
 export const DELETED_KEY_BYTES_MAX = 1 * MIB;
-/** The limits for range deletions from level 4 on. The largest deletion takes about one client's share of a batch's time. */
+/** The limits for range deletions from level 4 on. They keep the largest deletion near one client's share of batch execution time. */
 export const RANGE_DELETED_KEYS_MAX = 32_768;
 export const RANGE_DELETED_BYTES_MAX = 2 * MIB;
 /** Maximum keys examined per page and per `count`. */
@@ -193,9 +193,7 @@ export const COMMAND_COST = 256;
 export const BYTES_PER_COST = 4;
 /** The round-robin quantum: the approximate cost served per client and round. */
 export const ROUND_COST = 2 * REQUEST_COST;
-/**
- * The cost that each client may always add to a batch. The allowance rises if at least half of the clients need more (batch-filling.ts).
- */
+/** The minimum per-client allowance in a batch, in cost units. It rises if at least half of the clients need more (batch-filling.ts). */
 export const BATCH_COST_EACH_MIN = 8 * REQUEST_COST;
 /** Costs that are known only at execution: per key examined, per entry read, per entry changed, and for bytes read. */
 export const KEY_COST = 8;
@@ -204,7 +202,7 @@ export const CHANGE_COST = 224;
 export const READ_BYTES_PER_COST = 16;
 /** Applies to bytes loaded from the replicated state, usually from disk. */
 export const LOADED_BYTES_PER_COST = 8;
-/** The assumed cost of one millisecond of work. For results, that is 40 MB/s. */
+/** Cost units per millisecond of work. For results, this equals 40 MB/s. */
 export const RESULTS_PACE = 10_000;
 /** While other clients are active, a client over its work budget (*in debt*) waits at least this multiple of its work time. */
 export const DEBT_TIMES_MIN = 4;
@@ -219,8 +217,8 @@ export const LATE_MS = 1_000;
 export const PRESENT_SHARE = 1 / 4;
 
 /**
- * When the pending requests would take longer than a limit, clients above their share get BUSY. The limit is twice the
- * fastest recent instance, within these bounds.
+ * Bounds on the queueing delay beyond which clients above their share get BUSY. Within them, the limit is twice the duration of the fastest
+ * recent instance.
  */
 export const QUEUE_US_MIN = 75_000;
 export const QUEUE_US_MAX = 1_000_000;
@@ -235,11 +233,11 @@ export const QUEUE_REQUESTS_MIN = 8;
 export const QUEUE_SHARED_REQUESTS = 256;
 /** The cost that may be pending until the replica has measured its speed. */
 export const QUEUE_COST_START = 16 * MIB;
-/** A full queue still accepts a request from a client that has none pending, up to this multiple of its limit. */
+/** A client with nothing pending may still add a request to a full queue, until the queue reaches this multiple of its capacity. */
 export const QUEUE_CROWDED_MAX = 4;
 /**
- * The overflow multiple for a session's only unfinished request, so that a thousand programs can share one identity. It is below
- * `QUEUE_CROWDED_MAX` because replicas cannot verify that claim.
+ * Like `QUEUE_CROWDED_MAX`, for a session with nothing else pending, so that a thousand programs can share one identity. It is lower
+ * because replicas cannot verify that nothing else is pending.
  */
 export const QUEUE_CROWDED_BY_SESSIONS_MAX = 3;
 
@@ -308,7 +306,7 @@ export const MUST_SIGN_MAX = 4_096;
 
 /** Maximum request digests in one HAVE, and per member at the receiver. */
 export const HAVE_DIGESTS_MAX = 4_096;
-/** Limits on *unseen* pending requests, which too few other members have (cautious mode). */
+/** Limits on *unseen* requests: in cautious mode, pending requests that too few other members have received. */
 export const UNSEEN_MAX = 4_096;
 export const UNSEEN_BYTES_MAX = 32 * MIB;
 
@@ -322,7 +320,7 @@ export const HISTORY_BATCHES_MAX = 1_024;
  */
 export const CHUNK_BYTES_MIN = 256 * KIB;
 export const CHUNK_BYTES_TARGET = 1 * MIB;
-/** A chunk just below `CHUNK_BYTES_TARGET` can still get one entry of any size. */
+/** Leaves room for one entry of the largest size in a chunk just below `CHUNK_BYTES_TARGET`. */
 export const CHUNK_BYTES_MAX = 3 * MIB;
 /** Bounds the time to read a chunk of small entries. */
 export const CHUNK_ENTRIES_MAX = 16_384;
@@ -335,19 +333,21 @@ export const OFFERED_ROOTS_MAX = 32;
 export const ROOTS_KEPT = 16;
 /** The default of P, the number of instances between two checkpoints of one replica. */
 export const CHECKPOINT_PERIOD = 120_000;
-/** Checkpoints are staggered, but once in this many periods all replicas hash their state at the same instance and compare. */
+/**
+ * Checkpoints are staggered, but once every this many periods all replicas hash their state at the same instance and compare the digests.
+ */
 export const COMMON_ROOT_PERIODS = 16;
 /** A larger log triggers a checkpoint before the period ends. */
 export const LOG_BYTES_MAX = 1024 * MIB;
 
 export const REPLICA_ID_MAX = 65_535;
 export const HOST_BYTES_MAX = 255;
-/** Maximum age of the state that a READY refers to, when it is ordered. Equal to the default checkpoint period. */
+/** Maximum age, in instances, of the state that a joining replica reports in its READY. Equal to the default checkpoint period. */
 export const READY_AGE_INSTANCES_MAX = 120_000;
 /** A RECONFIGURE in a larger batch is refused, so that view links stay small. */
 export const LINK_BATCH_BYTES_MAX = 8 * KIB;
 export const LINK_BYTES_MAX = 16 * KIB;
-/** The receiver requests any remaining view links separately. */
+/** Maximum view links per answer. The receiver requests the rest separately. */
 export const LINKS_PER_ANSWER_MAX = 16;
 /** Enough for the view links of thousands of views. */
 export const ADDRESS_FILE_BYTES_MAX = 64 * MIB;

@@ -1,4 +1,4 @@
-/** Recognises compressed files by their first bytes, so that a refusal can name the cause. */
+/** Recognises compressed files by their first bytes, so that an error message can name the cause. */
 import { latin1 } from "../base/bytes.ts";
 
 export const COMPRESSION_HEAD_BYTES = 10;

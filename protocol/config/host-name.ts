@@ -1,4 +1,4 @@
-/** Checks the hosts that a user types, so that the user learns at once if clients could not connect to one. */
+/** Validates host names that a user types, to report immediately if clients could not connect to them. */
 
 import { QuorateError } from "../base/errors.ts";
 import type { ClusterFile } from "../membership/cluster.ts";

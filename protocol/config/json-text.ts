@@ -111,7 +111,7 @@ function stringEnd(text: string, start: number): number | null {
   return null;
 }
 
-/** For `schema.safeParse(value, { error: settingFault })`. */
+/** Formats a zod issue for the user. Pass it as `schema.safeParse(value, { error: settingFault })`. */
 export function settingFault(issue: z.core.$ZodRawIssue): string | undefined {
   const { code, input } = issue;
   if (code === "unrecognized_keys")

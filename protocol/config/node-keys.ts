@@ -8,7 +8,7 @@ import { nodeCrypto, signKeyOf } from "../crypto/node.ts";
 import { keyFileFrom } from "./file-text.ts";
 
 const KEY = "([0-9a-f]{64})";
-/** Exactly what `keyFileText` writes. */
+/** Matches a key file exactly as `keyFileText` writes it. */
 const WRITTEN = new RegExp(
   `^{\\s*"format": 1,\\s*"role": "(replica|client|admin)",\\s*"signSeed": "${KEY}",\\s*"boxSecret": "${KEY}",` +
     `\\s*"signKey": "${KEY}",\\s*"boxKey": "${KEY}"\\s*}\\s*$`,
@@ -19,7 +19,7 @@ export function keysFrom(bytes: Uint8Array, name: string): { role: Role; identit
   return soundKeys(textOf(bytes) ?? "") ?? keyFileFrom(bytes, name);
 }
 
-/** Null if the text has another form or a key is wrong. Then `keyFileFrom` reads the file, or reports the error. */
+/** Fast path for well-formed key files. If it returns null, `keyFileFrom` parses the file or reports the error. */
 function soundKeys(text: string): { role: Role; identity: Identity } | null {
   const [, role, ...keys] = WRITTEN.exec(text) ?? [];
   const [signSeed, boxSecret, signKey, boxKey] = keys.map(fromHex);

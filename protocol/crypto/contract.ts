@@ -5,7 +5,7 @@
  */
 import type { Digest } from "../base/bytes.ts";
 
-/** An HMAC-SHA-256 key, with what an implementation precomputes for it. */
+/** An HMAC-SHA-256 key in the implementation's precomputed form. */
 export interface MacKey {
   readonly opaque: unknown;
 }
@@ -26,7 +26,7 @@ export interface SealedWith {
   readonly covers: Uint8Array;
 }
 
-/** The `tag` has 16 bytes. */
+/** Encrypted parts and their 16-byte authentication tag. */
 export interface SealedParts {
   readonly parts: readonly Uint8Array[];
   readonly tag: Uint8Array;

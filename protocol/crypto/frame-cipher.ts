@@ -76,7 +76,9 @@ export class FrameCipher {
     return this.#send.stream !== null;
   }
 
-  /** Call when the peer has announced AES-GCM support. The next frame uses it even if short, which announces this end's support. */
+  /**
+   * Call when the peer has announced AES-GCM support. The next frame then uses AES-GCM even if it is short, to announce support in return.
+   */
   acceptGcm(): void {
     if (this.#gcmBytesMin > GCM_BYTES_MIN) this.#gcmBytesMin = 0;
   }
@@ -138,7 +140,6 @@ export class FrameCipher {
   #openWithMac(sealed: Uint8Array): Uint8Array | null {
     const { mac: key, stream } = this.#receive;
     const mac = this.#crypto.mac(key, sealed.subarray(MAC_BYTES));
-    // Compares in constant time.
     let difference = 0;
     for (let index = 0; index < MAC_BYTES; index++) difference |= mac.charCodeAt(index) ^ (sealed[index] as number);
     if (difference !== 0) return null;
@@ -157,7 +158,6 @@ function gcmInput(key: Uint8Array, sealed: Uint8Array): SealedWith {
   return { key, nonce, covers: EMPTY };
 }
 
-/** Writes the low 32 bits, big-endian. */
 function writeU32(out: Uint8Array, at: number, value: number): void {
   out[at] = value >>> 24;
   out[at + 1] = value >>> 16;

@@ -92,7 +92,7 @@ function boxSecretOf(secretKey: Uint8Array): KeyObject {
 
 const verifyKeys = new Map<string, KeyObject>();
 
-/** Cached. @throws Error */
+/** @throws Error */
 export function verifyKeyOf(publicKey: Uint8Array): KeyObject {
   const name = latin1(publicKey);
   let key = verifyKeys.get(name);

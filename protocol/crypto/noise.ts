@@ -66,7 +66,7 @@ export interface NoiseOptions {
   readonly ephemeral?: Uint8Array;
 }
 
-/** 32 bytes each. */
+/** The session keys, 32 bytes each. */
 export interface NoiseKeys {
   readonly send: Uint8Array;
   readonly receive: Uint8Array;

@@ -74,13 +74,13 @@ export interface AdminRequestCheck {
   readonly cluster: Digest;
   readonly replica: number;
   readonly nowMs: () => number;
-  /** The time that the gateway reports in HELLO, or null if there is none. A request may match either clock. */
+  /** The cluster time that the gateway reports in HELLO, or null. A request's time may match either this or `nowMs`. */
   readonly toldMs?: () => number | null;
 }
 
 /**
  * Why a signed request is refused, or null. `refuses` checks the sender's keys, and runs first because it is cheaper than
- * the signature.
+ * verifying the signature.
  */
 export function refusalOf(
   { crypto, cluster, replica, nowMs, toldMs }: AdminRequestCheck,

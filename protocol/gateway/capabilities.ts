@@ -15,7 +15,7 @@ export const FETCH_LINKS = 19;
 const SIGNALS = {
   /** Answered with ADDRESSES. */
   ASK_ADDRESSES: 0xffff_ffff,
-  /** Answered with LEADER, now and whenever the hint changes (section 3, "Collected replies"). */
+  /** Answered with LEADER, now and whenever the leader hint changes (section 3, "Collected replies"). */
   ASK_LEADER: 0xffff_fffe,
   /** The client can decode watch answers with more than `WATCH_CHANGES_MAX` changes. */
   CAN_LARGE_ANSWERS: 0xffff_fffc,
@@ -23,7 +23,7 @@ const SIGNALS = {
   CAN_GCM: 0xffff_fffb,
   /** Answered with PONG. Browsers cannot send WebSocket pings. */
   PING: 0xffff_fffa,
-  /** Like PING, for a client that cannot see partial frames. The gateway then announces large frames with NOTICE. */
+  /** Like PING, from a client that cannot observe partly received frames. The gateway then sends a NOTICE before each large frame. */
   BLIND_PING: 0xffff_fff9,
   /** The client can decode the values that level 6 allows. */
   CAN_LARGE_VALUES: 0xffff_fff0,
@@ -40,7 +40,7 @@ const SIGNAL_OF: ReadonlyMap<number, Signal> = new Map(
   Object.entries(SIGNALS).map(([type, number]) => [number, { type } as Signal]),
 );
 
-/** On a slow link, more bytes than this may take longer than a client waits for a PONG. */
+/** On a slow link, a larger frame may delay a PONG beyond the client's timeout. */
 export const SLOW_BYTES = 16 * 1024;
 
 /** Asks for the view link from `fromView` to the next view, and for all later ones. */
@@ -59,7 +59,7 @@ export interface Links {
 export interface CollectorHint {
   readonly view: number;
   readonly regency: number;
-  /** The sender is the leader and is currently collecting replies. */
+  /** The sender is the leader, and currently replies to clients on behalf of all replicas. */
   readonly collects: boolean;
   /** The sender collects replies but recommends direct ones for small requests, because latency is high and CPU is idle. */
   readonly direct: boolean;

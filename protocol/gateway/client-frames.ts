@@ -68,8 +68,8 @@ export const CLOSE_CODES = {
 export const REVOKED_REASON = "REVOKED";
 
 /**
- * Encoded by index, so only append. Statuses from `BUSY` on are one replica's *advice*: they do not end an ordered request, unless a quorum
- * sends REFUSED with the same reason.
+ * Encoded by index, so only append. Statuses from `BUSY` on are advisory: they come from one replica and do not end an ordered
+ * request, unless a quorum sends REFUSED with the same reason.
  */
 export const REPLY_STATUSES = [
   "OK",
@@ -130,7 +130,7 @@ export interface ReplyFields {
   readonly kind: RequestKind;
   readonly requestDigest: Digest;
   readonly status: ReplyStatus;
-  /** The instance of an ordered request, the store's revision for an unordered one, and 0 for advice. */
+  /** The instance of an ordered request, the store's revision for an unordered one, and 0 for an advisory status such as BUSY. */
   readonly position: number;
   readonly resultDigest: Digest;
 }

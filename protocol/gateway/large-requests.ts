@@ -32,7 +32,7 @@ export interface Repeat {
   readonly ackedBelow: number;
   readonly digest: Digest;
   readonly requestBytes: number;
-  /** The client still expects the leader to collect the replies. */
+  /** The client still expects the leader to reply on behalf of all replicas. */
   readonly probe: boolean;
 }
 

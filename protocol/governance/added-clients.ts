@@ -3,7 +3,7 @@ import type { Digest } from "../base/bytes.ts";
 import { Writer } from "../base/layout.ts";
 import { writeTag } from "../ordering/view.ts";
 
-/** What the new key signs, so that a party cannot add a key that it does not hold. */
+/** The bytes that a new client's key must sign, so that a party cannot add a key that it does not hold. */
 export function consentBytes({ cluster, parent }: { readonly cluster: Digest; readonly parent: Digest }): Uint8Array {
   return writeTag(new Writer(128), "quorate/add-client/1", cluster).rawLatin1(parent).finish();
 }

@@ -32,7 +32,7 @@ export const POST_PATH = "/governance/ballots/post";
 const SLOT_BYTES = 64;
 const HEADS_MAX = ADMINISTRATORS_MAX * BALLOTS_MAX;
 export const HEADS_BYTES_MAX = HEADS_MAX * BALLOT_HEAD_BYTES;
-/** Maximum ballots per request. Their total size is at most `BALLOT_BYTES_MAX`. */
+/** Maximum ballots per fetch request. Their total size is at most `BALLOT_BYTES_MAX`. */
 export const FETCHED_MAX = 64;
 /** Lower than `FETCHED_MAX`, because each posted ballot costs the replica a signature check and a sync. */
 export const POSTED_MAX = 16;
@@ -51,7 +51,7 @@ export const RECEIPTS = [
 ] as const;
 export type Receipt = (typeof RECEIPTS)[number];
 
-/** The first of `heads` that fit into one request. */
+/** The leading `heads` whose ballots fit into one request. */
 export function pageOf<T extends BallotHead>(heads: readonly T[], countMax: number): T[] {
   let bytes = 0;
   return heads.slice(0, countMax).filter(({ sizeBytes }) => {

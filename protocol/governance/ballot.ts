@@ -24,7 +24,7 @@ export const BALLOT_BYTES_MAX = 512 * 1024;
 /** The quota of each administrator at each replica. */
 export const BALLOTS_MAX = 64;
 export const BALLOTS_BYTES_MAX = 4 * 1024 * 1024;
-/** Replicas keep a ballot this long after its not-after time, so that people see that the proposal has expired. */
+/** Replicas keep a ballot this long after it expires, so that administrators can see that the proposal has expired. */
 export const BALLOT_KEPT_MS = 3 * 24 * 60 * 60_000;
 
 export type Vote = (typeof VOTES)[number];
@@ -48,7 +48,7 @@ export interface Ballot extends BallotHead {
   readonly content: Uint8Array;
 }
 
-/** The content of an approval. Signature k is on step k. */
+/** The content of an approving ballot: the proposal, and one signature for each of its steps, in order. */
 export interface Approval {
   readonly proposal: Proposal;
   readonly signatures: readonly Uint8Array[];
@@ -136,7 +136,7 @@ export function decodeBallot(crypto: Hashing, bytes: Uint8Array): Ballot | Rejec
   });
 }
 
-/** Whether the key in the head has signed it. The caller must check that this key is an administrator's. */
+/** Verifies the head's signature with the key that it names. The caller must check that this key is an administrator's. */
 export function isGenuine(crypto: Pick<Crypto, "verify">, cluster: Digest, head: BallotHead): boolean {
   return crypto.verify(head.administrator, signedBytes(cluster, head), head.signature);
 }
@@ -171,7 +171,7 @@ export function slotOf({ administrator, id }: Pick<BallotHead, "administrator" |
   return latin1(administrator) + id;
 }
 
-/** An approval replaces a rejection, and nothing replaces an approval. */
+/** Whether `next` replaces the stored ballot: an approval replaces a rejection, but is itself final. */
 export function supersedes(next: BallotHead, held: BallotHead | undefined): boolean {
   return held === undefined || (next.vote === "approve" && held.vote === "reject");
 }

@@ -59,7 +59,7 @@ const charterSchema = z.strictObject({
   }),
   /** Sorted by name. A party's position is the id of its replica. */
   parties: longList(partyFileSchema),
-  /** The snapshot with the initial data, and the caveats that the parties accepted. */
+  /** The snapshot with the initial data. `unproven` and `formerView` record warnings about it that the parties accepted. */
   snapshot: z.optional(
     z.strictObject({
       sha256: keySchema,
@@ -77,9 +77,9 @@ const charterSchema = z.strictObject({
     z.strictObject({
       /** The ids of the clients that have all rights without a grant. */
       clients: longList(keySchema),
-      /** The bodies of GRANTs. */
+      /** The encoded bodies of GRANT statements. */
       grants: longList(z.string()),
-      /** The grants of added clients, and of the new main clients in place of `settings.clients`. */
+      /** Grants for the clients that parties added, and for each party's new main client. The latter replace `settings.clients`. */
       partyGrants: z.optional(longList(z.strictObject({ grant: z.string(), parent: z.optional(keySchema) }))),
       finallyRevoked: z.optional(longList(keySchema)),
       names,

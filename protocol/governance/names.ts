@@ -9,7 +9,7 @@ import { Reader, Writer } from "../base/layout.ts";
 export const NAMES_MAX = 100_000;
 export const NAMED_KEY_BYTES = 32;
 export const NAME_LENGTH_MAX = 65;
-/** The rule, for error messages about invalid names. */
+/** The naming rule, as shown in error messages. */
 export const NAME_RULE = "a name is PARTY or PARTY/LABEL, each of 1 to 32 characters from a-z, 0-9 and -";
 const NAME = /^[a-z0-9-]{1,32}(?:\/[a-z0-9-]{1,32})?$/;
 const SHOWN_DIGITS = 8;
@@ -37,7 +37,7 @@ export function partyOf(name: string): string {
   return name.split("/")[0] as string;
 }
 
-/** `bob/app (7f3a09c1)`, or only the digits if there is no name. `key` is bytes or hexadecimal digits. */
+/** Formats a name for display, e.g. `bob/app (7f3a09c1)`, or only the key prefix if there is no name. `key` is bytes or hex. */
 export function shownName(name: string | null | undefined, key: Uint8Array | string): string {
   const whole = typeof key === "string" ? key : hex(key);
   if (whole === JOINT_WRITER_ID) return JOINT_WRITER_NAME;

@@ -14,7 +14,7 @@ const PARTY_BYTES = 33;
 
 export interface PartyRevocation {
   readonly party: string;
-  /** The new client of a party that replaces itself. It is not revoked. */
+  /** When a party replaces its keys: its new client, which is exempt from the revocation. */
   readonly except: Digest | null;
 }
 
@@ -30,7 +30,7 @@ export function partyRevocationIn({ type, body }: Pick<Statement, "type" | "body
   return { party, except: latin1(body.subarray(PARTY_BYTES)) || null };
 }
 
-/** A GRANT that also names its client, so that nobody can send the rights and withhold the name. */
+/** Encodes a GRANT together with its client's name, so that the rights cannot take effect without the name. */
 export function encodeNamedGrant(grant: Uint8Array, name: string): Uint8Array {
   return new Writer(256).raw(grant).raw(bytesOf(name)).finish();
 }

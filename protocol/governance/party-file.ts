@@ -34,7 +34,7 @@ const { id, host, clientPort, peerPort, adminPort } = memberSchema.shape;
 export const partyFileSchema = z.strictObject({
   format: z.literal(1),
   name: z.string().check(z.refine(isPartyName, PARTY_NAME_RULE)),
-  /** The newest level of the party's release. */
+  /** The newest level that the party's software supports. */
   level: z.int().check(z.minimum(SINCE.charter), z.maximum(LEVEL_MAX)),
   address: z.strictObject({ host, clientPort, peerPort, adminPort }),
   /** Only for a party that joins: the cluster, and the id that its replica will have there. */
@@ -98,7 +98,7 @@ export function verifyParty(crypto: Crypto, file: PartyFile, source: string): Pa
   return party;
 }
 
-/** One string for each of the six keys. Equivalent keys get the same string. */
+/** A comparable string for each of the party's six keys, to detect duplicates. Equivalent keys get the same string. */
 export function keyMarks(crypto: Crypto, party: Party): string[] {
   return ROLES.flatMap((role) => [hex(party[role].signKey), `box ${boxKeyMark(crypto, party[role].boxKey)}`]);
 }

@@ -1,6 +1,6 @@
 /**
  * A *proposal* is a list of statements that administrators approve together (protocol section 11). It has one encoding,
- * and its id covers the cluster and every byte, so an id never means two things.
+ * and its id covers the cluster and every byte, so an id is unambiguous.
  */
 import { type Digest, textOf, utf8 } from "../base/bytes.ts";
 import { Malformed } from "../base/errors.ts";
@@ -20,7 +20,7 @@ export const PROPOSAL_VALID_MS_MAX = 30 * DAY_MS;
 /** How far a proposal's time may be ahead of the clock of the approver or replica. */
 export const PROPOSAL_AHEAD_MS_MAX = 10 * 60_000;
 
-/** One statement of a proposal, without its number and not-after time. */
+/** One statement of a proposal, without its number and expiry. */
 export type Step = Pick<Statement, "type" | "body">;
 
 /** Everything that an approval signs. */
@@ -31,7 +31,7 @@ export interface Proposal {
   readonly notAfterMs: number;
   /** Any text that the proposer chose. Escape it before you show it. */
   readonly note: string;
-  /** The approvers accept that released clients cannot use the cluster afterwards. */
+  /** The approvers accept that older clients cannot use the cluster afterwards. */
   readonly dropsOldClients: boolean;
   readonly steps: readonly Step[];
 }

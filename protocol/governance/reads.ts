@@ -1,6 +1,6 @@
 /**
- * Queries for names, clients, the record and the status of statements (protocol section 11). An answer has the view's id and a
- * page, and nothing that changes without a statement. So replicas return identical bytes even while clients write.
+ * Queries for names, clients, the log of administrators' statements, and a statement's status (protocol section 11). An answer contains the
+ * view id and a page of data that only statements change, so replicas return identical bytes even while clients write.
  */
 import {
   bool,
@@ -23,7 +23,7 @@ import { RECORD_ENTRY_BYTES_MAX } from "./record.ts";
 
 export const NAMES_PAGE_MAX = 2_048;
 export const RECORD_PAGE_MAX = 256;
-/** A page of the record ends with the entry that reaches this size. */
+/** A page of the statement log ends with the entry that reaches this size. */
 export const RECORD_PAGE_BYTES = 256 * 1024;
 export const STANDING_STATEMENTS_MAX = 1_024;
 /** An upper bound on the size of an answer. */
@@ -52,10 +52,10 @@ export const NAMES_READ = read(
 /** The names of the view's members, then of its administrators. */
 export const VIEW_NAMES_READ = read("view-names", record({}), list(naming, { max: REPLICAS_MAX + ADMINISTRATORS_MAX }));
 
-/** Returns the same page as a LIST statement, with the number and the time set to 0. */
+/** Lists the clients like a LIST statement, but with `number` and `nowMs` set to 0. */
 export const CLIENTS_READ = read("clients", record({ after: nullable(key) }), bytes({ max: ANSWER_BYTES_MAX }));
 
-/** Reads up to `count` record entries before both `instance` and `position`. */
+/** Reads up to `count` entries of the statement log that precede both `instance` and `position`. */
 export const RECORD_READ = read(
   "record",
   record({ instance: u53, position: u53, count: u32 }),
@@ -66,27 +66,30 @@ export const RECORD_READ = read(
     position: nullable(u53),
     /** Whether old entries were ever truncated. */
     cut: bool,
-    /** Whether the cluster is or was below level 6. Meaningless once entries were truncated. */
+    /** True if the cluster has run below level 6, where statements are not logged. Meaningless if `cut` is set. */
     late: bool,
   }),
 );
 
-/** From level 7 on. Earlier releases cannot decode an APPLY, so `RECORD_READ` gives them a stand-in for it. */
+/**
+ * Like `RECORD_READ`, but includes APPLY statements (level 7). `RECORD_READ` returns a placeholder for them, which older releases
+ * can decode.
+ */
 export const WHOLE_RECORD_READ: typeof RECORD_READ = { ...RECORD_READ, path: "/governance/whole-record" };
 
 const verdictSchema = union({
   /** The statement's number is still unused. */
   open: [1, {}],
-  /** This statement has used the number. `result` is an `AdministrationResult`. */
+  /** This statement was processed. `result` is an encoded `AdministrationResult`. */
   judged: [2, { result: bytes({ max: 1_024 }) }],
   /** Another statement about the same subject has used the number. */
   overtaken: [3, {}],
-  /** The number is at or below the floor, so it is unknown which statement used it. */
+  /** The number is too old to tell which statement used it. */
   forgotten: [4, {}],
 });
 export type Verdict = Infer<typeof verdictSchema>;
 
-/** Each statement is given by its digest, its number, and `subjectOf` in latin1. */
+/** Reads the status of statements, each identified by its digest, number and subject (`subjectOf`). */
 export const STANDING_READ = read(
   "standing",
   list(record({ digest: key, number: u53, subject: bytes({ max: 64 }) }), { max: STANDING_STATEMENTS_MAX }),
@@ -107,7 +110,7 @@ const presentRange = record({
   modRevision: u53,
   leased: u53,
   value: nullable(value),
-  /** The writers of the newest versions. The id is empty for those without a stamp. */
+  /** The clients that last wrote the keys, with key counts. The id is empty if the writer was not recorded. */
   writers: list(record({ id: bytes({ max: NAMED_KEY_BYTES }), keys: u53 }), PRESENT_LIST),
 });
 const presentPage = record({
@@ -118,7 +121,7 @@ const presentPage = record({
 export type PresentQuestion = Infer<typeof presentQuestion>;
 export type PresentPage = Infer<typeof presentPage>;
 
-/** Reads the data that a proposal would replace, for review. Unlike the other answers, this one changes with client writes. */
+/** Reads the data that a proposal would replace, for review. Unlike the other queries, its result changes with client writes. */
 export const PRESENT_READ = read("present", presentQuestion, presentPage);
 
 /** Encodes into new memory: unlike the result of `encode`, these bytes may be retained. */

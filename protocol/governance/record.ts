@@ -1,7 +1,7 @@
 /**
- * The *record* and the *subjects* of statements (protocol section 11). From level 6 on, numbers must increase only within a
- * subject, so statements about different things do not invalidate each other. The record has the statements that have used up
- * their numbers, in the order of execution.
+ * The *record*, a log of administrators' statements in execution order, and their *subjects*, such as the client that they affect (protocol
+ * section 11). From level 6 on, statement numbers must increase only within a subject, so unrelated statements do not invalidate each
+ * other. A statement is recorded once it has consumed its number.
  */
 import { latin1 } from "../base/bytes.ts";
 import { Reader, Writer } from "../base/layout.ts";

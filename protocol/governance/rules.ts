@@ -1,5 +1,5 @@
 /**
- * Rules, quotas and offers, which are keys of the store (docs/internals/rules.md). Keys and values are latin1 strings.
+ * Key rules, quotas and ownership offers, which are stored as ordinary keys (docs/internals/rules.md). Keys and values are latin1 strings.
  */
 import { prefixOf } from "../store/key-ranges.ts";
 import { isPartyName } from "./names.ts";
@@ -12,7 +12,7 @@ export const OFFER_PREFIX = `${RESERVED_PREFIX}offer/`;
 export const EVERY_PARTY = "*";
 
 export const RULE_PREFIX_BYTES_MAX = 256;
-/** With a default quota, retention keeps every change for this long. */
+/** While a default quota is set, every change stays in the history for at least this long. */
 export const PROTECTED_HISTORY_MS = 5 * 60_000;
 
 export const RULE_KINDS = ["owned", "append", "joint"] as const;
@@ -26,7 +26,7 @@ export type RuleKind = (typeof RULE_KINDS)[number];
 export interface StoredRule {
   readonly prefix: string;
   readonly kind: RuleKind;
-  /** Every main client may read and write the prefix without a grant. */
+  /** Every party's main client may read and write the prefix without a grant. */
   readonly shared: boolean;
 }
 
@@ -34,7 +34,7 @@ export function ruleValue({ kind, shared }: Omit<StoredRule, "prefix">): string 
   return shared ? `${kind} shared` : kind;
 }
 
-/** The rule in the key `RULE_PREFIX + prefix`, or why it is invalid. */
+/** Parses the rule stored at `RULE_PREFIX + prefix`. Returns an error text if it is invalid. */
 export function ruleIn(prefix: string, value: string): StoredRule | string {
   const shared = value.endsWith(" shared");
   const kind = RULE_KINDS.find((each) => ruleValue({ kind: each, shared }) === value);
@@ -44,7 +44,7 @@ export function ruleIn(prefix: string, value: string): StoredRule | string {
   return { prefix, kind, shared };
 }
 
-/** The quota in the key `QUOTA_PREFIX + party`, or why it is invalid. */
+/** Parses the quota stored at `QUOTA_PREFIX + party`. Returns an error text if it is invalid. */
 export function quotaIn(party: string, value: string): number | string {
   if (party !== EVERY_PARTY && !isPartyName(party)) return `a quota belongs to a party, or to ${EVERY_PARTY}`;
   return /^(?:0|[1-9]\d{0,14})$/.test(value) ? Number(value) : "a quota is a number of bytes with at most 15 digits";
@@ -54,7 +54,7 @@ export function isPolicyKey(key: string): boolean {
   return key.startsWith(RULE_PREFIX) || key.startsWith(QUOTA_PREFIX);
 }
 
-/** Finds the rule of a key among rules that are not nested. */
+/** Finds the rule that applies to a key. Rule prefixes must not be nested. */
 export class RuleFinder<R extends Pick<StoredRule, "prefix">> {
   readonly #prefixes: readonly string[];
   readonly #rules: ReadonlyMap<string, R>;
@@ -64,7 +64,7 @@ export class RuleFinder<R extends Pick<StoredRule, "prefix">> {
     this.#prefixes = [...this.#rules.keys()].sort();
   }
 
-  /** No rule applies to rules, quotas and offers. */
+  /** Returns null for the reserved keys that store rules, quotas and offers. */
   of(key: string): R | null {
     const prefix = prefixOf(this.#prefixes, key);
     const isReserved = key.startsWith(RESERVED_PREFIX) && (isPolicyKey(key) || key.startsWith(OFFER_PREFIX));

@@ -15,7 +15,7 @@ export interface StatementDefinition<Input, Output = Input> {
   readonly decode: (body: Uint8Array) => Output;
 }
 
-/** party-access.ts has the later forms of GRANT and REVOKE. */
+/** The newer forms of GRANT and REVOKE are in party-access.ts. */
 export const STATEMENTS = {
   reconfigure: {
     level: FOUNDING_LEVEL,

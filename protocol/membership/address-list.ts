@@ -31,7 +31,7 @@ export interface AddressList {
   /** The view whose members the list names. */
   readonly view: number;
   readonly viewDigest: Digest;
-  /** Increases with each list for one view: the administrator's time in microseconds, or else the previous number plus 1. */
+  /** Increases with each list for one view: the current time in microseconds, but at least the previous number plus 1. */
   readonly number: number;
   readonly addresses: readonly (Address & { readonly id: ReplicaId })[];
 }
@@ -126,7 +126,7 @@ export function newestValidList(
   return isSignedList(crypto, chain, offered, chain.newest) ? offered : list;
 }
 
-/** The member with its current address (invariant 3). */
+/** The member with its current address: from the list, unless a later view changed it. */
 export function reachedAt({ chain, list }: KnownAddresses, view: View, member: Member): Member {
   const listed = list?.addresses.find(({ id }) => id === member.id);
   if (!list || !listed) return member;
@@ -166,7 +166,7 @@ export function encodeAddressFile(chain: ViewChain, list: SignedAddressList): Ui
   return new Writer(4096).u32(FILE_MAGIC).bytes(encodeAddressList(list)).raw(encodeChain(chain)).finish();
 }
 
-/** Verifies all view links, and that administrators of the view that the list names signed it. */
+/** Verifies all view links, and that the list is signed by administrators of the view that it names. */
 export function decodeAddressFile(crypto: Crypto, genesis: View, bytes: Uint8Array): KnownAddresses | Rejection {
   const parts = decoded(() => {
     if (bytes.length > ADDRESS_FILE_BYTES_MAX) throw new Malformed("ADDRESSES_SIZE");

@@ -1,6 +1,6 @@
 /**
- * Describes the edits to a cluster file, and the command for each change. The file records the initial configuration, so it must never
- * change.
+ * Builds the error text for a cluster file that was edited after founding, which is not allowed. It lists each edit with the `kv` command
+ * that makes that change properly.
  */
 import type { ClusterFile } from "./cluster.ts";
 

@@ -159,8 +159,8 @@ export function clusterOf(crypto: Crypto, file: ClusterFile): Cluster {
 }
 
 /**
- * The `origin.instance` of a chartered cluster. It distinguishes "open" from an empty client list, which have the same digest and would
- * otherwise give the same fingerprint.
+ * A cluster founded from a charter stores this flag in `origin.instance`. Without it, `clients: "open"` and an empty client list would give
+ * the same fingerprint.
  */
 export function opennessOf(clients: ClusterFile["clients"]): number {
   return clients === "open" ? 1 : 0;
@@ -181,7 +181,7 @@ export function rotationOf({ faultModel, rotation, signedRequests }: ClusterFile
   return rotation ?? ROTATION_DEFAULT;
 }
 
-/** With a snapshot, this takes the place of the digest of the clients in the genesis digest. */
+/** For a cluster with an `origin`, this digest replaces `clientsDigest` as an input of the genesis digest. */
 function originDigest(crypto: Crypto, id: Digest, founded: { clientsDigest: Digest; origin: ClusterOrigin }): Digest {
   const { clusterId, root, instance, snapshot, revisionOffset } = founded.origin;
   const writer = writeTag(new Writer(256), "quorate/origin/1", id).rawLatin1(founded.clientsDigest);

@@ -103,7 +103,7 @@ function statementOf({ requests, attaches = false }: DecidedBatch): SignedStatem
   if (request.bytes.length > LINK_BATCH_BYTES_MAX - BATCH_HEADER_BYTES - BATCH_REQUEST_HEADER_BYTES) return "SIZE";
   const signed = decoded(() => decodeSignedStatement(request.commands[0] as Uint8Array));
   if (isRejection(signed) || signed.type !== "reconfigure") return "FORM";
-  // Without the `attaches` flag, the batch may be from a level at which these bytes are not a statement.
+  // Without the batch's `attaches` flag, the batch may predate level 6, when an attached READY was malformed.
   return signed.attached && !attaches ? "FORM" : signed;
 }
 
@@ -237,7 +237,7 @@ function sameAdministrators(view: View, change: Extract<Change, { type: "adminis
   return same && change.threshold === view.administratorThreshold;
 }
 
-/** A member that joins or gets new keys needs a recent READY, signed for the current view. Only a preview lacks it. */
+/** A member that joins or gets new keys needs a recent READY, signed for the current view. Only a preview may omit the READY. */
 function readyRefusal(crypto: Crypto, view: View, at: { change: Change; instance: number }): RefusalCode | null {
   const claim = readyClaim(view, at.change);
   if (!claim?.ready) return null;

@@ -52,7 +52,7 @@ const CHANGE_TYPES: readonly ChangeType[] = [
   "administrators",
 ];
 
-/** Added to the type of a change whose READY is attached. */
+/** A flag in the type byte: the READY is attached after signing, not included in the body. */
 const AWAITS_READY = 0x80;
 
 /** Null if the change needs no READY or has none yet. */
@@ -211,7 +211,7 @@ function readReady(reader: Reader): Ready {
 }
 
 /**
- * What a replica signs, with its key of the next view, to become `claim.member`. It names the current view, so an old
+ * The bytes of a READY, which a replica signs with its new key to become `claim.member`. They name the current view, so an old
  * READY cannot bring a former member back.
  */
 export function readyStatement(

@@ -18,7 +18,7 @@ import { type Request, SIGNATURE_BYTES } from "./request.ts";
 import { type View, writeTag } from "./view.ts";
 
 const KEY_BYTES = 32;
-/** An encoded READY: instance, root and signature. */
+/** Size of an encoded READY: instance, root and signature. */
 const ATTACHED_BYTES = 8 + 32 + SIGNATURE_BYTES;
 
 /** A statement's first byte is 1 + the index in this list, so only append. */
@@ -262,7 +262,7 @@ export const administrationResultSchema = union({
   executed: [1, {}],
   /** A final refusal. `code` is an ErrorCode. */
   refused: [2, { code: text({ max: 64 }), message: text({ max: 512 }) }],
-  /** Final: a statement with the same or a higher number came first. */
+  /** Refused permanently: a statement with the same or a higher number was executed first. */
   overtaken: [3, {}],
   /** See `decodeListingPage`. */
   listed: [4, { page: bytes({ max: FRAME_BYTES_MAX }) }],

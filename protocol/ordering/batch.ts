@@ -34,12 +34,11 @@ const ATTACHED_MAGIC = 0x5142_5435;
 const BROKEN_MAGIC = 0x5142_5421;
 /** Requests of at least this size are replaced by their digest in the outline. Smaller ones are cheap to rehash. */
 const OUTLINED_BYTES_MIN = 512;
-/** The cap on the elapsed time assumed for a batch that does not state one. */
+/** For a batch without an elapsed time, the difference of timestamps is used, up to this limit. */
 export const UNSTATED_MS_MAX = 1_000;
 /** Size of a batch without requests or an elapsed time. */
 export const BATCH_HEADER_BYTES = 24;
 const TIMESTAMP_AT = 12;
-/** Size of each request's length prefix. */
 export const BATCH_REQUEST_HEADER_BYTES = 4;
 
 export interface Batch {
@@ -60,7 +59,7 @@ export interface Batch {
   readonly attaches?: boolean | undefined;
 }
 
-/** `lastMs` is the timestamp of the previous batch. */
+/** The batch's elapsed time, or else the capped difference from `lastMs`, the previous batch's timestamp. */
 export function elapsedMsOf(batch: Pick<Batch, "timestampMs" | "elapsedMs">, lastMs: number): number {
   return batch.elapsedMs ?? Math.min(batch.timestampMs - lastMs, UNSTATED_MS_MAX);
 }
@@ -77,7 +76,7 @@ export function encodeBatch(batch: {
   attaches?: boolean | undefined;
   /** Writes "QBT3", unless the batch `upgrades` or `attaches`. */
   outlined?: boolean | undefined;
-  /** Turns "QBT3" into "QBT4". The other formats leave it out. */
+  /** If set, "QBT3" becomes "QBT4". Other formats ignore this field. */
   elapsedMs?: number | undefined;
 }): Uint8Array {
   const outlinedMagic = batch.elapsedMs === undefined ? OUTLINED_MAGIC : TIMED_MAGIC;
@@ -92,12 +91,11 @@ export function encodeBatch(batch: {
   return writer.finish();
 }
 
-/** Checks only the magic number. */
 export function holdsUpgrade(bytes: Uint8Array): boolean {
   return magicOf(bytes) === UPGRADE_MAGIC;
 }
 
-/** Releases without level 5 compute a wrong digest for such a batch. */
+/** True for "QBT3" and "QBT4" batches, whose digest releases below level 5 compute incorrectly. */
 export function isOutlined(bytes: Uint8Array): boolean {
   const magic = magicOf(bytes);
   return magic === OUTLINED_MAGIC || magic === TIMED_MAGIC;
@@ -176,7 +174,7 @@ export function batchDigestOf(
 ): Digest {
   if (!isOutlined(bytes)) return crypto.sha256(bytes);
   const large = decoded(() => largeRequests(bytes));
-  // Hash with a separate prefix: these bytes could be a real batch's outline, and must not get its digest.
+  // Hash malformed bytes with a separate prefix, so that they cannot collide with a valid batch's outline.
   if (isRejection(large))
     return crypto.sha256(outline.reset().u32(BROKEN_MAGIC).rawLatin1(crypto.sha256(bytes)).view());
   if (large.length === 0) return crypto.sha256(bytes);

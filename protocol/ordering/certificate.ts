@@ -20,7 +20,7 @@ export function isVerified(crypto: Crypto, { publicKey, statement, signature, re
     : crypto.verify(publicKey, statement, signature);
 }
 
-/** Returns an instance's view, or the newest known view if the instance is beyond it. */
+/** Returns the view that decides an instance, or the newest known view for a future instance. */
 export type ViewAt = (instance: number) => View;
 
 /**

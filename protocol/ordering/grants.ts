@@ -101,7 +101,7 @@ const listingSchema = record({
   open: bool,
   /** The highest statement number used so far. Any statement with a higher one is new. */
   number: u53,
-  /** The timestamp of the LIST's batch, for checking whether grants have expired. */
+  /** The timestamp of the batch that executed the LIST, for checking whether grants have expired. */
   nowMs: u53,
   clients: list(listedSchema, { max: GRANTS_PAGE_MAX }),
   /** The cursor for the next page, or null on the last page. */

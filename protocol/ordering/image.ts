@@ -32,7 +32,7 @@ const ENTRY_HEADER_BYTES = 8;
 /** Once large enough, a chunk ends at a key whose hash has zeros in these bits (1 in 512). */
 const CUT_MASK = 511;
 
-/** FNV-1a. */
+/** The FNV-1a hash. */
 function cutHash(key: string): number {
   let hash = 0x811c_9dc5;
   for (let index = 0; index < key.length; index++) hash = Math.imul(hash ^ key.charCodeAt(index), 0x0100_0193);
@@ -121,7 +121,7 @@ export function rootOf(crypto: Crypto, view: View, header: ImageHeader): Digest 
   return crypto.sha256(writer.u32(header.chunks).u53(header.bytes).rawLatin1(header.manifest).view());
 }
 
-/** What a member signs to confirm that its state had this root after this instance. */
+/** The bytes that a member signs to confirm that its state had this root after this instance. */
 export function rootStatement(
   cluster: Digest,
   statement: { readonly view: number; readonly instance: number; readonly root: Digest },

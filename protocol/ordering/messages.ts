@@ -81,9 +81,7 @@ const stopDataOf = record({ replica: u32, ...stopData });
 /** A STOPDATA inside a SYNC, signed by `replica`. */
 export type StopData = Infer<typeof stopDataOf>;
 
-/**
- * A vote of the receiver of an OFFER, as its sender remembers it: a signed WRITE, or in cft mode an unsigned ACCEPT.
- */
+/** In an OFFER: a vote that the receiver once sent, as the sender remembers it. A signed WRITE, or in cft mode an unsigned ACCEPT. */
 const voteRecord = record({ regency: u32, instance: u53, digest, signature: bytes({ max: SIGNATURE_BYTES }) });
 
 export const imageHeaderSchema: Schema<ImageHeader> = record({
@@ -137,8 +135,8 @@ const message = union({
   STOP: [10, { ...place, named: list(digest, { max: STOP_CLIENTS_MAX }) }],
   STOPDATA: [11, { ...place, ...stopData }],
   /**
-   * Replaces the PROPOSE in the first instance of `regency`. It has `envelopes` only if no STOPDATA has an accept
-   * record, so that the synchronizer chose the requests itself.
+   * Replaces the PROPOSE in the first instance of `regency`. It has `envelopes` only if no STOPDATA has an accept record, in which case the
+   * synchronizer builds a new batch.
    */
   SYNC: [
     12,
@@ -187,7 +185,7 @@ const message = union({
   FETCH_LINKS: [21, { ...place }],
   /** Oldest first; empty if the sender knows no later view. */
   LINKS: [22, { ...place, links: list(bytes({ max: LINK_BYTES_MAX }), { max: LINKS_PER_ANSWER_MAX }) }],
-  /** Asks for a HAVE. */
+  /** Asks the receiver which requests it would vote for. Answered with HAVE. */
   ASK: [23, { ...place }],
   /** The requests that the sender would vote for: it has authenticated them, or W members vouch for them. */
   HAVE: [24, { ...place, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
@@ -205,11 +203,11 @@ const message = union({
   /** Measures the round-trip time for monitoring. The receiver echoes the nonce. */
   TIMING: [30, { ...place, nonce: u53, echo: bool }],
   /**
-   * Equivalent to FORWARDs of these requests. `decided` is the sender's last decided instance. With `echo`, the requests are already
+   * Forwards requests by digest only. `decided` is the sender's last decided instance. With `echo`, the requests are already
    * decided or settled at the sender, and cannot be fetched.
    */
   ANNOUNCE: [31, { ...place, decided: u53, echo: bool, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
-  /** Asks for the FORWARDs of announced requests. */
+  /** Fetches announced requests, which are returned as FORWARD messages. */
   FETCH_REQUESTS: [32, { ...place, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
 });
 

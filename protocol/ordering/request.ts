@@ -21,7 +21,7 @@ export const REQUEST_KINDS = ["unordered", "ordered", "resolve", "administer"] a
 export type RequestKind = (typeof REQUEST_KINDS)[number];
 
 /**
- * The `ackedBelow` of a local read. It is part of the digest, so the answer never counts for a linearizable read. Earlier
+ * The `ackedBelow` value that marks a local read. The digest covers it, so the answer cannot pass for that of a linearizable read. Earlier
  * releases ignore it.
  */
 export const LOCAL_READ = 1;
@@ -127,7 +127,7 @@ export function encodeResolve(target: ResolveTarget): Uint8Array {
   return new Writer(16).u53(target.session).u53(target.sequence).finish();
 }
 
-/** A RESOLVE for this sequence number ends the sender's session. It is refused below level 6. */
+/** The sequence number that a RESOLVE request names to end the sender's session. Refused below level 6. */
 export const SESSION_END = 0;
 
 /** @throws Malformed */
@@ -190,7 +190,7 @@ export function asksCollector(envelope: Uint8Array): boolean {
   return envelope[4] === 0xff && envelope[5] === 0xff && envelope[6] === 0xff && envelope[7] === 0xfe;
 }
 
-/** Does not check the signature. */
+/** Reads the envelope's flag, without verifying the signature. */
 export function claimsSignature(envelope: Uint8Array): boolean {
   return ((envelope[FLAGS_AT] ?? 0) & FLAG_SIGNED) !== 0;
 }
@@ -225,7 +225,7 @@ export function macAt(macs: string, position: number): string {
 
 const statement = new Writer(128);
 
-/** What a client's MACs (purpose `client-to-replica`) or its signature cover. The next call overwrites the result. */
+/** The bytes that a client's MACs (purpose `client-to-replica`) or its signature cover. The next call overwrites the result. */
 export function requestStatement(cluster: Digest, view: number, digest: Digest): Uint8Array {
   return writeTag(statement.reset(), "quorate/request/1", cluster).u32(view).rawLatin1(digest).view();
 }

@@ -73,13 +73,14 @@ export interface View {
    */
   readonly witnesses: number;
   /**
-   * The answers needed for vote recovery after a journal loss. In bft this is n-Q+f: the recovering replica is one of the f faults, so the
-   * answers include a correct member of each of its quorums. In cft, or if f is 0, it is n-Q+1, because no replica lies.
+   * How many members must answer before a replica that lost its journal may vote. In bft it is n-Q+f: that replica counts as one of the f
+   * faults, so the answers include a correct member of every quorum that it voted in. In cft, or if f is 0, it is n-Q+1, because no replica
+   * lies.
    */
   readonly rememberers: number;
-  /** The answers that a replica needs before voting after a restart with an intact journal: n-Q+f in bft, and n-f-1 in cft. */
+  /** How many members must answer before a replica votes after a restart with an intact journal: n-Q+f in bft, and n-f-1 in cft. */
   readonly consulted: number;
-  /** How many members besides the donor must confirm the root of a fetched state, to make W: f in bft, and 0 in cft. */
+  /** How many members besides the donor must confirm the root of a fetched state, for a total of W: f in bft, and 0 in cft. */
   readonly rootWitnesses: number;
   /** n-f: this many replicas always answer. The synchronizer waits for this many STOPDATA messages. */
   readonly reachable: number;

@@ -17,7 +17,7 @@ export interface Contradiction {
   readonly why: string;
   /** The members that signed both notes. */
   readonly culprits: readonly Member[];
-  /** The other members that signed against a quorum. */
+  /** The other members that signed a note which contradicts one signed by a quorum. */
   readonly dissenters: readonly Member[];
 }
 
@@ -80,7 +80,7 @@ function blamed(crypto: Crypto, a: CheckedNote, b: CheckedNote): Contradiction |
 }
 
 export interface Finding extends Contradiction {
-  /** The positions of the two notes. */
+  /** The indexes of the two notes in the input. */
   readonly between: readonly [number, number];
 }
 

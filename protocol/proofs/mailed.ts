@@ -71,7 +71,7 @@ function repaired(saved: string): { text: string; damage: string | null } {
   return { text: spaced(whole), damage: damages.find((damage) => damage !== false) ?? null };
 }
 
-/** Assumes UTF-8. Another encoding affects only dashes, which are restored later, and the names of cosigners. */
+/** Decodes quoted-printable as UTF-8. Another encoding would garble only the dashes, which are restored later, and cosigners' names. */
 function decodedPrintable(text: string): string {
   const decoder = new TextDecoder();
   return text
@@ -85,7 +85,7 @@ function withDashes(lines: readonly string[]): string[] {
   const first = members.find((member) => member !== null);
   const dash = first?.[1] ?? "";
   const isCosigner = (line: string): boolean =>
-    // In a wrapped line of the note, a hyphen can precede a number.
+    // A hyphen before a number is a wrapped line of the note, not a signature.
     dash === "" ? NAME_AND_SIGNATURE.test(line) : line.startsWith(dash) && !/^- \d+(?: |$)/.test(line);
   return lines.map((line, at) => {
     const member = members[at];

@@ -77,7 +77,7 @@ export interface NoteEvidence {
 }
 
 /**
- * The file for those of these notes that contradict each other, or null if none do. Notes that do not verify with the
+ * Builds an evidence file from the notes that contradict each other; null if none do. Notes that do not verify with the
  * views of `trust` are left out: one faulty member must not invalidate the evidence against another.
  */
 export function noteEvidence(trust: Trust, first: SignedNote, others: readonly SignedNote[]): NoteEvidence | null {

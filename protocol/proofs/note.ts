@@ -19,9 +19,9 @@ export const NOTE_RANGES_MAX = 16;
 interface Change {
   readonly key: string;
   readonly modRevision: number;
-  /** 0 if the change has no stamp. */
+  /** When the change was made; 0 if that was not recorded (before level 6). */
   readonly timeMs: number;
-  /** The client id. Null if the change has no stamp or came from the store itself. An all-zero id is encoded as null. */
+  /** The id of the client that made the change. Null if it was not recorded, or the store made the change (an all-zero id). */
   readonly writer: Digest | null;
 }
 
@@ -64,7 +64,7 @@ export interface ChangesNote extends NoteHeader {
   readonly entries: readonly NoteEntry[];
 }
 
-/** A *head*: the root of the tree over the keys of the range. */
+/** A signed tree head: the Merkle root over the keys of the range. */
 export interface TreeNote extends NoteHeader {
   readonly kind: "tree";
   readonly root: Digest;

@@ -37,13 +37,13 @@ export interface ReceiptParts extends SignedNote {
   readonly links: readonly Uint8Array[];
   /** Values of the note's entries, each once. Any of them may be left out. */
   readonly values: readonly Uint8Array[];
-  /** Present only if the note is a head. */
+  /** A Merkle proof; present only if the note is a signed tree head. */
   readonly proof: Uint8Array | null;
 }
 
 type Signing = Pick<Member, "id" | "signKey">;
 
-/** How a signature line names the key of a member. */
+/** The name and key id that identify a member in a signature line. */
 export function noteKey(crypto: Crypto, genesis: Digest, member: Signing): Pick<NoteSignature, "name" | "keyId"> {
   const name = `quorate/${hex(genesis).slice(0, 16)}/${member.id}`;
   return { name, keyId: crypto.sha256(concat([utf8(`${name}\n`), typedKey(member)])).slice(0, KEY_ID_BYTES) };

@@ -17,7 +17,7 @@ export type RefusalReason =
   | "NOT_CURRENT"
   | "NO_CONTRADICTION";
 
-/** `message` may quote only validated parts of the file. */
+/** The receipt is untrusted, so `message` may quote only its validated parts. */
 export function refusal(reason: RefusalReason, message: string): QuorateError {
   return new QuorateError("RECEIPT_INVALID", message, { reason });
 }

@@ -9,7 +9,7 @@ import type { ReceiptParts } from "./receipt.ts";
 import { refusal } from "./refusal.ts";
 
 export interface Statement {
-  /** `entries` is complete for these ranges. A head without a proof has none. */
+  /** `entries` is complete for these ranges. Empty for a tree head without a proof. */
   readonly ranges: readonly KeyRange[];
   readonly entries: readonly NoteEntry[];
   /** The values, keyed by hash. */

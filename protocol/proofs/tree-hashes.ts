@@ -13,19 +13,18 @@ export interface LeafRecord {
   readonly createRevision: number;
   readonly modRevision: number;
   readonly version: number;
-  /** 0 for a version without a stamp. */
+  /** When the version was written; 0 if that was not recorded. */
   readonly timeMs: number;
-  /** The id of a client; null for a version without a stamp. */
+  /** The id of the client that wrote the version; null if that was not recorded. */
   readonly writer: string | null;
   readonly valueHash: Digest;
 }
 
 export const HASH_BYTES = 32;
 export const RECORD_BYTES = 96;
-/** The first byte of each item of a proof. */
 export const ITEM = { hash: 1, neighbour: 2, entry: 3, join: 4 } as const;
 export const PAGE_ENTRIES_MAX = 1000;
-/** Each byte of a key has nine bits in the tree. */
+/** Maximum tree depth: each key byte takes eight bits plus a presence bit. */
 export const DEPTH_MAX = 9 * KEY_BYTES_MAX;
 
 const LEAF = 0;
@@ -107,7 +106,7 @@ export function nodeHash(hasher: Hasher, left: Digest, right: Digest): Digest {
 /** Computes `nodeHash` from hashes that are stored as 8 words each, without making strings of them. */
 export class NodeHasher {
   readonly #hasher: Hasher;
-  /** The last byte of word 0 is the tag. */
+  /** The hash input: a tag in the last byte of word 0, then the two child hashes. */
   readonly #words = new Int32Array(17);
   readonly #bytes = new Uint8Array(this.#words.buffer, 3).fill(NODE, 0, 1);
 

@@ -120,7 +120,7 @@ export class Tree {
     this.#attach(key, node);
   }
 
-  /** The key need not exist. */
+  /** Does nothing if the key does not exist. */
   delete(key: string): void {
     const leaf = this.#descend(key);
     if (this.#keyAt(leaf) !== key) return;

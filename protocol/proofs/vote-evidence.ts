@@ -17,7 +17,6 @@ import { chainWith, refuseCrashMode, type Trust } from "./verify.ts";
 
 export const VOTES_FIRST_LINE = "quorate/votes/1";
 
-/** Number of lines, excluding the view links. */
 const LINES = 10;
 const U32_MAX = 0xffff_ffff;
 

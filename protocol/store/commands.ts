@@ -47,7 +47,7 @@ export const COMMANDS = {
 export const commandSchema = union(COMMANDS);
 export type Command = Infer<typeof commandSchema>;
 
-/** The result for a command that cannot be decoded, or does not exist at the level in force. */
+/** The result for a command that cannot be decoded, or does not exist at the current level. */
 export const NO_COMMAND = {
   type: "refused",
   code: "INVALID_ARGUMENT",
@@ -108,7 +108,7 @@ export function decodeResults(input: Uint8Array): Uint8Array[] {
   return results;
 }
 
-/** The answer to a `resolve`: the outcome of an earlier request. */
+/** The answer to a `resolve` request: the outcome of an earlier request. */
 export const resolutionSchema = union({
   /** Executed, with these results. */
   replied: [1, { status: u32, results: bytes({ max: REQUEST_BYTES_MAX }) }],

@@ -1,6 +1,6 @@
 /**
  * Level 6 allows values that earlier releases cannot decode (docs/internals/store.md, "Large values"). Below that level, a command with
- * such a value is invalid. A client on such a release gets an error in place of the value.
+ * such a value is invalid. A client on an earlier release gets an error in place of the value.
  */
 import { EARLIER_DECODED_BYTES_MAX } from "../base/limits.ts";
 
@@ -19,7 +19,7 @@ export function hasLargeValue({ value }: { readonly value: Uint8Array | null }):
   return isLarge(value);
 }
 
-/** The fields in which a command can have a value. The operations of a transaction are commands of their own. */
+/** The fields of a command that can hold a value. A transaction's operations are checked as separate commands. */
 interface ValueFields {
   readonly type: string;
   readonly value?: Uint8Array | null;

@@ -18,7 +18,7 @@ export function reservedId(cluster: Digest, index: number): string {
   return reservedAt((placeOf(bytesOf(cluster)) + index) % RESERVED_IDS);
 }
 
-/** Needs at least six random bytes. */
+/** `random` must have at least six bytes. */
 export function randomReservedId(random: Uint8Array): string {
   return reservedAt(placeOf(random));
 }

@@ -31,7 +31,7 @@ export interface MissingRight extends KeyRange {
   readonly right: "read" | "write";
 }
 
-/** `client` is a `shownName`. */
+/** `client` is the display name from `shownName`. */
 export function missingRightText(client: string, missing: MissingRight): string {
   return `client ${client} has no right to ${missing.right} ${rangeText(missing)}; kv whoami shows its rights`;
 }

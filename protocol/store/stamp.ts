@@ -19,7 +19,7 @@ export interface WireStamp {
 }
 
 export const STORE_WRITER = "\0".repeat(32) as Digest;
-/** The writer of an APPLY. No client has this id, because an id is a hash. */
+/** The writer id recorded for the administrators' joint writes (APPLY). No client has it, because client ids are hashes. */
 export const JOINT_WRITER = "\xff".repeat(32) as Digest;
 export const NO_STAMP: WireStamp = { timeMs: 0, writer: EMPTY };
 

@@ -107,7 +107,7 @@ export const storeCommandSchema = union({
   raiseRevision: [25, { revision: u53 }],
   /** The store's revision and the agreed time. It must be ordered. From level 6 on. */
   now: [26, {}],
-  /** The same read, with the stamp of each entry. From level 6 on. */
+  /** Performs the inner read, and adds each entry's write time and writer. From level 6 on. */
   stamped: [27, { command: union(READS) }],
   /** The name that the administrators have given to a client. From level 6 on. */
   name: [28, { client: bytes({ min: 32, max: 32 }) }],
@@ -138,7 +138,7 @@ const CHANGE = {
 const change = record(CHANGE);
 export type WireChange = Infer<typeof change>;
 
-/** See `WireStamp`. */
+/** The time and writer of a change; see `WireStamp`. */
 const STAMP = { timeMs: u53, writer: bytes({ max: 32 }) };
 const stampedEntry = record({ ...ENTRY, ...STAMP });
 const stampedChange = record({ ...CHANGE, ...STAMP });
@@ -174,11 +174,11 @@ export const storeResultSchema = union({
   /** The changes with after < revision <= upTo, in order. A revision is never split between answers. */
   changes: [23, { after: u53, upTo: u53, changes: list(change, { max: REVISION_CHANGES_MAX }) }],
   now: [24, { revision: u53, timeMs: u53 }],
-  /** The answers to `stamped`. */
+  /** The results of `stamped` reads, which add each entry's write time and writer. */
   stampedEntryAt: [25, { revision: u53, entry: nullable(stampedEntry) }],
   stampedPageAt: [26, { revision: u53, next: nullable(key), entries: list(stampedEntry, { max: RANGE_ENTRIES_MAX }) }],
   stampedVersions: [27, { revision: u53, more: bool, versions: list(stampedChange, { max: RANGE_ENTRIES_MAX }) }],
-  /** Only a revision's first change carries the shared stamp, so that the largest revision fits a frame. */
+  /** Watch changes with time and writer. These are sent only once per revision, so that the largest revision fits a frame. */
   stampedChanges: [28, { after: u53, upTo: u53, changes: list(stampedChange, { max: REVISION_CHANGES_MAX }) }],
   /** The name is empty if the client has none. */
   name: [29, { name: text({ max: 128 }) }],
@@ -240,7 +240,7 @@ export function levelOfCommand(command: StoreCommand): number {
   return carriesLargeValue(command) ? Math.max(level, SINCE.largeValues) : level;
 }
 
-/** The error message for an operation that cannot be decoded, or does not exist at the level in force. */
+/** The error message for an operation that cannot be decoded, or does not exist at the current level. */
 export const NO_OPERATION = "an operation of the transaction is no command";
 
 /** The commands that a transaction may contain. */

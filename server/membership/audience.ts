@@ -29,7 +29,7 @@ export class Audience {
   readonly #statuses = new Map<ReplicaId, MessageOf<"STATUS">>();
   /** Peers that are in a state transfer. They ignore proposals, which would only fill their links. */
   readonly #transferring = new Set<ReplicaId>();
-  /** Peers that have sent a STATUS on their connection, as a running replica does first. */
+  /** Peers that have sent a STATUS on the current connection, which shows that they are running. */
   readonly #running = new Set<ReplicaId>();
 
   constructor(parts: Parts, links: () => Links | null) {
@@ -90,7 +90,7 @@ export class Audience {
     switch (message.type) {
       case "LINKS":
       case "FETCH_LINKS":
-      // The log server ends a HISTORY at `lastFor`.
+      // A HISTORY is already truncated at `lastFor` when it is built.
       case "HISTORY":
         return message;
       case "BATCH":
@@ -104,7 +104,10 @@ export class Audience {
     }
   }
 
-  /** The STATUS at the start of the first view without this member. Earlier releases retire only on a STATUS of that exact view. */
+  /**
+   * The STATUS for a removed member, from the start of the first view without it. Earlier releases retire only on a STATUS of
+   * exactly that view.
+   */
   #statusFor(to: ReplicaId, { view, link }: Removal): MessageOf<"STATUS"> {
     const known = this.#statuses.get(to);
     if (known) return known;

@@ -23,7 +23,7 @@ interface Leaving {
 export interface Removal {
   /** The first view without the member. */
   readonly view: View;
-  /** The view link to that view. Its instance is the member's last one. */
+  /** The view link that removed the member. Its instance is the member's last one. */
   readonly link: Link;
 }
 

@@ -47,7 +47,7 @@ export class ViewTransition {
     this.#view = parts.cluster.view;
   }
 
-  /** Sees every message, because each names the view of its sender. */
+  /** Must be called for every message, because each one names its sender's view. */
   receive(from: ReplicaId, message: Message): void {
     const { answer, longer } = this.#parts.views.receive(from, message, this.#view.id);
     if (longer) this.follow();

@@ -71,7 +71,7 @@ export class Views {
     this.#stored = viewId;
   }
 
-  /** The newest view to which all links are on disk. */
+  /** The newest view whose chain of view links is completely on disk. */
   get stored(): number {
     return this.#stored;
   }
@@ -142,7 +142,7 @@ export class Views {
     return { proven, all: proven.length === fresh.length };
   }
 
-  /** Drops links to known views. Compares instances, because copies of a link can have different signatures. */
+  /** Filters out the view links that the chain already has. Compares instances, because copies of a link can have different signatures. */
   #fresh(links: readonly Uint8Array[]): Uint8Array[] {
     const firstInstance = this.#chain.firstInstanceOf(this.#chain.newest.id);
     return links.filter((bytes) => {

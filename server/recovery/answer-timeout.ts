@@ -4,7 +4,7 @@
  */
 import type { BulkType, Progress } from "../../protocol/ordering/progress.ts";
 
-/** The link share assumed for an answer, because TCP is uneven and proposals compete. */
+/** The fraction of a link's bandwidth assumed for an answer, because TCP is uneven and proposals share the link. */
 const RATE_SHARE = 1 / 2;
 
 export interface AnswerClock {

@@ -27,7 +27,7 @@ import type { StagingReport, TransferEffect, TransferPort } from "./transfer-con
 import { Trial } from "./trial.ts";
 import { Witnesses } from "./witnesses.ts";
 
-/** After this long without log to execute, another donor is tried, if there is one. */
+/** After this long without batches to execute, another donor is tried, if there is one. */
 const LOG_STALL_US = 10_000_000;
 /** The corresponding timeout while waiting for a state root. */
 const ROOT_STALL_US = 60_000_000;
@@ -79,7 +79,7 @@ export class Attempt {
   #progressBytes = 0;
   /** How much of `#logWaitUs` a slow link explains. */
   #logAllowedUs = 0;
-  /** The total time spent waiting only for log. Unlike `#progressUs`, it is not reset by a batch. */
+  /** The total time spent waiting only for log batches. Unlike `#progressUs`, it is not reset by a batch. */
   #logWaitUs = 0;
   #logWaitSinceUs: number | null = null;
   /** The last proven instance, set once the log has stalled. It allows a trial execution (trial.ts). */
@@ -130,7 +130,7 @@ export class Attempt {
     return this.#believed;
   }
 
-  /** True if all chunks have arrived and the attempt is waiting for log. */
+  /** True if all chunks have arrived and the attempt is waiting for log batches. */
   get starved(): boolean {
     return this.#logWaitUs >= STARVED_US;
   }
@@ -158,7 +158,7 @@ export class Attempt {
     this.#progressBytes = this.#options.logFetch.receivedBytes;
   }
 
-  /** Extends the timeout for log bytes, unless only faulty members may have the log: they could then stall the transfer. */
+  /** Extends the timeout when log data arrives, unless only faulty members may have the log: they could then stall the transfer. */
   onLog(bytes: number): void {
     const { logFetch, port } = this.#options;
     this.progressed();
@@ -214,7 +214,7 @@ export class Attempt {
       return null;
     }
     fetch.ask();
-    // Give up even if there is no other donor: waiting for one that is down is useless.
+    // Give up even if there is no other donor, because this one is probably down.
     if (fetch.stalled) return { type: "gone", code: "STALLED" };
     if (!fetch.slow) return null;
     const { donors, port } = this.#options;
@@ -231,7 +231,7 @@ export class Attempt {
     )
       this.#witnesses.add(instance, this.#root);
     this.#witnesses.judge();
-    // Without root witnesses (f = 0, or crash mode) the proven history must confirm the checkpoint, unless there is no
+    // If no other member has to confirm the root (f = 0, or crash mode), the proven history must confirm the checkpoint, unless there is no
     // history above it yet.
     const grounded = view.rootWitnesses > 0 || log.baseDigest !== null || this.header.instance >= offers.target;
     if (!this.#witnesses.refuted && this.#witnesses.believed && grounded) this.#believe();
@@ -279,13 +279,13 @@ export class Attempt {
     const needsRoots = view.rootWitnesses > 0;
     const forLog = this.#witnesses.next(instance, this.#reachable) !== null;
     const other = donors.other(this.donor);
-    // Do not wait for roots if the log would suffice: members without a root may be fetching state too, which would deadlock.
+    // Do not wait for state roots if the log alone would suffice: the members without a root may be fetching state too, causing a deadlock.
     if (!forLog && !other && donors.logMayDo) return { type: "needless" };
     // Wait longer for roots, which are slow to compute, unless another donor's checkpoint is already confirmed.
     if (needsRoots && !forLog && !other?.witnessed && stalledUs < ROOT_STALL_US) return null;
     if (other) return { type: "dropped", code: forLog ? "LOG_MISSING" : "ROOTS_MISSING" };
-    // There is no other donor, and no member sends the log above this state. Without root witnesses (crash mode, or f = 0) no member lies,
-    // so the state is accepted as it is: the others may be waiting for this replica's votes.
+    // There is no other donor, and no member sends the log after this state. If no member can lie (crash mode, or f = 0), accept the state
+    // as it is: the others may be waiting for this replica's votes.
     if (!needsRoots) this.#believe();
     else {
       this.#provenEnd = instance;

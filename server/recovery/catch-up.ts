@@ -42,9 +42,9 @@ import {
 /** A gap this small is usually closed by votes, so it is fetched only after `SMALL_GAP_WAIT_US` without a decision. */
 const SMALL_GAP = 8;
 const SMALL_GAP_WAIT_US = 300_000;
-/** How long an empty replica waits for the STATUS of 2f+1 members (`#awaitsClaims`). */
+/** How long a replica with an empty state waits for the STATUS of 2f+1 members (`#awaitsClaims`). */
 const CLAIMS_WAIT_US = 5_000_000;
-/** How long the log is fetched from fewer members while W others lack it (`#isScarceForLong`). */
+/** If W members lack the log, how long to fetch it from the rest before falling back to a checkpoint. */
 const SCARCE_LOG_WAIT_US = 10_000_000;
 /** How far above the last decided instance batches are requested. */
 const AHEAD_MAX = 4 * RANGE_INSTANCES;
@@ -255,7 +255,10 @@ export class CatchUp {
     return Math.max(1, Math.min(this.#claims.credible, this.#horizon) - instance - arrived);
   }
 
-  /** The last instance to fetch for now. Later ones arrive as proposals, and are left to the message buffer if they are likely to fit. */
+  /**
+   * The last instance to fetch for now. Later ones arrive as proposals, and are not fetched if they are likely to fit in the
+   * message buffer.
+   */
   get #horizon(): number {
     const { instance } = this.#chain.lastDecided;
     if (!this.#course || instance >= this.#course.to) return Number.POSITIVE_INFINITY;
@@ -325,7 +328,7 @@ export class CatchUp {
   }
 
   /**
-   * A replica that is far behind takes a checkpoint instead of the whole log, but only while its state is empty. So it
+   * A replica that is far behind fetches a checkpoint instead of the whole log, but only while its state is empty. So it
    * must not learn the first batch before enough STATUS messages show how far behind it is.
    */
   #awaitsClaims(instance: number, nowUs: number): boolean {
@@ -344,7 +347,7 @@ export class CatchUp {
    */
   #isBeyondReach(instance: number): boolean {
     if (this.#beyondReach) return true;
-    // A checkpoint would replace this replica's history, although it is unknown which of the two is right.
+    // Do not fetch a checkpoint if histories diverge: it would replace the local history, which may be the right one.
     if (this.#others.evidence) return false;
     const { view } = this.#context;
     const { emptyLagMax, outOfReachMs = 0 } = this.#context.options;
@@ -443,7 +446,6 @@ export class CatchUp {
     this.#ask();
   }
 
-  /** True if more instances were decided. */
   #learnNext(): boolean {
     const position = this.#chain.lastDecided;
     const next = position.instance + 1;

@@ -31,7 +31,7 @@ export interface CheckpointFetchOptions extends SourceContext {
   readonly donor: OfferedCheckpoint;
   /** The checkpoints of the other members, best first. */
   readonly others: () => readonly OfferedCheckpoint[];
-  /** This many sources and the donor must include a correct member. */
+  /** Maximum number of secondary sources: enough that they and the donor include a correct member. */
   readonly secondariesMax: number;
   /** The staged chunks by digest. */
   readonly held: ReadonlyMap<Digest, number>;
@@ -47,7 +47,6 @@ interface Period {
 }
 
 export class CheckpointFetch {
-  /** Verified bytes of this checkpoint. */
   bytes = 0;
   readonly #options: CheckpointFetchOptions;
   readonly #donor: ChunkSource;
@@ -85,7 +84,8 @@ export class CheckpointFetch {
   }
 
   /**
-   * Whether the donor is slow. False if all secondary sources deliver too, since the local link is then at fault. May start a new window.
+   * Whether the donor is slow. False if all secondary sources are delivering too, because the local link is then the bottleneck. May start
+   * a new measurement window.
    */
   get slow(): boolean {
     const { sinceUs, bytes } = this.#window;

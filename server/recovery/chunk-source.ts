@@ -49,7 +49,6 @@ function lie(code: string): FetchFailure {
 export class ChunkSource {
   readonly checkpoint: OfferedCheckpoint;
   manifest: readonly ChunkSummary[] | null = null;
-  /** Bytes of verified chunks. */
   receivedBytes = 0;
   readonly #context: SourceContext;
   readonly #asked = new Map<Digest, { readonly index: number; readonly atUs: number }>();
@@ -58,7 +57,7 @@ export class ChunkSource {
   /** The last chunk's time from request to arrival. */
   #tookUs = Number.POSITIVE_INFINITY;
   #timeout: AnswerTimeout;
-  /** Null if the open requests must be sent at once. */
+  /** When the open requests were last sent; null if they must be sent at once. */
   #repeatedUs: number | null = null;
 
   constructor(context: SourceContext, checkpoint: OfferedCheckpoint) {
@@ -131,7 +130,7 @@ export class ChunkSource {
     this.#timeout.onProgress(progress);
   }
 
-  /** Null if the answer was used or not requested. */
+  /** Returns a failure, or null if the manifest was accepted or not requested. */
   onManifest({ instance, root, manifest }: MessageOf<"MANIFEST">): FetchFailure | null {
     if (this.manifest !== null || !this.#isOurs(instance, root)) return null;
     const { crypto } = this.#context;

@@ -9,7 +9,7 @@ import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 
 /** Below this much log to replay, waiting for a newer checkpoint does not pay off. */
 const STALE_BYTES = 2 * 1024 * 1024;
-/** A checkpoint may claim this many times the W-th largest size, a bound that f faulty members cannot raise. */
+/** A checkpoint's claimed size may be at most this multiple of the W-th largest claim, which f faulty members cannot inflate. */
 const SIZE_TOLERANCE = 1.25;
 /** This size is always allowed, because a small state can grow severalfold in one instance. */
 const SIZE_BYTES_ALWAYS = 8 * 1024 * 1024;
@@ -23,7 +23,7 @@ export interface DonorQuestion {
   readonly view: View;
   readonly self: ReplicaId;
   readonly offers: ReadonlyMap<ReplicaId, DonorOffer>;
-  /** Only verified roots. */
+  /** The member's signed state roots that have been verified, by instance. */
   rootsOf(member: ReplicaId): ReadonlyMap<number, Digest>;
   /** The last instance of the current state. Only a checkpoint above it helps. */
   readonly position: number;
@@ -32,7 +32,7 @@ export interface DonorQuestion {
   servesLog(member: ReplicaId, from: number): boolean;
   /** True if the member lied, or no longer has this checkpoint. */
   excluded(member: ReplicaId, header: ImageHeader): boolean;
-  /** The leader's uplink is the busiest, so it loses ties. */
+  /** The leader, which is the last choice among equal donors because its uplink is the busiest. */
   readonly leader?: ReplicaId;
   /** Earlier donors. They are chosen again only after all others. */
   readonly tried: ReadonlySet<ReplicaId>;
@@ -41,7 +41,7 @@ export interface DonorQuestion {
 export interface DonorChoice {
   readonly donor: ReplicaId;
   readonly header: ImageHeader;
-  /** Enough other members have roots within the provable log, or directly above it. */
+  /** Enough other members have signed state roots to confirm this checkpoint, within the provable log or directly after it. */
   readonly witnessed: boolean;
 }
 

@@ -16,7 +16,7 @@ const OFFERS_WAIT_US = 1_000_000;
 const NO_DONOR_US = 5_000_000;
 /** How long the search lasts if fetching the log is an alternative. */
 const OPTIONAL_US = 20_000_000;
-/** How long to wait for a newer checkpoint before using a stale one, plus the time to compute it at this rate. */
+/** How long to wait for a newer checkpoint before using a stale one. The time to compute it at `IMAGE_BYTES_PER_US` is added. */
 const YOUNGER_WAIT_US = 10_000_000;
 const IMAGE_BYTES_PER_US = 20;
 /** How long a slow donor is tolerated. It doubles with each slow attempt, so a transfer over a slow link still finishes. */
@@ -60,7 +60,6 @@ export class DonorSearch {
     this.#optional = optional;
   }
 
-  /** The last instance of the current state. */
   get position(): number {
     return this.#position;
   }
@@ -115,12 +114,13 @@ export class DonorSearch {
   }
 
   /**
-   * Whether to give up on a checkpoint and fetch the log. The wait is bounded, because a cluster that needs this replica's votes makes no new checkpoints.
+   * Whether to give up on a checkpoint and fetch the log. The wait is bounded, because a cluster that needs this replica's votes cannot
+   * create new checkpoints.
    */
   get needless(): boolean {
     if (!this.#optional || !this.#offersAreIn() || this.#choose()) return false;
     const { offers, view } = this.#options;
-    // W members must have answered, because a silent one may have decided more.
+    // W members must have answered, because a member that has not may be further ahead.
     const nothingNewer = offers.all.size >= view.weakQuorum && offers.target <= this.#position;
     return this.#searchedUs >= OPTIONAL_US || nothingNewer;
   }
@@ -158,7 +158,6 @@ export class DonorSearch {
     this.#sinceUs = this.#options.nowUs();
   }
 
-  /** Excludes the donor for the rest of the transfer. */
   lied(donor: ReplicaId): void {
     this.#liars.add(donor);
   }

@@ -4,7 +4,6 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 export interface LogProgress {
   /** The members that are being asked, or whose batches wait to be learned. Ascending. */
   readonly sources: readonly ReplicaId[];
-  /** The last decided instance. */
   readonly instance: number;
   /** The instance at which catching up began. */
   readonly from: number;

@@ -33,7 +33,7 @@ export class Offers {
   readonly #roots = new Map<ReplicaId, Map<number, Digest>>();
   /** Members whose roots do not count (invariant 3). */
   readonly #noWitness = new Set<ReplicaId>();
-  /** Members that sent an invalid certificate, and whose certificates do not count. */
+  /** Members that sent an invalid certificate. Their other certificates are ignored. */
   readonly #noProver = new Set<ReplicaId>();
   readonly #checking = new Set<string>();
   newest: Certificate | null = null;
@@ -74,8 +74,8 @@ export class Offers {
   }
 
   /**
-   * The certificate to keep after a transfer that ends at `place`: the newest up to `place`, or else the lowest above it. In that case the
-   * next STOPDATA names a batch that only other members have.
+   * The certificate to keep after a transfer that ends at `place`: the newest up to `place`, or else the lowest above it. In the latter
+   * case the next STOPDATA names a batch that only other members have.
    */
   certificateAt(place: number): Certificate | null {
     const offered = [...this.#certificates.values()].sort((a, b) => a.instance - b.instance);

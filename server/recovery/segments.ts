@@ -108,7 +108,7 @@ export function statusChecks(
   return { members, checks };
 }
 
-/** Reads the agreed time from the beginning of the batch's bytes. @throws Malformed */
+/** Reads the timestamp from the batch's header. @throws Malformed */
 export function timestampMsOf({ bytes }: ProvenBatch): number {
   const reader = new Reader(bytes);
   reader.u32();

@@ -35,7 +35,7 @@ import { ProvenLog } from "./proven-log.ts";
 import type { StagingReport, TransferEffect, TransferInput, TransferPort, TransferState } from "./transfer-contract.ts";
 
 const OFFER_INTERVAL_US = 1_000_000;
-/** The interval until the first donor is chosen. Members answer at most every 100 ms. */
+/** How often offers are requested until the first donor is chosen. Members answer at most every 100 ms. */
 const FIRST_OFFER_INTERVAL_US = 200_000;
 const LOG_BUFFER_BYTES_MAX = 32 * 1024 * 1024;
 
@@ -67,7 +67,7 @@ export class StateTransfer {
   #discarding = false;
   #finished = false;
   readonly #sources = new Set<ReplicaId>();
-  /** Members whose data has a level that this release does not know. */
+  /** Members whose data is at a level that this release does not support. */
   readonly #beyond = new Set<ReplicaId>();
 
   constructor(options: StateTransferOptions) {

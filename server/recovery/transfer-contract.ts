@@ -45,7 +45,6 @@ export type TransferInput =
 
 /** The result of an effect on the staged state. */
 export type StagingReport =
-  /** These chunks are on disk. */
   | { readonly type: "staged"; readonly digests: readonly Digest[] }
   /** The staged chunks are now a state on which batches can be executed. */
   | { readonly type: "completed" }
@@ -60,7 +59,6 @@ export type StagingReport =
   | { readonly type: "unusable"; readonly error: unknown }
   /** The staged state, or the batch that was tried, has a level that this release does not know. */
   | { readonly type: "levelUnknown"; readonly error: QuorateError }
-  /** The answer to `discard`: the chunks that are staged now. */
   | { readonly type: "discarded"; readonly held: ReadonlyMap<Digest, number> };
 
 export type TransferEffect =
@@ -73,7 +71,7 @@ export type TransferEffect =
    * log, or witness.
    */
   | { readonly type: "blame"; readonly replica: ReplicaId; readonly code: string; readonly final: boolean }
-  /** The state is *believed*: enough other members have the same roots. `instance` is its last instance. */
+  /** The staged state is confirmed: enough other members have the same roots. `instance` is its last instance. */
   | { readonly type: "believed"; readonly instance: number }
   /** Ends the transfer: the data of W members, and therefore of a correct one, has a level that this release does not know. */
   | { readonly type: "levelUnknown"; readonly error: QuorateError }
@@ -123,9 +121,8 @@ export interface TransferState {
   readonly receivedBytes: number;
   /** Estimated bytes of chunks and log still to fetch. */
   readonly missingBytes: number;
-  /** True if there is log to execute on top of the checkpoint. */
+  /** True if there are batches to execute on top of the checkpoint. */
   readonly replays: boolean;
-  /** All chunks have arrived. */
   readonly fetched: boolean;
 }
 

@@ -44,7 +44,7 @@ export class Trial {
   readonly #silent = new Set<ReplicaId>();
   /** The member whose batch is being executed. */
   #trying: ReplicaId | null = null;
-  /** The instance of a trial whose root matched, or 0. The state is known to be correct once its decided batch is executed. */
+  /** The instance of a trial whose root matched, or 0. The state is known to be correct once that instance is decided and executed. */
   settledFrom = 0;
 
   constructor(options: TrialOptions) {

@@ -23,7 +23,6 @@ export interface WitnessesOptions {
 export class Witnesses {
   readonly #options: WitnessesOptions;
   readonly #members: readonly ReplicaId[];
-  /** Roots of the staged state, by instance. */
   readonly #computed = new Map<number, Digest>();
   /** The members' roots as they were when the computation at their instance began. */
   readonly #compared: { readonly id: ReplicaId; readonly instance: number; readonly root: Digest }[] = [];
@@ -76,9 +75,7 @@ export class Witnesses {
     }
   }
 
-  /**
-   * The lowest instance from `executed` to `reachable` (the end of the provable log) with a root of an unjudged member.
-   */
+  /** The lowest instance from `executed` to `reachable` (the end of the provable log) for which a member not yet compared has a root. */
   next(executed: number, reachable: number): number | null {
     let next: number | null = null;
     for (const id of this.#unjudged()) {
@@ -88,7 +85,7 @@ export class Witnesses {
     return next;
   }
 
-  /** The unjudged members that have a root at exactly this instance. */
+  /** The members not yet compared that have a root at exactly this instance. */
   at(instance: number): readonly ReplicaId[] {
     return this.#unjudged().filter((id) => this.#options.rootsOf(id).has(instance));
   }

@@ -38,7 +38,7 @@ export interface ReplicaParts {
   readonly trees: Trees;
   readonly hooks: RequestHooks;
   readonly start: Start;
-  /** The instance from which a fetched state is verified (settled.ts), or 0. */
+  /** A fetched state is unverified until this instance is executed (settled.ts). 0 if there is no such state. */
   readonly settledFrom: number;
   readonly options: ConsensusOptions;
   readonly clock: Clock;
@@ -57,7 +57,7 @@ export interface ReplicaParts {
   keepsOtherHistory(): boolean;
   /** Reports that the disk was rolled back: it lacks a vote that this replica sent. */
   rolledBack(): void;
-  /** Reports that the forgotten votes no longer matter, and that this is recorded on disk. */
+  /** Reports that recovery from a lost journal is complete, and that this is recorded on disk. */
   remembered(): void;
 }
 

@@ -288,7 +288,7 @@ export class Core {
         return;
       case "executed":
         if (this.#ordering.chain.executed(input)) {
-          // Later instances were waiting for this UPGRADE.
+          // Replay the messages for later instances, which were buffered until this UPGRADE was executed.
           this.#ordering.regencyOpened();
           this.#synchronization.progress();
         }
@@ -325,15 +325,15 @@ export class Core {
   }
 
   /**
-   * Writes no clean-stop record while journal writes are suspended, because the journal may lack the new messages' regency, and the
-   * previous record must stay valid.
+   * Records no clean shutdown while journal writes are suspended: the journal may lack the regency of the new messages, and the previous
+   * record must stay valid.
    */
   #stop(): void {
     this.#stopped = true;
     const votes = this.#ordering.stop();
     const syncs = this.#synchronization.stop();
     const messages = votes && !this.#context.holdsJournal ? [...syncs, ...votes] : null;
-    // The record is also omitted if it holds an UPGRADE, which a release without levels could not read at the next start.
+    // Also record no clean shutdown if the messages contain an UPGRADE, which release 0.1.0 could not read after a downgrade.
     const upgrades = messages?.some((message) => "batch" in message && holdsUpgrade(message.batch));
     this.#context.emit({ type: "stopping", messages: upgrades ? null : messages });
   }

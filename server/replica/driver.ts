@@ -39,7 +39,7 @@ import { Shutdown } from "./shutdown.ts";
 import { SpaceReporter } from "./space-reporter.ts";
 import { WakeUp } from "./wake-up.ts";
 
-/** Maximum age, in instances, of the root in a READY. If it is older, a new root is computed first. */
+/** Maximum age, in instances, of the state root that a joining replica reports (READY). If it is older, a new one is computed first. */
 const PROVEN_STATE_AGE = 10_000;
 
 export class Driver {
@@ -58,7 +58,10 @@ export class Driver {
   readonly #viewTransition: ViewTransition;
   readonly #spaceReporter: SpaceReporter;
   readonly #shutdown: Shutdown;
-  /** Reads wait until this instance is executed: the newest journaled at startup, or the one that verifies a fetched state. */
+  /**
+   * Reads wait until this instance is executed: the newest journaled at startup, or the one after which a fetched state is known
+   * to be correct.
+   */
   readonly #readsFrom: number;
   /**
    * A new cluster raises its level up to this instance (protocol section 9). Reads wait for it, so that no client sees
@@ -218,7 +221,7 @@ export class Driver {
     const { id: view, faultModel, rotation } = this.#parts.cluster.view;
     const { regency, leads, behind, queue } = this.core;
     const able = this.recovered && !behind && !this.draining && !this.space.diskFull;
-    // If the leader is cautious or its queue is crowded, clients must send their requests to the other replicas as well.
+    // If the leader is in cautious mode or its queue is nearly full, clients must send their requests to the other replicas as well.
     const collects = leads && able && !queue.cautious && !queue.crowded && faultModel !== "malicious" && rotation === 0;
     return { view, regency, collects, direct: collects && this.core.wantsDirect, full: this.space.refusesSome };
   }
@@ -285,7 +288,8 @@ export class Driver {
   }
 
   /**
-   * Feeds an input to the core, deferring execution to the next turn. In the middle of a voting round, messages are flushed at once instead.
+   * Feeds an input to the core, deferring execution to the next turn. During a voting round, only flushes messages instead of
+   * scheduling a turn.
    */
   input(input: Input): void {
     if (this.#shutdown.closing) return;
@@ -334,7 +338,7 @@ export class Driver {
     if (this.#execution.due) this.schedule();
   };
 
-  /** Notifies clients when their `collector` hint has changed. */
+  /** Notifies clients when the leader hint (`collector`) has changed. */
   #tellClients(): void {
     const { regency, collects, direct, full } = this.collector;
     const told = this.#told;
@@ -343,7 +347,6 @@ export class Driver {
     this.#gateway?.collectorChanged?.();
   }
 
-  /** Returns true if the core emitted any effects. */
   #giveTime(type: "tick" | "time"): boolean {
     const { clock } = this.#parts;
     return this.#step({ type, nowUs: clock.nowUs(), wallMs: clock.wallMs() });

@@ -21,7 +21,6 @@ export interface Executed {
   /** The envelopes that the leader proposed. Empty if the batch did not come in a proposal. */
   readonly envelopes: readonly Uint8Array[];
   readonly tookUs: number;
-  /** The batch raised the level. */
   readonly raised: boolean;
 }
 
@@ -29,7 +28,6 @@ export class Execution {
   readonly #parts: ReplicaParts;
   readonly #writeBehind: WriteBehind;
   readonly #indexWriter: IndexWriter;
-  /** Decisions that are not executed yet, oldest first. */
   readonly #decided: Decision[] = [];
   #durableUpTo: number;
 
@@ -81,7 +79,7 @@ export class Execution {
 
   // ---- the state on disk
 
-  /** The executed state must not be written while this holds (invariant 2). */
+  /** True while the link to the executed view is not on disk yet. The state must not be written until it is. */
   get aheadOfLinks(): boolean {
     return this.#parts.executor.view.id > this.#parts.views.stored;
   }

@@ -23,7 +23,7 @@ const RESERVE_BYTES_MIN = 64 * MIB;
 const FINE = 0.93;
 /**
  * The replica halts after `FULL_TIMES` consecutive full collections that leave less than this share of the reserve
- * free. A single one may be caused by something other than the keys, such as a burst of requests.
+ * free. A single such collection may be caused by something other than the keys, such as a burst of requests.
  */
 const FULL = 0.5;
 const FULL_TIMES = 2;

@@ -30,7 +30,7 @@ export class IndexWriter {
   #busy = false;
   /** An update whose parts are on disk, but which is not committed yet. */
   #written: { readonly update: IndexUpdate; readonly instance: number } | null = null;
-  /** The instance last checked. Only a batch or another update can make an update due. */
+  /** The instance last checked. An update can become due only after a batch or another update. */
   #lookedAt = -1;
 
   constructor(parts: Parts, replica: SavingReplica) {

@@ -56,7 +56,7 @@ export class StepRecorder {
   #kept: readonly Kept[] = [];
   #lastDecided: number;
   #lastSecond = 0;
-  /** The last proposed instance, if its batch is not the first of its second. */
+  /** The last proposed instance that is not recorded, because it is not the first in its second. */
   #skipped = 0;
 
   constructor(options: StepsOptions) {

@@ -14,13 +14,13 @@ const HEAP_SHARE = 3 / 4;
 const LASTING_SHARE = 0.75;
 const COLLECT_SHARE = 0.85;
 const THROTTLED_SHARE = 0.9;
-/** Between two collections the process must have grown by this share of the limit. */
+/** A GC is forced only if the process has grown by this fraction of the limit since the last one. */
 const GROWTH_SHARE = 1 / 24;
 /** Memory used per in-flight byte, which is copied into several buffers and two queues. */
 const COPIES = 12;
 /** Enough for the largest request. */
 const IN_FLIGHT_BYTES_MIN = 4 * MIB;
-/** Memory outside the heap counts as long-lived if it was in use for one to two such periods. */
+/** Measurement period: memory outside the heap counts as long-lived once it has been in use for a whole period. */
 const PERIOD_MS = 2_500;
 
 /** The heap size that `kv-server` chooses. */

@@ -23,7 +23,7 @@ export class ProvenEnd implements Listener {
     this.#catchUp = catchUp;
   }
 
-  /** If the link's instance is not decided here yet, the missing batches are fetched first. */
+  /** Adopts the view link. If its instance is not decided here yet, the missing batches are fetched first. */
   take(link: Link): void {
     const { crypto, cluster, view, self } = this.#context;
     const { instance } = link;

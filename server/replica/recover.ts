@@ -61,7 +61,7 @@ export async function recover(options: LoadOptions): Promise<Recovered> {
   return { executor, start, settledFrom: settledFrom(state), replayed: decided - applied.instance, savedIndex };
 }
 
-/** The journal's newest accepted records, ignoring invalid certificates. */
+/** The journal's newest accept records, ignoring those with invalid certificates. */
 export async function acceptedIn(options: {
   crypto: Crypto;
   view: View;

@@ -13,7 +13,7 @@ export async function noteSettled(state: Pick<StateStore, "writeNote">, instance
   await state.writeNote(NOTE, new Writer(8).u53(instance).finish());
 }
 
-/** 0 if the state is known to be correct. */
+/** The instance after which the fetched state is known to be correct, or 0 if it already is. */
 export function settledFrom(state: Pick<StateStore, "note">): number {
   const note = state.note(NOTE);
   if (!note) return 0;

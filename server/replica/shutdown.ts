@@ -29,7 +29,7 @@ export class Shutdown {
   readonly #replica: EndingReplica;
   #end: (ending: Ending) => void = () => undefined;
   #leaving = false;
-  /** The core gets the input `stop` only once, even with several reasons to end. */
+  /** Ensures that the core gets the `stop` input only once, even if shutdown is requested repeatedly. */
   #coreStopped: Promise<void> | null = null;
   #stopped: () => void = () => undefined;
 

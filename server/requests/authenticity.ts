@@ -49,12 +49,11 @@ export class Authenticity {
     this.#position = positionOf(options.cluster.view, options.self);
   }
 
-  /** Known keys, or else `given` if they match the client's id. */
+  /** The client's cached keys, or else `given` if they match its id. */
   keysOf(client: Digest, given: Uint8Array | null): ClientKeys | null {
     return this.keyring.keysOf(client, null) ?? this.keyring.keysOf(client, this.#known.keysOf(client) ?? given);
   }
 
-  /** The index of this replica's MAC in a client's MAC vector. */
   get position(): number {
     return this.#position;
   }

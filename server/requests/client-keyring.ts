@@ -20,7 +20,6 @@ type Connected = Pick<ClientConnection, "client" | "id" | "administers" | "close
 
 export interface ClientKeys {
   readonly publicKeys: PublicKeys;
-  /** The 64-byte wire format of the public keys. */
   readonly publicBytes: Uint8Array;
   readonly incoming: MacKey;
   readonly outgoing: MacKey;
@@ -33,7 +32,7 @@ export class ClientKeyring {
   /** An approximate LRU in two generations, each at most half of `CLIENTS_KEPT_MAX`. A use promotes to `#clients`. */
   #clients = new Map<Digest, ClientKeys>();
   #before = new Map<Digest, ClientKeys>();
-  /** Keys of connected clients. Never evicted, because a watch receives reports without sending anything. */
+  /** Keys of connected clients. Never evicted, because a watch receives events without sending anything. */
   readonly #connected = new Map<Digest, { readonly keys: ClientKeys; readonly connections: Map<number, Connected> }>();
 
   constructor(options: { crypto: Crypto; cluster: Digest; mine: Pick<Identity, "boxSecret"> }) {
@@ -42,7 +41,7 @@ export class ClientKeyring {
     this.#mine = options.mine;
   }
 
-  /** Known keys, or else `given` if they match the client's id. */
+  /** The client's cached keys, or else `given` if they match its id. */
   keysOf(client: Digest, given: Uint8Array | null): ClientKeys | null {
     const known = this.#clients.get(client) ?? this.#kept(client) ?? this.#connected.get(client)?.keys;
     if (known) return known;
@@ -88,7 +87,7 @@ export class ClientKeyring {
     return keys;
   }
 
-  /** Evicts the older generation, so a flood of new clients does not displace the keys of active ones. */
+  /** Caches the keys. Only the older generation is evicted, so a flood of new clients does not displace active ones. */
   #keep(client: Digest, keys: ClientKeys): void {
     if (this.#clients.size >= CLIENTS_KEPT_MAX / 2) {
       this.#before = this.#clients;

@@ -138,7 +138,7 @@ interface Size {
 
 /** Under overload, requests are refused pseudorandomly. The seed changes at this interval, so that a retry can succeed. */
 const LOTS_MS = 1_000;
-/** A client's pause after each answer to an old statement or a forbidden request, plus 1 µs for each of its bytes. */
+/** A client is paused this long after each answer to a replayed statement or a forbidden request, plus 1 µs per request byte. */
 const THROTTLE_US = 25_000;
 /** Up to this size a request is not refused for lack of memory, so that large ones cannot crowd it out. */
 const SMALL_REQUEST_BYTES = 1_024;
@@ -184,12 +184,11 @@ export class Intake {
     });
   }
 
-  /** Requests that the intake stage has not judged yet. */
+  /** Requests that are still being authenticated. */
   get waiting(): number {
     return this.#stage.waiting;
   }
 
-  /** Reads that wait for their client's turn. */
   get readsWaiting(): number {
     return this.#reads.size;
   }
@@ -223,7 +222,7 @@ export class Intake {
     else if (!isRejection(request)) this.#withoutRoom(connection, request);
   }
 
-  /** Handles one REPEAT frame. If the body or its proof is needed, answers "missing", which asks for the full request. */
+  /** Handles one REPEAT frame. Answers "missing" if the client must resend the full request. */
   repeat(connection: ClientConnection, repeat: Repeat): void {
     const request = withoutBody(this.#parts.crypto, this.#parts.cluster.id, connection, repeat);
     const state = this.#replica.admits(request.client)
@@ -256,7 +255,6 @@ export class Intake {
     return "unwanted";
   }
 
-  /** Returns false if the connection was closed. */
   #judged(connection: ClientConnection, outcome: Outcome): boolean {
     const rejection = isRejection(outcome) ? outcome : this.#take(connection, outcome);
     return rejection === null || this.#reject(connection, rejection);
@@ -416,8 +414,8 @@ export class Intake {
   }
 
   /**
-   * Handles a request that does not fit. An executed one gets its reply again if that is small, a queued one gets none, and any other gets
-   * BUSY.
+   * Handles a request for which the queue has no room. If it was executed, resends its reply if that is small; if it is queued, sends
+   * nothing; otherwise sends BUSY.
    */
   #withoutRoom(connection: ClientConnection, request: Request): null {
     if (!this.#hasRights(connection, request)) return this.#turnAway(connection, request);
@@ -466,7 +464,7 @@ export class Intake {
     else this.#replica.wakeUp.by(dueUs);
   }
 
-  /** Returns the cost of the answer, without that of the request. */
+  /** Answers the task. Returns the cost of the answer, excluding that of the request. */
   #serve(task: Task): number {
     return "answer" in task ? task.answer() : this.#answerUnordered(task);
   }

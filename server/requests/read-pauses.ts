@@ -15,7 +15,7 @@ import type { Clock } from "../ports/clock.ts";
 const PAUSE_TIMES = 10;
 const FREE_COST = 4 * REQUEST_COST;
 const SMALLER_TIMES = 4;
-/** Another client counts as active for as long as the pause would last, but at least this long after it was served. */
+/** Another client counts as active if it was served within the would-be pause, or within this time if that is longer. */
 const RECENT_US_MIN = 10_000;
 /** Pauses below the timer resolution accumulate. */
 const TIMER_US = 1_000;

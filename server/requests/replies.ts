@@ -71,7 +71,7 @@ export class Replies {
     this.collector = new ReplyCollector(cluster.view, executor.applied.instance, (replies) => this.#collected(replies));
   }
 
-  /** Maintains `#executedUpTo` for the reports about expired sessions. Must see every batch, even one that gets no replies. */
+  /** Maintains `#executedUpTo` for SESSION_EXPIRED replies. Must be called for every batch, even one that gets no replies. */
   note(replies: readonly OrderedReply[], gateway: Pick<Gateway, "connectionOf"> | null): void {
     for (const { request, status } of replies) {
       const connection = status === "OK" && gateway?.connectionOf(request.client, request.session);

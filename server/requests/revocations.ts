@@ -16,7 +16,6 @@ interface Replica {
 export class Revocations {
   readonly #clock: Pick<Clock, "nowUs">;
   readonly #replica: Replica;
-  /** Oldest first. */
   readonly #waiting: { readonly clients: readonly Digest[]; readonly dueUs: number }[] = [];
 
   constructor(clock: Pick<Clock, "nowUs">, replica: Replica) {

@@ -64,7 +64,10 @@ export class Space {
     return this.#unreported !== 0 || this.#executor.spaceReports.isShort();
   }
 
-  /** The error code if this replica is too low on space for the request. Once its space report is executed, `Executor.refusal` decides. */
+  /**
+   * The error code if this replica is too low on space for the request. Once the shortage is in the replicated state,
+   * `Executor.refusal` applies instead.
+   */
   refusesGrowth(request: Request): SpaceRefusal | null {
     const shortage = this.#unreported;
     if (shortage & LOW_DISK && this.#executor.grows(request, "disk")) return "STORAGE_FULL";

@@ -7,7 +7,10 @@ import type { TransferState } from "../recovery/transfer-contract.ts";
 /** `bytesPerSecond` is the mean over this time. */
 const WINDOW_US = 5_000_000;
 const WINDOW_US_MIN = 1_000_000;
-/** Local work, in multiples of the time for writing the state. Replaying log requires another load and a root computation. */
+/**
+ * Estimated local work after the download, in multiples of the time spent writing the state. Replaying the log adds a load and a
+ * root computation.
+ */
 const START_TIMES = 0.8;
 const REPLAY_TIMES = 1.1;
 

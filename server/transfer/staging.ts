@@ -31,7 +31,7 @@ import { Executor } from "../service/executor.ts";
 import { type ExecutorOptions, foundingOf } from "../service/executor-options.ts";
 import { overlaid } from "./overlay.ts";
 
-/** Changes are written after batches of this many bytes. */
+/** Changes are written to disk each time this many bytes of batches have been executed. */
 const GROUP_BYTES = 8 * 1024 * 1024;
 
 export interface StagingOptions {
@@ -116,7 +116,7 @@ export class Staging {
   #newExecutor(state: StateStore): StagingReport {
     const { crypto, cluster, views, service, levelNewest, clientLimits: limits } = this.#options;
     const { applied } = state;
-    // A state holds its view only after the first reconfiguration. Before that the executor needs the first view.
+    // The state stores its view only after the first reconfiguration, so the executor also needs the first view.
     const founding = foundingOf({ ...cluster, view: views.chain.genesis });
     this.#loaded = false;
     try {
@@ -236,7 +236,7 @@ export class Staging {
     assert(this.#state, "only a completed state is accepted");
     await this.#options.views.store(this.#state);
     if (settledFrom > 0) await noteSettled(this.#state, settledFrom);
-    // Frees the keys: the replica loads the installed state itself.
+    // Drop the executor to free its memory. The replica reloads the state after installing it.
     this.#executor = null;
   }
 
@@ -251,7 +251,7 @@ export class Staging {
     return { type: "discarded", held: this.held };
   }
 
-  /** The next start can use the staged chunks unless a state was made from them. */
+  /** The staged chunks stay on disk for the next start, unless a state was already built from them. */
   async close(): Promise<void> {
     this.#executor = null;
     this.#unwrittenBytes = 0;

@@ -113,7 +113,7 @@ export class Transfer {
     return ended;
   }
 
-  /** The next start can use the staged chunks unless a state was made from them. */
+  /** The staged chunks stay on disk for the next start, unless a state was already built from them. */
   async stop(): Promise<void> {
     this.#end({ result: null });
     this.#staging.abandon();

@@ -33,7 +33,7 @@ export class Caution implements Listener {
     this.#untilUs = untilUs;
   }
 
-  /** Carries over to the next view. */
+  /** When cautious mode ends. It carries over to the next view. */
   get untilUs(): number {
     return this.#untilUs;
   }
@@ -47,7 +47,10 @@ export class Caution implements Listener {
     return this.#sinceUs === this.#context.nowUs;
   }
 
-  /** Call when partly authenticated requests have caused a leader change, or have crowded honest clients out of the queue. */
+  /**
+   * Call when requests that only some replicas can authenticate have caused a leader change, or have crowded honest clients out
+   * of the queue.
+   */
   begin(): void {
     const { nowUs, view } = this.#context;
     if (view.mode === "cft") return;
@@ -66,7 +69,7 @@ export class Caution implements Listener {
     if (this.#queue.keptOutByUnseen(this.#context.nowUs)) this.begin();
   }
 
-  /** Runs with every regular STATUS. */
+  /** Called whenever the periodic STATUS is sent. */
   heartbeat(): void {
     const { nowUs, view } = this.#context;
     if (nowUs >= this.#untilUs) {

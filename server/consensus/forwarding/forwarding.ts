@@ -35,11 +35,11 @@ const DIGESTS_KEPT_MAX = 4_096;
 /** Signature checks in flight for one member. Further FORWARDs are dropped. */
 const VERIFYING_MAX = 256;
 const PER_TICK_MAX = 256;
-/** A request that too few members have is forwarded once, after this fraction of T. */
+/** A request that too few members have is forwarded once, after this fraction of the request timeout. */
 const UNSEEN_SHARE = 1 / 8;
 /** How many times a member is notified that a request it forwards has already been executed. */
 const ANSWERS_MAX = 3;
-/** After this many T, a request that too few members have is dropped, because no leader could order it. */
+/** After this many request timeouts, a request that too few members have is dropped, because no leader could order it. */
 const HOPELESS_TIMEOUTS = 8;
 const SETTLED_CHECKS_MAX = 256;
 
@@ -76,7 +76,6 @@ class RecentlyDecided {
     for (const request of requests) if (isAnnounced(request)) this.#newer.set(request.digest, instance);
   }
 
-  /** Returns 0 if the request is unknown. */
   instanceOf(digest: Digest): number {
     return this.#newer.get(digest) ?? this.#older.get(digest) ?? 0;
   }
@@ -86,7 +85,7 @@ export class Forwarding implements Listener {
   readonly announcer: Announcer;
   readonly missing: MissingRequests;
   readonly #decided = new RecentlyDecided();
-  /** These digests stay in `missing` until all listeners have processed the decision. */
+  /** Missing requests that arrived in a decided batch. They stay in `missing` until all listeners have processed the decision. */
   readonly #arrivedInBatch: Digest[] = [];
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
@@ -146,7 +145,7 @@ export class Forwarding implements Listener {
     const lacking: Digest[] = [];
     for (const digest of digests) {
       const pending = this.#queue.authentic(digest);
-      // The local copy may be barred for lacking a signature. Fetch the announced copy, which may have one.
+      // A local copy is "barred" if it lacks a required signature. Fetch the announced copy, which may have one.
       if (pending && pending.state !== "barred") this.#heldBy(from, pending, digest);
       else if (this.#decided.instanceOf(digest) > decided) known.push(digest);
       else lacking.push(digest);
@@ -186,8 +185,8 @@ export class Forwarding implements Listener {
       return null;
     }
     if (this.#isSettled(request)) {
-      // Echo an already executed request, so that members that missed the decision can still gather enough holders to blame the leader.
-      // Echoes are limited to prevent an endless exchange.
+      // The request is already executed. Confirm it anyway, so that members that missed the decision can collect enough confirmations to
+      // suspect the leader. These echoes are limited to prevent an endless exchange.
       for (const other of this.missing.forget(digest)) if (other !== from) this.announcer.echo(other, [digest]);
       if (this.announcer.takesDigest(from, request)) this.announcer.echo(from, [digest]);
       else if (member.mayAnswer(digest)) this.#context.send(from, { ...message, regency: this.#regency.number });
@@ -215,8 +214,8 @@ export class Forwarding implements Listener {
   }
 
   /**
-   * A client may send each replica a different request with the same sequence number. A version that W members have replaces an
-   * unproposable local copy, or neither would be ordered. A proposable copy becomes urgent instead.
+   * A client may send each replica a different request with the same sequence number. A version that W members have replaces a local one
+   * that cannot be proposed; otherwise neither would be ordered. A local one that can be proposed is marked urgent instead.
    */
   #isReplaced(pending: PendingRequest, digest: Digest, from: ReplicaId, envelope: Uint8Array): boolean {
     const { state, request } = pending;

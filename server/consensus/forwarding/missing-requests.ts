@@ -22,7 +22,7 @@ interface Missing {
   readonly heardUs: number;
   readonly announcers: Set<ReplicaId>;
   readonly asked: Set<ReplicaId>;
-  /** Members that sent the body before it could be accepted. */
+  /** Members that sent the request before this replica could accept it. */
   readonly answered: Set<ReplicaId>;
   askedUs: number;
   /** When the W-th member announced the request. */
@@ -119,7 +119,7 @@ export class MissingRequests {
     const { leader } = this.#ordering.chain;
     if (nowUs - heardUs > KEPT_US) return null;
     if (nowUs - askedUs < options.requestTimeoutMs * 1_000 * ANSWER_SHARE) return [];
-    // The request will probably come with a PROPOSE, unless a cautious leader is waiting until more members have it.
+    // The request will probably arrive in a PROPOSE, unless the leader is in cautious mode and is waiting for more members to have it.
     const isNeeded = this.#vouching.listens(leader);
     if (!isNeeded && arrivals.delivers(leader, "PROPOSE", heardUs)) return [];
     const left = [...announcers].filter((member) => !asked.has(member) && (isNeeded || member !== leader));

@@ -14,7 +14,7 @@ import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Announcer } from "./announcer.ts";
 
-/** A request is missed if it has been due for this fraction of T plus `MISSED_INSTANCES` times the duration of the last instance. */
+/** The leader is assumed to have missed a request after this fraction of the request timeout plus `MISSED_INSTANCES` instance durations. */
 const MISSED_SHARE = 1 / 20;
 const MISSED_INSTANCES = 2;
 const RELAYED_US = 2_000_000;

@@ -21,7 +21,7 @@ import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import type { BatchProposal } from "../state/running-instance.ts";
 
-/** For this long after its ASK, a member is notified of newly proven requests. */
+/** After a member sends an ASK, it is notified of newly authenticated requests for this long. */
 const ASK_LASTS_US = 1_000_000;
 const ANSWER_LASTS_US = 1_000_000;
 /** Minimum interval between answers about one proposal, because an ASK is short and its answer is long. */
@@ -44,7 +44,6 @@ export class Vouching implements Listener {
   readonly #asking = new Map<ReplicaId, Asker>();
   readonly #answered = new Map<ReplicaId, number>();
   readonly #said = new Set<Digest>();
-  /** Requests proven since the last tick. */
   readonly #news = new Set<Digest>();
   #askedUs = Number.NEGATIVE_INFINITY;
 
@@ -56,7 +55,7 @@ export class Vouching implements Listener {
     this.#ordering = ordering;
   }
 
-  /** True if 2f+1 members (including this replica) are answering, and therefore W correct ones. */
+  /** True if 2f+1 members (including this replica), and therefore W correct ones, have recently answered ASKs. */
   get enoughAnswer(): boolean {
     const sinceUs = this.#context.nowUs - ANSWER_LASTS_US;
     let answering = 1;
@@ -116,7 +115,7 @@ export class Vouching implements Listener {
     if (this.#asking.size > 0) this.#news.add(digest);
   }
 
-  /** Earlier answers may be lost, so the next one lists all pending requests again. */
+  /** Earlier HAVE messages may have been lost, so the next one lists all pending requests again. */
   connected(peer: ReplicaId): void {
     this.#asking.delete(peer);
   }
@@ -133,7 +132,6 @@ export class Vouching implements Listener {
     this.#news.clear();
   }
 
-  /** True if the next `tick` has a HAVE to send. */
   get hasNews(): boolean {
     return this.#asking.size > 0 && this.#news.size > 0;
   }

@@ -32,7 +32,7 @@ export interface MoveParts {
 export class LeaderMove implements Listener {
   readonly #context: CoreContext;
   readonly #parts: MoveParts;
-  /** All decided instances above this one were proposed to this replica in the installed regency. */
+  /** Above this instance, every decided batch reached this replica in a PROPOSE of the current regency. */
   #staleUpTo: number;
 
   constructor(context: CoreContext, parts: MoveParts) {
@@ -55,7 +55,7 @@ export class LeaderMove implements Listener {
     if (observes || instance <= this.#staleUpTo || leader === chain.leader) return;
     const hindrance = leader === self ? null : this.#hindrance(leader, instance);
     this.#context.emit({ type: "move", leader, hindrance });
-    // The leader waits for the others' STOPs. Its own STOP would move them to the next regency, not the chosen one.
+    // The current leader sends no STOP: the others would follow it to the next regency instead of the chosen leader's.
     if (hindrance !== null || chain.leader === self) return;
     const next = view.members.map((_, ahead) => regency.number + ahead);
     const chosen = next.find((number) => leaderOf(view, number, instance) === leader);

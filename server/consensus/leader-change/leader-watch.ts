@@ -48,7 +48,6 @@ export class LeaderWatch implements Listener {
     this.#backlog = new Backlog(context.options.requestTimeoutMs);
   }
 
-  /** Number of leader turns that have ended since startup. */
   get handovers(): number {
     return this.#handovers;
   }
@@ -64,7 +63,7 @@ export class LeaderWatch implements Listener {
     if (this.#leaving) return;
     const unproven = ordering.unprovenClients.length > 0;
     const doubtUs = this.#context.options.requestTimeoutMs * 1_000;
-    // A leader on probation is suspected without waiting for witnesses, so that it is replaced quickly.
+    // A leader that failed recently (on probation) is suspected without confirmation from others, so that it is replaced quickly.
     const witnesses = this.#suspicion.isOnProbation(acting) ? 1 : view.witnesses;
     const oldestDueUs = queue.lateness.oldestDueUs(witnesses, doubtUs);
     const fetchedUs =
@@ -81,7 +80,7 @@ export class LeaderWatch implements Listener {
       neglectedSinceUs: view.faultModel === "malicious" ? queue.lateness.neglectedSinceUs(view.witnesses) : null,
       behind: catchUp.behind,
       proposedSinceUs: ordering.proposedSinceUs,
-      // A held proposal does not count while too few members answer ASKs. The first release does not answer.
+      // Do not blame the leader for unauthenticated requests while too few members answer ASKs. The first release never answers.
       unprovenSinceUs: unproven && vouching.enoughAnswer ? ordering.proposedSinceUs : null,
       wantedSinceUs: wakeTime.lateSinceUs(),
       abstaining: ordering.permission.abstainingUntil > 0,
@@ -133,7 +132,9 @@ export class LeaderWatch implements Listener {
     this.#suspicion.decided(this.#context.nowUs, this.#parts.catchUp.behind ? null : led);
   }
 
-  /** The fraction of the batch, by cost, that was urgent by `us`. Forwarded requests count, because they may be urgent at the leader. */
+  /**
+   * The fraction of the batch, by cost, that was urgent or forwarded by time `us`. A forwarded request may already be urgent at the leader.
+   */
   #shareUrgentBy(us: number, { requests }: Batch): number {
     const { queue, missing } = this.#parts;
     let all = 0;
@@ -157,7 +158,7 @@ export class LeaderWatch implements Listener {
     if (this.#draining) this.#resign();
   }
 
-  /** `failed` was the acting leader in the previous regency. It is excused once if partly authenticated requests were the cause. */
+  /** `failed` was the acting leader in the previous regency. It is not blamed if this leader change has just triggered cautious mode. */
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
     this.#regencySinceUs = this.#context.nowUs;

@@ -46,7 +46,7 @@ interface Gathered {
   selectedAtUs: number | null;
 }
 
-/** Null for a non-member, and for a replica that may have forgotten a record. */
+/** This replica's STOPDATA. Null if it is not a member, or may have lost an accept record. */
 export function ownStopData(context: CoreContext, regency: Regency, ordering: Ordering): StopData | null {
   const { view, self, cluster, signer } = context;
   if (!ordering.permission.mayTestify) return null;

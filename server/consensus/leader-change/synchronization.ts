@@ -109,7 +109,7 @@ export class Synchronization implements Listener {
     if (number > 0 && !isSynced && !this.#ordering.permission.forgetful) this.#onDisk();
   }
 
-  /** Returns the messages for the clean-stop record. An accept record of the same regency also proves the SYNC, so it is then omitted. */
+  /** Returns the messages to save at a clean shutdown. The SYNC is omitted if an accept record of its regency already proves it. */
   stop(): readonly Message[] {
     const accepted = this.#ordering.chain.newestAccepted?.regency === this.#regency.number;
     const { ownSync } = this.#collector;
@@ -131,7 +131,7 @@ export class Synchronization implements Listener {
     this.#want(regency);
   }
 
-  /** Vote recovery now allows the STOPDATA for which the synchronizer may be waiting. */
+  /** Called when vote recovery lifts a restriction. Sends the STOPDATA, which the synchronizer may be waiting for. */
   onAllowed(): void {
     if (!this.#regency.journaled) return;
     if (!this.#regency.isSynced && this.#regency.number > 0 && this.#synchronizer !== this.#context.self) {
@@ -176,7 +176,8 @@ export class Synchronization implements Listener {
       if (news) this.#checkCause();
       return;
     }
-    // Follow a leader's own STOP at once. A rotating leader may have sent it before its turn, so a repeat also counts if no proposal is in progress.
+    // If the leader itself sends a STOP, join at once. A repeated STOP counts too while no proposal is running, because a rotating leader
+    // may have sent the first before its turn.
     const idle = this.#ordering.proposedSinceUs === null;
     if ((news || idle) && this.#ordering.acts(from)) this.leaveRegency();
     // The sender may still need a STOP that this replica sent before a restart.
@@ -213,7 +214,9 @@ export class Synchronization implements Listener {
     });
   }
 
-  /** Enters cautious mode if partly authenticated requests caused this leader change (caution.ts). Late STOPs count too. */
+  /**
+   * Enters cautious mode if requests that only some replicas can authenticate caused this leader change (caution.ts). Late STOPs count too.
+   */
   #checkCause(): void {
     if (this.#stops.naming(this.#regency.number) >= this.#context.view.weakQuorum) this.#caution.begin();
   }
@@ -359,7 +362,7 @@ export class Synchronization implements Listener {
   ): Rejection | null {
     if (at.decided > at.instance) return null;
     if (!selection) {
-      // The instance is decided already if the SYNC comes again after a restart.
+      // After a restart, the SYNC may arrive again for an instance that is already decided.
       return at.decided < this.#context.firstInstance ? this.#ordering.voteOnFree(batch, envelopes) : null;
     }
     if (at.decided === at.instance) {
@@ -390,7 +393,6 @@ export class Synchronization implements Listener {
     } else if (nowUs - this.#stopDataSentUs >= timeoutUs && !this.#hasSync) this.#sendStopData();
   }
 
-  /** True if the SYNC has arrived. Resending the STOPDATA would then only trigger a duplicate. */
   get #hasSync(): boolean {
     return this.delivered || this.#verifying.has(this.#synchronizer);
   }

@@ -14,7 +14,10 @@ import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
 
 const AHEAD_SPEED = 1 / 2;
-/** The fastest and slowest allowed speeds. They leave a margin around `AHEAD_SPEED`, because batches arrive unevenly. */
+/**
+ * The allowed speeds of agreed time, relative to real time, while it is ahead of the clocks. They leave a margin around `AHEAD_SPEED`,
+ * because batches arrive unevenly.
+ */
 const ALLOWED_SPEED = 3 / 4;
 const LEAST_SPEED = 1 / 4;
 const STEP_MS_MAX = 1_000;
@@ -34,7 +37,7 @@ export class AgreedTime {
   #owedMs = 0;
   #decidedUs = 0;
 
-  /** After a restart the age of the last batch is unknown, so one step beyond it is allowed at once. */
+  /** After a restart the age of the last batch is unknown, so a timestamp up to `STEP_MS_MAX` later is allowed at once. */
   constructor(context: Times, lastMs: number) {
     this.#context = context;
     this.#lastMs = lastMs;

@@ -2,7 +2,7 @@
  * Votes overtake a large message, so a follower may learn of a decision while the batch is still arriving. It then waits
  * instead of fetching a second copy (protocol section 4, "Limited bandwidth").
  *
- * Invariant: at most about a fifth of the time is spent waiting for one member longer than the batch sizes justify.
+ * Invariant: waiting for one member beyond the expected transfer time takes at most about a fifth of the total time.
  */
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { PACED_BATCH_BYTES_MIN } from "../../../protocol/ordering/progress.ts";
@@ -11,7 +11,7 @@ import type { CoreContext } from "../state/context.ts";
 import type { RunningInstance } from "../state/running-instance.ts";
 
 const PENALTY_TIMES = 5;
-/** Tolerates one second of unjustified waiting, because the link to a correct member can also stall. */
+/** A member may exceed the expected transfer time by one second without penalty, because even a correct member's link can stall. */
 const TOLERANCE_US = PENALTY_TIMES * 1_000_000;
 
 interface Wait {

@@ -1,7 +1,7 @@
 /**
  * Decides when the leader proposes, and what (protocol section 4.1). An idle leader proposes immediately. Under load it waits for most
  * clients of the last two batches to send again: up to two instance durations, or four if that fills batches and leaders do not rotate
- * (leader-record.ts). On high-latency links it waits only for a closed loop (closed-loop.ts).
+ * (leader-record.ts). On high-latency links it waits only if the clients form a closed loop (closed-loop.ts).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { FOUNDING_LEVEL, SINCE } from "../../../protocol/base/levels.ts";
@@ -22,12 +22,12 @@ import { Distance } from "./distance.ts";
 const WAIT_INSTANCES_MIN = 2;
 const WAIT_INSTANCES_MAX = 4;
 const WAIT_STEP = 0.25;
-/** A single client may trail the others by this fraction of an instance. */
+/** The leader waits this fraction of an instance's duration for a single late client. */
 const LATE_SHARE = 1 / 4;
 const RETURNS_KEPT = 7;
-/** The longest wait for a closed loop, as a fraction of T. A longer wait could make the leader seem slow. */
+/** The longest wait for closed-loop clients, as a fraction of the request timeout. A longer wait could make the leader seem slow. */
 const LOOP_WAIT_SHARE = 1 / 4;
-/** How long the per-client share still applies to an urgent request, as a fraction of T: half the leader timeout. */
+/** After this fraction of the request timeout, an urgent request may exceed its client's share of a batch. */
 const URGENT_SHARE = 1 / 2;
 const URGENT_SHARE_IN_TURNS = 1 / 4;
 /** Maximum batch size in send windows, so that the links are idle only briefly during voting. */
@@ -49,14 +49,16 @@ export class Batching {
   readonly distance: Distance;
   readonly #queue: RequestQueue;
   readonly #capacity: Capacity;
-  /** A closed loop that exceeds the window is limited by bandwidth, so a wait for it would leave the links idle. */
+  /**
+   * Limits on the closed loops worth waiting for. One that exceeds the send window is bandwidth-bound, so waiting would leave the
+   * links idle.
+   */
   readonly #loopLimits: { readonly batchRequestsMax: number; batchBytesMax: number };
   readonly #founding: Founding;
   readonly #options: ConsensusOptions;
   readonly #waitInstancesMax: number;
   readonly #urgentWaitUs: number;
   readonly #returning: Returning;
-  /** Null with rotating leaders. */
   readonly #closedLoop: ClosedLoop | null;
   /** Time from the last decision until all clients but one had sent again; null until then. */
   #othersBackUs: number | null = null;
@@ -70,7 +72,6 @@ export class Batching {
   #emptyWanted = false;
   #lastBulkWasSlow = false;
 
-  /** `rotation` is 0 unless leaders rotate. */
   constructor(
     queue: RequestQueue,
     options: ConsensusOptions,
@@ -185,7 +186,7 @@ export class Batching {
   #measureReturn(nowUs: number): void {
     const othersUs = this.#othersBackUs ?? 0;
     const allUs = nowUs - this.#decidedUs;
-    // One client must not be able to shift the usual time, whether by arriving early or a little later each time.
+    // Use the median return time, so that one client cannot shift it by arriving early or a little later each time.
     const usualUs = this.#returning.back(nowUs) ? Math.min(allUs, lowerMedian(this.#backUs) ?? 0) : 0;
     // Requests that were already pending at the decision do not show how long a client takes to return.
     const backUs = othersUs > LATE_SHARE * this.#instanceUs ? Math.max(othersUs, usualUs) : allUs;
@@ -246,7 +247,7 @@ class Returning {
   #last: ReadonlyMap<Digest, ReadonlySet<number>> = new Map();
   #sessions = 0;
   #clients = 0;
-  /** The clients (at most four) that a full batch must include, with their session counts. */
+  /** The clients (at most four) to wait for even if the batch is full, with their session counts. */
   #needed: (readonly [client: Digest, sessions: number])[] = [];
 
   constructor(queue: RequestQueue) {

@@ -155,7 +155,7 @@ export class Chain {
     return this.#upgradedAt > this.executedUpTo;
   }
 
-  /** No proposals and no WRITEs are sent while this is true. */
+  /** True while execution is too far behind, or an UPGRADE is not executed yet. No proposals or WRITEs are sent meanwhile. */
   get executionLags(): boolean {
     return this.upgrading || this.#milestones.executionLag > this.#context.options.executionLagMax;
   }
@@ -165,7 +165,7 @@ export class Chain {
     return this.agreedTime.allows(candidate.batch.timestampMs, { sinceWallMs, leader: this.leader });
   }
 
-  /** A SYNC may refer to the last instance that was decided before the start. */
+  /** Restores the last instance decided before startup, because a SYNC may refer to it. */
   #previousOf({ lastRecord, lastDecided, regency }: Start): RunningInstance | null {
     if (!lastRecord) return null;
     const { instance, timestampMs } = lastDecided;
@@ -279,7 +279,7 @@ export class Chain {
     const excusedMs = decided.excusedUs / 1_000;
     this.elapsedTime.decided(elapsedMsOf(batch, lastMs), { own: leader === this.#context.self, excusedMs });
     this.#queue.decided(batch.requests, this.#context.nowUs);
-    // Execution waits for the effect `durable`.
+    // The driver executes the batch only after the `durable` effect.
     const { proposal } = decided.round;
     const envelopes = proposal?.candidate.digest === digest ? proposal.envelopes : [];
     this.#context.emit({ type: "decide", decision: { instance, digest, batch, envelopes } });
@@ -295,8 +295,8 @@ export class Chain {
   }
 
   /**
-   * The earliest wall-clock time at which the next batch may have been proposed. An early proposal can date from the WRITE phase of
-   * `decided`, however long the decision took.
+   * The earliest wall-clock time at which the next batch may have been proposed. A pipelined proposal may be as old as the WRITE phase of
+   * the decided instance.
    */
   #proposableSinceMs({ instance, round: { proposal } }: RunningInstance, timestampMs: number): number {
     const { nowUs, wallMs, view, level } = this.#context;
@@ -315,8 +315,8 @@ export class Chain {
   }
 
   /**
-   * Decides and journals the batches one at a time, because buffered messages may decide the next instance at once. `certificate` makes its
-   * batch's record an accept record, which supersedes those of a lost journal.
+   * Decides and journals the batches one at a time, because buffered messages may decide the next instance at once. The batch that
+   * `certificate` covers is journaled as an accept record, which supersedes any lost records.
    */
   learn(batches: readonly LearnedBatch[], certificate: Certificate | null = null): void {
     this.#learn(batches, certificate);

@@ -13,7 +13,7 @@ import type { ConsensusOptions } from "../state/contract.ts";
 /** A closed loop is assumed once the population has reached the same maximum this many times. */
 const REACHED_MIN = 5;
 const REACHED_SUSPECTED = 3;
-/** After this many smaller populations in a row, the missing callers are assumed to have left. */
+/** After this many decisions in a row with fewer callers than the maximum, the missing callers are assumed to have left. */
 const MISSED_MAX = 3;
 /** The callers of a large batch are expected to send again within this fraction of an instance. */
 const SPREAD_SHARE = 1 / 2;
@@ -47,7 +47,7 @@ export class ClosedLoop {
     this.#limits = limits;
   }
 
-  /** True if the callers may form a closed loop. Its full population is visible only while one instance runs at a time. */
+  /** True if the callers may form a closed loop. They can be counted only while proposals are not pipelined. */
   get suspected(): boolean {
     return this.#population > 1 && this.#reached >= REACHED_SUSPECTED;
   }

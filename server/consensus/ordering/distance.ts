@@ -14,7 +14,7 @@ const BUSY_REQUESTS = 1_000;
 /** This many bytes count as one more request. */
 const REQUEST_BYTES = 16 * 1024;
 const LOAD_KEPT_US = 1_000_000;
-/** Hysteresis: a state ends below this fraction of its threshold. Each change is sent to all clients. */
+/** Hysteresis: `far` and `busy` turn off below this fraction of their thresholds, because each change is sent to all clients. */
 const ENDS_BELOW = 3 / 4;
 
 export class Distance {

@@ -15,13 +15,16 @@ import { type Batch, elapsedMsOf, UNSTATED_MS_MAX } from "../../../protocol/orde
 import type { CoreContext } from "../state/context.ts";
 
 const LAG_MS_MAX = 2_000;
-/** Credit that a correct leader leaves unused, because the voters' credits differ slightly from its own. */
+/**
+ * A replica's *credit* is the elapsed time that it would approve. A correct leader leaves this much unused, because the voters'
+ * credits differ slightly.
+ */
 const RESERVE_MS = 1_000;
-/** The initial credit, because the others' credit is unknown at startup. */
+/** How much elapsed time a replica approves right after startup, when it does not know how much the others would. */
 const FIRST_CREDIT_MS = 2_000;
 /**
- * A reserve of credit, released one dose per second. Without it, a replica that spent its credit on old batches while catching up would
- * briefly withhold its votes.
+ * Extra elapsed time that a replica may approve, released in steps of `DOSE_MS` per second. Without it, a replica would briefly withhold
+ * its votes after catching up on old batches.
  */
 const SPARE_MS_MAX = 1_000;
 const DOSE_MS = 125;
@@ -82,7 +85,7 @@ export class ElapsedTime {
     if (!quorumAlive) this.#stoodStill = true;
   }
 
-  /** A batch cannot include its own transfer time, so followers count at most 1 s of `excusedMs` as lag (allowance.ts). */
+  /** A batch cannot report its own transfer time (`excusedMs`, allowance.ts), so followers count at most 1 s of that as unreported. */
   decided(elapsedMs: number, { own, excusedMs = 0 }: { readonly own: boolean; readonly excusedMs?: number }): void {
     this.#moveOn();
     const slowMs = Math.max(0, excusedMs - UNSTATED_MS_MAX);
@@ -99,7 +102,7 @@ export class ElapsedTime {
     this.#overdueSinceUs = overUs > 0 ? Math.min(this.#overdueSinceUs ?? sinceUs, sinceUs) : null;
   }
 
-  /** Elapsed time is tracked only while batches are frequent. When idle, a paused leader would look like it under-reports. */
+  /** Elapsed time is tracked only while batches are frequent. In an idle cluster, a paused leader would seem to report too little. */
   get #counts(): boolean {
     const { level, wakeMs, executedMs } = this.#context;
     return level() >= SINCE.elapsedTime && (wakeMs() ?? Number.POSITIVE_INFINITY) <= executedMs() + UNSTATED_MS_MAX;
@@ -110,7 +113,7 @@ export class ElapsedTime {
     return 4_000 + 3 * this.#context.options.requestTimeoutMs;
   }
 
-  /** The unreported time, capped at the credit. */
+  /** The elapsed time that no batch has reported, capped at what this replica would approve. */
   get #dueMs(): number {
     const gapMs = this.#sinceDecisionMs;
     const countedMs = this.#stoodStill || gapMs > this.#gapMsMax ? Math.min(gapMs, UNSTATED_MS_MAX) : gapMs;

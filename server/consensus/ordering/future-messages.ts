@@ -30,7 +30,6 @@ function sizeOf(message: OrderingMessage): number {
 }
 
 export class FutureMessages {
-  /** Unsorted: there are few instances. */
   readonly #byInstance = new Map<number, Held[]>();
   readonly #shares = new Map<ReplicaId, Share>();
 

@@ -144,7 +144,7 @@ export class Ordering implements Listener {
     return this.#future.size;
   }
 
-  /** A proposal is *held* while the origin of a request is unproven or the timestamp is out of range. */
+  /** True while the vote is withheld, because a request is not authenticated yet or the timestamp is out of range. */
   get holding(): boolean {
     const { proposal, answered } = this.#running.round;
     return proposal !== null && !answered && !approved(proposal, this.chain.isTimely(this.#running, proposal));
@@ -162,7 +162,7 @@ export class Ordering implements Listener {
     this.#viewEnd.take(link);
   }
 
-  /** The clients whose requests make this replica hold the proposal. */
+  /** The clients whose unauthenticated requests keep this replica from voting for the proposal. */
   get unprovenClients(): readonly Digest[] {
     const { proposal } = this.#running.round;
     return proposal && this.holding && !proposal.verifying ? unprovenClients(proposal) : [];
@@ -182,7 +182,7 @@ export class Ordering implements Listener {
     this.#own.resume(start);
   }
 
-  /** The messages for the clean-stop record, or null if no record may be written. */
+  /** The messages to save at a clean shutdown, or null if the next start must be treated like one after a crash. */
   stop(): readonly OrderingMessage[] | null {
     return this.#own.atStop(this.#voted());
   }
@@ -339,7 +339,7 @@ export class Ordering implements Listener {
     if (number > 0 && message.instance <= (syncInstance ?? 0)) return null;
     if (this.#running.round.proposal || this.#running.round.refused) return null;
     const rejection = this.#consider(message, message.batch, message.envelopes);
-    // Do not blame the leader for an old timestamp if its previous batch lost: an early PROPOSE builds on that batch.
+    // If the leader's previous batch was not the one decided, a pipelined PROPOSE may have an old timestamp. That is not its fault.
     const proposed = this.chain.previous?.round.proposal?.candidate.digest === this.chain.lastDecided.digest;
     return rejection?.code === "PROPOSE_TIMESTAMP" && !proposed ? null : rejection;
   }

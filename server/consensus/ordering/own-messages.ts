@@ -34,7 +34,6 @@ export class OwnMessages {
   #lastAccept: Accept | null = null;
   /** The PROPOSE and WRITE for the last decided instance, resent in case the others need a lagging member's ACCEPT. */
   #lastVotes: readonly OrderingMessage[] = [];
-  /** Messages restored from the clean-stop record. */
   #restored: readonly OrderingMessage[] = [];
   /** The early proposal for the instance after the running one. */
   #early: { readonly message: MessageOf<"PROPOSE">; readonly requests: readonly Request[] } | null = null;
@@ -87,7 +86,10 @@ export class OwnMessages {
     this.#context.broadcast(message);
   }
 
-  /** Call after a decision. If another batch was decided, Q members have left the regency, so the early proposal is harmless. */
+  /**
+   * Call after a decision, to make the pipelined proposal the current one. If another batch was decided, a quorum has left the regency, so
+   * this is harmless.
+   */
   resumeEarly(): void {
     if (this.#early) this.#takeUp(this.#early.message, this.#early.requests);
     this.#early = null;
@@ -117,7 +119,7 @@ export class OwnMessages {
 
   // ---- clean stop and restart
 
-  /** Null while abstaining after a crash: the record would lack forgotten messages, so the next start abstains too. */
+  /** The messages to save at a clean shutdown. Null if some may have been forgotten in a crash, so that the next start abstains too. */
   atStop(voted: readonly RunningInstance[]): readonly OrderingMessage[] | null {
     const { running } = this.#chain;
     if (this.#permission.hides(running)) return null;
@@ -154,7 +156,7 @@ export class OwnMessages {
     }
   }
 
-  /** The certificate of the newest accept record was verified before the start. */
+  /** Restores the newest accept record after a restart. Its certificate was already verified during startup. */
   #resumeAccept({ newest, newestAccepted, forgotten, regency: installed }: Start): void {
     const { running } = this.#chain;
     if (newest?.instance === running.instance) {

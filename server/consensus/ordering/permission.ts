@@ -80,8 +80,8 @@ export class Permission {
   }
 
   /**
-   * Whether to propose the instance after `running`, given `mayPropose`. The leader's accept record must be on disk, so that it abstains
-   * there after a restart. The next view and level must be known, and level 6 excludes releases without invariant 6.
+   * Whether the leader may pipeline a proposal for the next instance, given `mayPropose`. Its accept record must be on disk, so that it
+   * abstains there after a restart. The next view and level must be known. Releases below level 6 lack invariant 6, so it needs that level.
    */
   mayProposeEarly({ round: { proposal, ownAccept } }: RunningInstance): boolean {
     if (!proposal?.message || ownAccept?.digest !== proposal.candidate.digest || !this.#leadsEarly) return false;
@@ -146,7 +146,7 @@ export class Permission {
     return Math.max(over || mode === "cft" ? 0 : this.#until, this.#voteRecovery.abstainingUntil);
   }
 
-  /** True if a clean-stop record could lack a message that was sent in this round and forgotten. */
+  /** True if this replica may have sent a message in this round and forgotten it, so that it must not record a clean shutdown. */
   hides(running: RunningInstance): boolean {
     return this.#forgetful && (this.#abstains(running) || this.#mayHaveProposedEarly(running));
   }

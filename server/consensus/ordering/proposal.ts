@@ -100,7 +100,7 @@ export function proposalFault(
   if (batch.upgrade !== undefined && !isSignedUpgrade(context, batch)) return reject("ignore", "PROPOSE_UPGRADE");
   if (batch.outlined && context.level() < SINCE.outlinedBatches) return reject("ignore", "PROPOSE_LEVEL");
   if (batch.elapsedMs !== undefined && context.level() < SINCE.elapsedTime) return reject("ignore", "PROPOSE_LEVEL");
-  // Require the `attaches` flag, or a leader could block a join by omitting it without being replaced.
+  // Require the `attaches` flag. Otherwise a leader could block a join by omitting it, and never be replaced.
   const attaches =
     context.level() >= SINCE.joinByProposal && batch.requests.length === 1 && batch.requests.some(attachesReady);
   if ((batch.attaches ?? false) !== attaches) return reject("ignore", "PROPOSE_LEVEL");
@@ -127,7 +127,7 @@ export function trustedProposal(
 }
 
 /**
- * Finds the requests whose origin is unproven here. They leave the proposal valid, but hold the vote. `then` runs after
+ * Finds the requests that this replica cannot authenticate. They delay its vote, but do not invalidate the proposal. `then` runs after
  * signatures were verified, if there are any. In cft mode the leader's check is trusted, and `proposalFault` has verified
  * an UPGRADE.
  */
@@ -183,7 +183,10 @@ export function examineAgain(context: CoreContext, queue: RequestQueue, proposal
   });
 }
 
-/** Whether an unproven request is unsigned, which proves the leader faulty if clients must sign. Call before applying others' vouches. */
+/**
+ * Whether an unauthenticated request has no signature, which proves the leader faulty if clients must sign. Call before counting
+ * other members' HAVEs.
+ */
 export function lacksSignature({ candidate, envelopes, unproven }: BatchProposal): boolean {
   return candidate.batch.requests.some(
     ({ digest }, index) => unproven.has(digest) && !isSigned(envelopes[index] as Uint8Array),

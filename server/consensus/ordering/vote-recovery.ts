@@ -45,7 +45,10 @@ const ASK_INTERVAL_US = 500_000;
 /** How long to wait for more answers once there are enough. One more may expose a faulty member. */
 const MORE_ANSWERS_WAIT_US = 2_000_000;
 
-/** How long to wait for all answers before sending a STOP for the floor, which a faulty member may have raised. */
+/**
+ * How long to wait for all answers before requesting the lowest regency in which this replica may vote. A faulty member may have
+ * inflated it.
+ */
 const FLOOR_WAIT_US = 10_000_000;
 
 interface Testimony {
@@ -130,8 +133,8 @@ export class VoteRecovery implements Listener {
   }
 
   /**
-   * The next instance that can give a certificate above `until`, or 0 if none is needed. STATUS reports it, and the
-   * leader orders empty batches up to it.
+   * After a journal loss: the instance that must be decided before this replica fully recovers, or 0. STATUS reports it, and the leader
+   * orders empty batches up to it.
    */
   get abstainingUntil(): number {
     const until = this.#forgotten?.until ?? null;
@@ -150,7 +153,10 @@ export class VoteRecovery implements Listener {
     this.#votes.set(from, { regency, instance, digest, signature });
   }
 
-  /** Null while this replica is forgotten itself, because it may have lost a newer vote of the member. */
+  /**
+   * What this replica remembers of the peer's votes. Null while it is recovering from a lost journal itself, because it may have
+   * lost newer ones.
+   */
   factsFor(peer: ReplicaId): Pick<Offer, "newest" | "yourWrite"> | null {
     const newest = this.#milestones.newestAccepted;
     const until = this.#forgotten?.until;
@@ -253,7 +259,7 @@ export class VoteRecovery implements Listener {
     this.#context.emit({ type: "misbehaved", replica, code });
   }
 
-  /** True for a vote that is missing from the journal. */
+  /** True if this replica's reported vote is missing from its journal. */
   #isEvidence(write: WrittenVote | null): boolean {
     if (!write || (this.#forgotten && write.instance <= (this.#forgotten.until ?? write.instance))) return false;
     return write.instance > this.#horizon.instance || write.regency > this.#horizon.regency;

@@ -131,7 +131,10 @@ export class Voting {
     if (!replaced) this.#journal(running, round, candidate, certification);
   }
 
-  /** Rechecked after verification, because a later regency or another decision may have been journaled meanwhile. */
+  /**
+   * Whether the journal record may be replaced. Rechecked after verification, because a later regency or another decision may have been
+   * journaled meanwhile.
+   */
   #mayReplace(replaced: LastRecord, { lastRecord }: RunningInstance, round: VotingRound, digest: Digest): boolean {
     return this.#permission.isOpen(round) && (lastRecord === replaced || lastRecord?.digest === digest);
   }
@@ -167,7 +170,7 @@ export class Voting {
     });
   }
 
-  /** The remaining votes may still make a valid certificate. */
+  /** Discards an invalid certificate. The remaining votes may still form a valid one. */
   #failed(running: RunningInstance, round: VotingRound, certification: Certification): void {
     if (round.certification === certification) round.certification = null;
     if (running.lastRecord?.certification !== certification) return;

@@ -35,7 +35,7 @@ const SHED_MAX = 0.98;
 /** A client that uses at most this fraction of its share is never shed. */
 const SHED_ABOVE = 0.25;
 const FASTEST_KEPT = 512;
-/** One of c clients may lengthen an instance by 1/c of the shortest recent one, and always by this fraction. */
+/** One of c clients may lengthen an instance by 1/c of the shortest recent duration, but at least by this fraction. */
 const LONGER_BY_MIN = 1 / 8;
 
 export function requestCost(bytes: number, commands: number): number {
@@ -122,7 +122,7 @@ export class Admission {
     this.#requests = this.#requests * kept + requests;
     const shortest = Math.min(this.#shortestUs, sinceUs);
     this.#shortestUs = shortest + (sinceUs - shortest) / SHORTEST_KEPT;
-    // The first few instances may all have come in one burst.
+    // Ignore the first few instances, which may all have been decided in one burst.
     if (this.#instances >= SMOOTHED_OVER / 2) {
       this.#fastest = Math.max(this.#pace, this.#fastest * (1 - 1 / FASTEST_KEPT));
     }
@@ -140,7 +140,7 @@ export class Admission {
     if (cost + wanted <= SHED_ABOVE * share) return true;
     // A client's only request is accepted whatever it costs, unless the queue is far above its capacity.
     if (count === 0) return total <= capacity || total + wanted <= QUEUE_CROWDED_MAX * capacity;
-    // A session that waits for each answer cannot send less, so a refusal would only cause more work.
+    // A session with only one request in flight cannot slow down, so refusing it would only cause more work.
     if (lone && total + wanted <= QUEUE_CROWDED_BY_SESSIONS_MAX * capacity) return true;
     if (lot < shed) return false;
     return cost + wanted <= share || total + wanted <= capacity;

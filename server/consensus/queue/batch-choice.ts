@@ -13,7 +13,6 @@ import { type BatchLimits, fillBatch, type Shares } from "./batch-filling.ts";
 import type { ClientLane, ClientQueue, PendingRequest } from "./client-queue.ts";
 
 export class BatchChoice {
-  /** In round-robin order. */
   readonly #clients: Map<Digest, ClientQueue>;
   readonly #admission: Admission;
   readonly #shares: Shares;
@@ -51,7 +50,7 @@ export class BatchChoice {
     if (small.length > 0) return small;
     if (overdue.length > 0) return this.#oldestFirst(limits, overdue);
     const taken = this.#fair(limits, share);
-    // If all requests exceed their client's share, take just one, to keep the batch short for the other clients.
+    // If all requests exceed their client's share, take just one request, to keep the batch short for the other clients.
     return taken.length > 0 ? taken : this.#fair({ ...limits, requestsMax: 1 }, () => null);
   }
 

@@ -67,7 +67,6 @@ export function fillBatch<L extends Lane<PendingRequest>>(
 
 /** Bounds what one client may put into a batch, because all others wait for the whole batch. */
 export class Shares {
-  /** Per-client cost in each of the last two batches. */
   #last: ReadonlyMap<Digest, number> = new Map();
   #before: ReadonlyMap<Digest, number> = new Map();
 

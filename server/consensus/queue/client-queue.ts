@@ -33,7 +33,7 @@ export interface PendingRequest {
   readonly source: Source;
   readonly cost: number;
   readonly arrivedUs: number;
-  /** When the leader can first be blamed: the arrival time plus the time to serve earlier requests. */
+  /** When the request becomes due: its arrival time plus the time to serve earlier requests. Only later delay counts against the leader. */
   readonly dueUs: number;
   /** The virtual time (lateness.ts) at which fair queuing would serve this request. */
   fairTime: number;
@@ -72,7 +72,7 @@ function emptyFills(): Readonly<Record<Source, Fill>> {
 
 export class ClientQueue implements Standing {
   readonly account: Digest;
-  /** Number of entries from the account's own client, excluding added clients. */
+  /** Number of requests from the account's main client, excluding the clients that it added. */
   ownCount = 0;
   /** The slots before `head` are empty. */
   readonly entries: (PendingRequest | undefined)[] = [];
@@ -85,7 +85,7 @@ export class ClientQueue implements Standing {
   /** The cost served to each other client while this one was throttled. */
   passedOver = 0;
   servedUs = 0;
-  /** Like `servedUs`, but also for requests that were not pending here. */
+  /** When a request of this client was last decided, even one that was not pending here. */
   orderedUs = Number.NEGATIVE_INFINITY;
   /** When the oldest request reached the head of the queue; Infinity if unknown. */
   headUs = Number.POSITIVE_INFINITY;
@@ -177,7 +177,6 @@ export class ClientLane implements Lane<PendingRequest> {
   requestBytesMax = Number.POSITIVE_INFINITY;
   readonly #bounded: boolean;
   readonly #exemptBeforeUs: number;
-  /** In reverse order, for `pop`. */
   readonly #urgent: PendingRequest[] | null;
   #at: number;
 

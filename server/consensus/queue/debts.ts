@@ -31,7 +31,7 @@ const SMALL_RESULT_BYTES = 4 * 1024;
 export interface ExecutedBatch {
   readonly requests: readonly Request[];
   readonly costs: ResultCosts;
-  /** Waits that do not depend on other clients. Each of these clients is also in `costs`. */
+  /** Per-client pauses that apply even without competing clients. Each of these clients is also in `costs`. */
   readonly pausesMs?: ReadonlyMap<Digest, number> | undefined;
   readonly timestampMs: number;
 }
@@ -60,7 +60,7 @@ export function resultCosts(
   return costs ?? NO_COSTS;
 }
 
-/** `paidMs` is the end of the wait in batch timestamps, `paidUs` on the monotonic clock. */
+/** When a client's throttling ends: `paidMs` in batch timestamps, `paidUs` on the monotonic clock. */
 interface Debt {
   readonly waitMs: number;
   readonly paidMs: number;
@@ -130,12 +130,12 @@ export class Debts {
     return { of, all };
   }
 
-  /** Remains true until the first batch after the debt is paid. */
+  /** True while the client is throttled, and until the first batch after that. */
   owes(client: Digest): boolean {
     return (this.#debtors.get(client)?.waitMs ?? 0) > 0;
   }
 
-  /** When the client's debt is paid, possibly in the past; -Infinity if it has no recent debt. */
+  /** When the client's throttling ends or ended; -Infinity if it was not throttled recently. */
   paidUs(client: Digest): number {
     return this.#debtors.get(client)?.paidUs ?? Number.NEGATIVE_INFINITY;
   }

@@ -9,7 +9,10 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { DEBT_MS_MAX } from "../../../protocol/base/limits.ts";
 import type { ClientQueue, PendingRequest } from "./client-queue.ts";
 
-/** This fraction of T counts against a leader even if it may have lacked the request. It is half the threshold for a slow leader. */
+/**
+ * Up to this fraction of the request timeout counts against a leader even if it may not have had the request. It is half the
+ * threshold for a slow leader.
+ */
 export const DOUBT_SHARE = 1 / 8;
 /** A forwarded request up to this size is sent to the leader whole. The leader may have to fetch a larger one. */
 export const PUSHED_BYTES_MAX = 4 * 1024;
@@ -18,11 +21,10 @@ const DRAIN_US_MAX = 10_000_000;
 const OLDEST_SCAN_MAX = 1_024;
 /** The longest wait for a client's turn. */
 const TURN_US_MAX = 10_000_000;
-/** The longest wait for a debtor's turn, extended if serving all its requests may take longer. */
+/** The longest wait for a throttled client's turn, extended if serving all its requests may take longer. */
 const DEBTOR_TURN_US_MAX = 60_000_000;
 
 export class Lateness {
-  /** Oldest first. */
   readonly #arrivals: Iterable<PendingRequest>;
   readonly #clients: ReadonlyMap<Digest, ClientQueue>;
   #usPerRequest = 0;
@@ -75,7 +77,7 @@ export class Lateness {
     const { paidUs, headUs } = queue;
     const turnUsMax = queue.debtor ? Math.max(DEBTOR_TURN_US_MAX, queue.count * 1_000 * DEBT_MS_MAX) : TURN_US_MAX;
     const turnUs = this.hadTurn(entry) ? dueUs : Math.min(this.#servedAtUs, arrivedUs + turnUsMax);
-    // The client's oldest request has a fixed bound, because its newer ones could keep adding debt.
+    // Cap the wait of the client's oldest request, because newer ones could extend the throttling indefinitely.
     return Math.max(dueUs, turnUs, queue.oldest === entry ? Math.min(paidUs, headUs + turnUsMax) : paidUs);
   }
 
@@ -117,7 +119,10 @@ export class Lateness {
     return since;
   }
 
-  /** Unseen requests, and all but a debtor's oldest, do not count toward the scan limit: they wait long and would hide others. */
+  /**
+   * Yields the requests that `witnesses` replicas have. The scan limit ignores unseen requests and a throttled client's newer ones, which
+   * wait long and would hide others.
+   */
   *witnessed(witnesses: number): Generator<PendingRequest> {
     let left = OLDEST_SCAN_MAX;
     for (const entry of this.#arrivals) {

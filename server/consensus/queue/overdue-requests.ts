@@ -12,7 +12,7 @@ import { type Lateness, PUSHED_BYTES_MAX } from "./lateness.ts";
 const FORWARDED_PER_CLIENT_MAX = 64;
 /** A broken link loses messages, so a request is forwarded again after this many timeouts. */
 const FORWARD_AGAIN_TIMEOUTS = 4;
-/** A request that no other member has after this long, while others were served, is probably partly authenticated. */
+/** A request that no other member has after this long, while others were served, probably has valid MACs for only some replicas. */
 const UNSEEN_AFTER_US = 1_000_000;
 
 interface Parts {
@@ -78,7 +78,7 @@ export class OverdueRequests {
     let unseen = 0;
     for (const entry of arrivals) {
       if (entry.arrivedUs > nowUs - UNSEEN_AFTER_US) break;
-      // A large request may be waiting for a slow link.
+      // A large request may just be delayed by a slow link.
       const isBacklog = entry.request.bytes.length > PUSHED_BYTES_MAX && !lateness.hadTurn(entry);
       if (entry.had.size === 0 && !isBacklog) unseen++;
     }

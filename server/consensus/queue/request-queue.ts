@@ -60,7 +60,7 @@ export type Accounts = Readonly<{ of: (client: Digest) => Digest; version: () =>
 
 const NOBODY: ReadonlySet<ReplicaId> = new Set();
 
-/** Maximum pending requests of a client in debt, so that each is served in bounded time. */
+/** Maximum pending requests of a throttled client, so that each is served in bounded time. */
 const DEBTOR_PENDING_MAX = 64;
 const EXECUTED_FORWARDS_MAX = 4_096;
 
@@ -70,7 +70,6 @@ export class RequestQueue {
   readonly #byKey = new Map<string, PendingRequest>();
   readonly #byDigest = new Map<Digest, PendingRequest>();
   readonly #clients = new Map<Digest, ClientQueue>();
-  /** Oldest first. */
   readonly #arrivals = new Set<PendingRequest>();
   /** Requests that were decided before this replica received them, and are not executed yet. */
   readonly #decidedUnseen = new Map<string, { asked: boolean }>();
@@ -105,8 +104,8 @@ export class RequestQueue {
   }
 
   /**
-   * When a batch can take the first waiting request, which debts may delay. After a batch with other clients, a debtor
-   * also waits until `debtorsFromUs`. Null if no request is waiting.
+   * The earliest time at which a waiting request can be proposed, given throttling; null if none is waiting. After a batch with other
+   * clients, a throttled client also waits until `debtorsFromUs`.
    */
   readyUs(nowUs: number, debtorsFromUs = 0): number | null {
     if (this.#waiting === 0) return null;
@@ -134,12 +133,11 @@ export class RequestQueue {
     return this.#limits.bytes + this.#unseen.bytes;
   }
 
-  /** Number of clients with pending requests, excluding unseen ones. */
   get clients(): number {
     return this.#clientsSeen;
   }
 
-  /** `waiting` and `clients`, without the clients whose debts keep them out of a batch now. */
+  /** The numbers of waiting requests and of their clients, excluding currently throttled clients. */
   eligible(nowUs: number): { readonly waiting: number; readonly clients: number } {
     let { waiting, clients } = this;
     for (const client of this.#debts.debtors) {
@@ -175,7 +173,7 @@ export class RequestQueue {
   room(wanted: Wanted, source: Source): boolean {
     const account = this.accounts.of(wanted.client);
     const shared = this.#clients.get(account);
-    // Added clients cannot crowd out their parent's only request, which may revoke them.
+    // Always leave room for one request of the main client, which may be revoking the clients that it added.
     const queue = account === wanted.client && shared?.ownCount === 0 ? undefined : shared;
     const own = queue?.fills[source] ?? { count: 0, bytes: 0 };
     // This limit is per client, so hitting it does not mean that the queue is crowded.
@@ -193,8 +191,8 @@ export class RequestQueue {
   }
 
   /**
-   * The quota to charge a forwarded request to, or null if it does not fit. An urgent request may also use the client quota, because its
-   * client could fill the forwarding quota through one member.
+   * The quota to charge a forwarded request to, or null if it does not fit. An urgent request may also use the client quota, because a
+   * client could exhaust its forwarding quota through a single member.
    */
   roomForForwarded(request: Request, urgent: boolean): Source | null {
     // Each member has at most one unsettled space report.
@@ -320,7 +318,7 @@ export class RequestQueue {
     this.#tally(entry, 1);
   }
 
-  /** False if the request is neither pending nor about to be executed. */
+  /** Records that the client resent the request. False if it is neither pending nor about to be executed. */
   askedAgain(key: string): boolean {
     const entry = this.#byKey.get(key) ?? this.#decidedUnseen.get(key);
     if (entry) entry.asked = true;
@@ -333,7 +331,10 @@ export class RequestQueue {
     return entry ? entry.asked || entry.replier !== COLLECTOR : this.#decidedUnseen.get(key)?.asked === true;
   }
 
-  /** The signed copy counts as a new request, so no leader is blamed for the wait of the barred one. */
+  /**
+   * Whether a signed copy replaces a queued one that lacks a required signature. It counts as a new request, so the earlier wait is not
+   * held against the leader.
+   */
   #yields(known: PendingRequest, request: Request, envelope: Uint8Array): boolean {
     return known.state === "barred" && known.request.digest === request.digest && isSigned(envelope);
   }
@@ -392,7 +393,7 @@ export class RequestQueue {
       costs.set(account, (costs.get(account) ?? 0) + each);
       const queue = this.#clients.get(account);
       if (queue) queue.orderedUs = nowUs;
-      // After a dropped request, the wait of the next one counts from this decision.
+      // If the oldest request was dropped, the next one's wait starts at this decision.
       if (queue?.headUs === Number.POSITIVE_INFINITY) queue.headUs = nowUs;
       if (!entry) {
         this.#decidedUnseen.set(request.key, { asked: false });
@@ -448,7 +449,7 @@ export class RequestQueue {
         this.#decidedUnseen.delete(request.key);
         continue;
       }
-      // A request may be in two decided batches. A copy that came between them stays until `dropSettled`.
+      // A request may be decided twice. A copy queued between the two decisions stays until `dropSettled`.
       if (entry.state !== "decided") continue;
       this.#byKey.delete(request.key);
       this.#byDigest.delete(entry.request.digest);

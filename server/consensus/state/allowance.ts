@@ -7,7 +7,7 @@ import { leaderOf } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "./context.ts";
 import type { Candidate, RunningInstance, VotingRound } from "./running-instance.ts";
 
-/** Syncs allowed per instance: a write may wait for the previous one, and a quorum's disks vary in speed. */
+/** Disk syncs allowed per instance: a write may wait for the previous one, and a quorum's disks vary in speed. */
 const SYNCS = 3;
 const CONGESTED_TIMES = 4;
 /** A batch that fits into one packet takes no longer than a vote. */
@@ -31,7 +31,8 @@ export function transferOf({ arrivals }: CoreContext, { arrival, proposal }: Vot
 }
 
 /**
- * Like `transferOf`, but extended while pieces keep arriving, because clients may saturate the downlink. A leader always grants itself the maximum.
+ * Like `transferOf`, but extended while pieces keep arriving, because clients may saturate the downlink. On the leader itself, it is
+ * extended up to the cap.
  */
 export function congestedTransferOf(context: CoreContext, { round, instance }: RunningInstance): Period | null {
   const period = transferOf(context, round);

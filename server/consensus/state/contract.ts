@@ -76,7 +76,7 @@ export type Input =
       readonly theirs: Digest;
       readonly ours: Digest;
     }
-  /** A new link: earlier messages to `peer` may be lost. */
+  /** A new connection: earlier messages to `peer` may have been lost. */
   | { readonly type: "connected"; readonly peer: ReplicaId }
   /** The verified link to the next view. */
   | { readonly type: "viewLink"; readonly link: Link }

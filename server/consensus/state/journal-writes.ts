@@ -8,7 +8,6 @@ const SYNC_US_MAX = 10_000_000;
 const KEPT_TIMES = 4;
 
 export class JournalWrites {
-  /** Oldest first. */
   readonly #open = new Map<Ticket, { readonly sinceUs: number; readonly onDisk: () => void }>();
   #slowestUs = 0;
   #keptUntilUs = 0;

@@ -26,7 +26,7 @@ export interface Listener {
   onProgress?(from: ReplicaId, progress: Progress): void;
   /** A proposal was examined, or the signatures of its requests were verified. */
   onExamined?(proposal: BatchProposal): void;
-  /** `led` is null if the batch came with a SYNC or from a peer's log. */
+  /** Called after a decision. `led` is null if the batch came with a SYNC or from a peer's log. */
   onDecided?(led: LedInstance | null, batch: Batch): void;
   onBatches?(): void;
   /** The leader broke a rule in a way that every correct replica notices, or its round cannot reach a quorum. */
@@ -37,7 +37,7 @@ export interface Listener {
   onRegency?(failed: ReplicaId): void;
   /** Vote recovery has lifted a restriction on sending. */
   onAllowed?(): void;
-  /** Vote recovery allows votes only from this regency on, so the replica must ask for it. */
+  /** Called when a replica that lost its journal may vote only from this regency on, and so must request it. */
   onFloor?(regency: number): void;
   /** The last instance of the view is decided, and its view link complete. */
   onViewLink?(): void;

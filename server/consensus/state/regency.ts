@@ -39,7 +39,7 @@ export class Regency {
     return this.#syncInstance !== null;
   }
 
-  /** The instance of the SYNC, or of a certificate or decision that implies it. 0 in regency 0. */
+  /** The instance at which this regency's SYNC applies, or that of a certificate or decision that implies it. 0 in regency 0. */
   get syncInstance(): number | null {
     return this.#syncInstance;
   }

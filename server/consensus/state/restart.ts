@@ -30,7 +30,7 @@ export interface Durable {
   readonly newestAccepted: JournaledInstance | null;
   /** The record of the last decided instance. */
   readonly lastRecord: JournaledInstance | null;
-  /** Null after a crash; empty for a new cluster. */
+  /** The messages saved at a clean shutdown. Null after a crash; empty for a new cluster. */
   readonly cleanStop: readonly Uint8Array[] | null;
 }
 
@@ -41,7 +41,7 @@ export interface Start {
   readonly newest: JournaledInstance | null;
   readonly newestAccepted: JournaledInstance | null;
   readonly lastRecord: JournaledInstance | null;
-  /** Set even if the certificate's record was truncated. */
+  /** The newest certificate, even if its journal record was truncated. */
   readonly newestCertificate: Certificate | null;
   /** The newest journaled instance, or the journal's base if it has none. */
   readonly journaledUpTo: number;
@@ -111,13 +111,16 @@ export function startInView(at: {
 
 const UNBOUNDED: Forgotten = { until: null, regency: 0 };
 
-/** The vote restriction to carry into the next view: none if `until` is at most `end`, and otherwise unbounded until peers answer. */
+/**
+ * Carries a lost journal's voting restriction into the next view: dropped if `until` is at most `end`, otherwise unbounded until
+ * peers answer.
+ */
 export function forgottenAfter(end: number, forgotten: Forgotten | null): Forgotten | null {
   const bounded = forgotten === null || (forgotten.until !== null && forgotten.until <= end);
   return bounded ? null : UNBOUNDED;
 }
 
-/** Resets a bound that came from an earlier view's members, so that this view's members are asked. */
+/** Resets a lost journal's `until` if it came from an earlier view's members, so that this view's members are asked. */
 export function forgottenFrom(firstInstance: number, forgotten: Forgotten | null): Forgotten | null {
   const earlier = firstInstance > 1 && forgotten?.until != null && forgotten.until <= firstInstance;
   return earlier ? UNBOUNDED : forgotten;

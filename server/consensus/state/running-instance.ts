@@ -24,14 +24,13 @@ export interface BatchProposal {
   readonly candidate: Candidate;
   readonly envelopes: readonly Uint8Array[];
   readonly sinceUs: number;
-  /** Requests that are not authenticated yet. */
   readonly unproven: Set<Digest>;
-  /** A SYNC selected the batch, or this replica proposed it. Origins and timestamp are then not checked. */
+  /** A SYNC selected the batch, or this replica proposed it. Its requests and timestamp are then not checked. */
   readonly selected: boolean;
   verifying: boolean;
 }
 
-/** The ACCEPT waits until this is verified and journaled. In cft mode it has no votes. */
+/** A write certificate in progress. The ACCEPT is sent once it is verified and journaled. In cft mode it has no votes. */
 export interface Certification {
   readonly instance: number;
   readonly digest: Digest;
@@ -61,7 +60,7 @@ export class VotingRound {
     this.regency = regency;
   }
 
-  /** True once the proposal is no longer held. */
+  /** True once this replica has voted for the proposal or begun to build a certificate. */
   get answered(): boolean {
     return this.ownWrite !== null || this.certification !== null;
   }
@@ -114,7 +113,7 @@ export class RunningInstance {
   fetch: BatchFetch | null = null;
   /** Others have voted for a batch that is missing here. */
   lacksBatch = false;
-  /** Set when the instance is decided (allowance.ts). */
+  /** Time attributed to slow links and disks, not to the leader. Set at the decision (allowance.ts). */
   excusedUs = 0;
 
   constructor(options: { instance: number; regency: number; sinceUs: number; sinceWallMs: number }) {

@@ -7,11 +7,11 @@
  * time it was overdue. So new requests cannot postpone it, and old ones only in proportion to their size.
  */
 
-/** A correct leader prioritizes a request at most this many T after it is due. */
+/** A correct leader prioritizes a request at most this many request timeouts after it is due. */
 const PRIORITY_SHARE = 1.5;
-/** Covers the running instance, an early proposal, and one round-robin batch. */
+/** Instances for which a request's timer may always be paused: the running one, a pipelined one, and one round-robin batch. */
 const FREE_INSTANCES = 3;
-/** Time spent on the oldest urgent requests counts this many times, to cover the round-robin batches in between. */
+/** Time spent on older urgent requests pauses the timer this many times as long, to cover the round-robin batches in between. */
 const SENIOR_CREDIT = 3;
 
 export class Backlog {

@@ -29,7 +29,7 @@ const MEASURED_KEPT_US = 60_000_000;
 /** Factors that probation applies to the request and proposal timeouts, and to the budget. */
 export const PROBATION_TIMEOUT_SHARE = 1 / 16;
 const PROBATION_BUDGET = 1 / 8;
-/** Probation lasts for one turn's worth of led instances, but at least this many. */
+/** Probation lasts until the member has led `rotation` instances, but at least this many. */
 const PROBATION_INSTANCES_MIN = 100;
 
 /** The transfer time per byte of each leader's recent batches. */

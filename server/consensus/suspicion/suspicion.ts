@@ -9,9 +9,9 @@ import type { LedInstance } from "../state/listener.ts";
 import { lowerMedian } from "../state/median.ts";
 import { type LeaderRecord, PROBATION_TIMEOUT_SHARE } from "./leader-record.ts";
 
-/** A proposal may be held for unproven requests for this fraction of T. By then the members have answered the ASK. */
+/** How long a proposal may wait for its requests to be authenticated, as a fraction of T. By then the members have answered the ASK. */
 const UNPROVEN_SHARE = 1 / 4;
-/** A client counts as neglected after this many instances for other clients, and this fraction of T. */
+/** A client counts as neglected once this many instances served only other clients, and this fraction of T has passed. */
 const SERVED_OTHERS = 8;
 const NEGLECTED_SHARE = 1 / 2;
 /** With rotating leaders, requests are forwarded sooner, so that enough members have them before `NEGLECTED_SHARE`. */
@@ -25,15 +25,14 @@ export interface Waiting {
   readonly acting: ReplicaId;
   readonly leading: boolean;
   readonly oldestDueUs: number | null;
-  /** Set only if leaders rotate. */
   readonly neglectedSinceUs: number | null;
-  /** While catching up, waiting requests say nothing about the leader. */
+  /** True while this replica is catching up. Its waiting requests then say nothing about the leader. */
   readonly behind: boolean;
   readonly proposedSinceUs: number | null;
   /** Since when the proposal has been held for unauthenticated requests, provided that enough members answer ASKs. */
   readonly unprovenSinceUs: number | null;
   readonly wantedSinceUs: number | null;
-  /** While a replica abstains, the leader must order more instances, even empty ones. */
+  /** True while a restarted replica abstains. The leader must then order more instances, even empty ones. */
   readonly abstaining: boolean;
   readonly allowance?: Allowance;
 }
@@ -161,7 +160,7 @@ export class Suspicion {
 }
 
 const DOUBLINGS_MAX = 5;
-/** A member is *silent* after this many base values of T without a message, and this many missed STATUS messages. */
+/** A member is *silent* once it has sent nothing for this many request timeouts and this many STATUS intervals. */
 const SILENT_TIMEOUTS = 4;
 const SILENT_HEARTBEATS = 8;
 /** Silence for fewer heartbeats than this is always tolerated. */

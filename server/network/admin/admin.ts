@@ -18,7 +18,6 @@ import type { AccessRequest, AdminAccess } from "./admin-access.ts";
 export interface HealthCheck {
   readonly name: string;
   readonly ok: boolean;
-  /** One line for operators. */
   readonly detail?: string;
 }
 
@@ -87,7 +86,6 @@ interface Answer {
   readonly status: number;
   readonly type: string;
   readonly body: string | Uint8Array;
-  /** The allowed methods, if the request used a different one. */
   readonly allow?: string;
 }
 
@@ -235,7 +233,7 @@ function callerOf(address: string, header: (name: string) => unknown): string {
   return PROXY_HEADERS.some(header) ? UNKNOWN_CALLER : address;
 }
 
-/** A body that is too large counts as empty. */
+/** Collects a request body. One that is too large counts as empty. */
 class Body {
   #chunks: Uint8Array[] = [];
   #bytes = 0;
@@ -266,7 +264,7 @@ export async function openAdmin(options: AdminOptions): Promise<Admin> {
     const asked = { method, ...partsOf(request.url ?? ""), ...caller, sealed: false };
     request.on("end", () => {
       void answerTo(options, { ...asked, body: body.bytes }).then((answer) => {
-        // Node does not add the length to an answer to HEAD.
+        // Node.js does not set Content-Length in responses to HEAD.
         const length = { "Content-Length": String(Buffer.byteLength(answer.body)) };
         response.writeHead(answer.status, { ...headersOf(answer), ...length }).end(answer.body);
       });

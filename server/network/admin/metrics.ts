@@ -57,7 +57,6 @@ export class Metrics {
   refusesPuts = false;
   quorum = 0;
   weakQuorum = 0;
-  /** The other members of the view. */
   peers: readonly PeerGauges[] = [];
   rotation = 0;
   leadersOnProbation = 0;

@@ -141,7 +141,6 @@ export interface Gateway {
   collectorChanged?(): void;
   /** Closes the plain connections, when `GatewayEvents.admitPlain` begins to refuse them. */
   requireEncryption(): void;
-  /** Approximate number of bytes that clients have not read yet. */
   readonly queuedBytes: number;
   /** Stops accepting connections, then closes every connection with GOING_AWAY. */
   close(): Promise<void>;

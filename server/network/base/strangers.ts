@@ -6,7 +6,6 @@
 const IPV6_GROUPS = 8;
 
 export class Strangers<T> {
-  /** Oldest first. */
   readonly #connections = new Map<T, Source>();
   readonly #sources = new Map<string, Source>();
 

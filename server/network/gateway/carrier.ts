@@ -5,7 +5,7 @@
 import type { NoiseKeys } from "../../../protocol/crypto/noise.ts";
 import type { ListenOptions } from "../base/listening.ts";
 
-/** After `end`, neither `send` nor `end` is called. */
+/** One WebSocket. After `end`, neither `send` nor `end` may be called. */
 export interface Carrier {
   readonly remote: string;
   /** Bytes that the client has not read yet. */
@@ -49,7 +49,6 @@ export interface Receivers<One extends Receiver = Receiver> {
   open(carrier: Carrier): One;
   full(): void;
   fault(code: string, remote: string): void;
-  /** Closes all connections with GOING_AWAY. */
   close(): void;
 }
 

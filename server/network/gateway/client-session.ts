@@ -79,7 +79,7 @@ export type Authenticate = (
 
 /**
  * Verifies the AUTH's MAC for this replica and nonce. An administrator must also sign, because the MAC does not prove possession of the
- * signing key, and must keep one box key, because each new one would get its own connection quota.
+ * signing key, and must always use the same X25519 key, because each new key would get its own connection quota.
  */
 export function authenticator(options: {
   crypto: Crypto;
@@ -154,7 +154,7 @@ const QUIET_LOOKS_MAX = 3;
 /** Rate limit for a connection's control queries: one per interval, with bursts of `ANSWERS_AT_ONCE_MAX`. Excess ones are dropped. */
 const ANSWER_MS_MIN = 250;
 const ANSWERS_AT_ONCE_MAX = 8;
-/** Clients of the first release show this to their user. A close reason has at most 123 bytes. */
+/** The close reason for unencrypted clients, which the first release shows to its user. At most 123 bytes. */
 export const PLAIN_REASON = "this cluster accepts only encrypted connections: install a newer release of the client";
 
 /** One client connection. The WebSocket server sees it as a `Receiver`, and the replica as a `ClientConnection`. */
@@ -406,7 +406,7 @@ export class ClientSessions implements Receivers<ClientSession> {
     return this.#bySession.get(client)?.get(session);
   }
 
-  /** The flood guard closes the connection if this request makes the client a flooder. */
+  /** Handles a request, unless the flood guard closes the connection because of it. */
   request(session: ClientSession, envelope: Uint8Array, request: Uint8Array): void {
     this.floods.recordRequest(session.account, request.length, this.#time.nowMs());
     if (!session.closed) this.events.onRequest(session, envelope, request);
@@ -516,7 +516,9 @@ export class ClientSessions implements Receivers<ClientSession> {
     session.welcome();
   }
 
-  /** If the gateway is full, the account with the most connections loses one. Added clients cannot lock out their parent. */
+  /**
+   * If the gateway is full, the account with the most connections loses one. A main client is never locked out by clients that it added.
+   */
   #mayStay(client: Digest, account: Digest, session: number): boolean {
     const { connectionsMax, connectionsPerClientMax, strangersMax } = this.limits;
     if (this.connectionOf(client, session)?.account === account) return true;

@@ -20,7 +20,7 @@ const WINDOW_MS = 250;
 const STRIKES = 4;
 /** A flood exceeds this multiple of both the client's fair share and the median client's traffic. */
 const SHARES = 8;
-/** A flood's refused requests also cost at least this much per window. Less than that is harmless. */
+/** Traffic counts as a flood only if its refused requests cost at least this much per window. */
 const AWAY_COST_MIN = 500 * REQUEST_COST;
 /** The initial ban. It doubles each time up to `BARRED_MS_MAX`, and resets after `FORGIVEN_MS` without a ban. */
 const BARRED_MS_MIN = 10_000;
@@ -47,7 +47,7 @@ export class FloodGuard {
   readonly #offences = new Map<Digest, Offence>();
   #windowMs = Number.NEGATIVE_INFINITY;
 
-  /** `cutOff` closes the connections of a client that are `barred` now. */
+  /** `cutOff` is called to close the connections of a newly banned client. */
   constructor(cutOff: (client: Digest) => void) {
     this.#cutOff = cutOff;
   }

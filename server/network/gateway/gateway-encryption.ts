@@ -33,7 +33,6 @@ export class GatewayEncryption {
     this.#options = options;
   }
 
-  /** True once the client has begun a handshake. */
   get begun(): boolean {
     return this.#handshake !== null;
   }
@@ -69,7 +68,7 @@ export class GatewayEncryption {
     return frame;
   }
 
-  /** The bytes to send for this frame. The WELCOME completes a handshake that the client has begun. */
+  /** Encrypts an outgoing frame if needed. A WELCOME also completes a handshake that the client has begun. */
   sent(frame: Uint8Array): Uint8Array {
     if (this.#cipher) return this.#cipher.seal(frame);
     if (this.#carrier || this.#handshake === null || frameTypeOf(frame) !== "WELCOME") return frame;

@@ -36,12 +36,11 @@ export class BulkQueue {
   readonly #byKey = new Map<string, Queued>();
   readonly #inFlight: { readonly bytes: number; readonly completes: Queued | null }[] = [];
   #nextLane: Lane = 0;
-  /** The remaining quota of lane 0; null if unlimited. */
+  /** Bytes of proposals (lane 0) that may still be sent; null if unlimited. */
   #quotaBytes: number | null = null;
   #proposals = 0;
   #bytes = 0;
 
-  /** Bytes queued or in flight. */
   get bytes(): number {
     return this.#bytes;
   }

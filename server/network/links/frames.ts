@@ -13,7 +13,7 @@ export type LinkFaultCode =
   | "LINK_HANDSHAKE"
   | "LINK_VERSION"
   | "LINK_CLUSTER"
-  /** An id that is unknown, the replica's own, not the dialled one, or wrong for its role. */
+  /** The peer's id is unknown, is this replica's own, is not the dialled one, or is wrong for its role. */
   | "LINK_IDENTITY"
   | "LINK_MAC"
   /** The peer cannot encrypt, which level 3 requires. */

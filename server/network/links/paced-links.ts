@@ -56,7 +56,7 @@ export class PacedLinks implements Links {
     };
   }
 
-  /** `inner` was opened with `events`, and has no connection yet. */
+  /** Sets the underlying links, which must have been opened with `events` and have no connection yet. */
   over(inner: Links): this {
     this.#inner = inner;
     return this;
@@ -85,7 +85,6 @@ export class PacedLinks implements Links {
     if (flow) this.#pump(peer, flow);
   }
 
-  /** True if anything was sent. */
   #pump(peer: ReplicaId, { queue }: Flow): boolean {
     let sent = false;
     for (let piece = queue.next(this.#clock.nowUs()); piece; piece = queue.next(this.#clock.nowUs())) {

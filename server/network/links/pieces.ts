@@ -23,7 +23,10 @@ export const LANES: Readonly<Record<BulkType, Lane>> = {
   CHUNK: 1,
 };
 const TYPES = new Map((Object.keys(LANES) as BulkType[]).map((type) => [MESSAGE_NUMBERS[type], type]));
-/** Minimum size for flow control, by lane; smaller messages are sent immediately. Lane 1 messages can come by the hundred. */
+/**
+ * Minimum size for flow control, by lane; smaller messages are sent immediately. Lane 1's is lower because its messages can come
+ * by the hundred.
+ */
 const BULK_BYTES_MIN = [PACED_BATCH_BYTES_MIN, 1024] as const;
 
 const MARK = 0xff;
@@ -32,7 +35,6 @@ const RECORD_BYTES = 6;
 
 export interface PieceHeader {
   readonly type: BulkType;
-  /** Size of the whole message. */
   readonly size: number;
 }
 

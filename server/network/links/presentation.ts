@@ -25,7 +25,7 @@ export interface ChainPort {
   /** The encoded view links from this view on. */
   from(viewId: number): readonly Uint8Array[];
   /**
-   * A replica's addresses in earlier views. One that lost its data knows only its cluster file, and may listen there.
+   * A replica's addresses in earlier views. A replica that lost its data knows only its cluster file, so it may listen at an old address.
    */
   formerly(replica: ReplicaId): readonly PeerAddress[];
   /** Extends the chain; false if a link does not continue it. Each link costs a quorum of signature checks. */

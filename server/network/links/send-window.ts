@@ -5,14 +5,14 @@
  */
 const KIB = 1024;
 const QUEUE_US = 100_000;
-/** Greater than 1, so that the window grows about as fast as TCP's over a long distance. */
+/** Round trips of data in the window. Above 1, so that it grows about as fast as TCP's on high-latency links. */
 const ROUND_TRIPS = 1.5;
 const START_BYTES = 64 * KIB;
 const BYTES_MIN = 16 * KIB;
 const BYTES_MAX = 32 * KIB * KIB;
 /** The additive increase, with which links that share an uplink converge to equal shares. */
 const INCREASE_BYTES = 4 * KIB;
-/** Bounds for one acknowledgement, since a token bucket or a pause of either process distorts a sample. */
+/** Bounds on the window's change per acknowledgement, because traffic shaping or a process pause can distort a sample. */
 const GROWTH_MAX = 4;
 const DECREASE_MAX = 3 / 4;
 const PIECES_PER_WINDOW = 4;

@@ -44,7 +44,6 @@ const LIMITS: LinkLimits = {
 
 /** A refused connection raises the backoff only this many times: the peer is probably starting, and a refused dial is cheap. */
 const REFUSED_ATTEMPTS_MAX = 4;
-/** Number of checks per `silenceMs`. */
 const SILENCE_LOOKS = 4;
 /** A member is reported as unreachable after this many checks without a link. */
 const UNREACHED_LOOKS = 2 * SILENCE_LOOKS;
@@ -56,11 +55,10 @@ export interface TcpLinksOptions {
   readonly cluster: Digest;
   readonly self: ReplicaId;
   readonly identity: Identity;
-  /** All members, including this replica. */
   readonly members: readonly Member[];
   readonly listen: ListenAddress;
   readonly events: LinkEvents;
-  /** Sent to members without a link, and extended by view links from any sender. If omitted, neither happens. */
+  /** The view chain, which is sent to unconnected members and extended by view links from any sender. If omitted, neither happens. */
   readonly chain?: ChainPort;
   readonly limits?: Partial<LinkLimits>;
   /** Lets a test imitate another release. */
@@ -72,10 +70,8 @@ interface Slot {
   readonly secret: PeerSecret;
   readonly dials: boolean;
   link: TcpLink | null;
-  /** An outgoing connection that is not authenticated yet. */
   dialling: TcpLink | null;
   redial: NodeJS.Timeout | null;
-  /** Dials since the last authenticated link. */
   attempts: number;
   /** Faults of the peer, until they are forgiven. Each doubles the backoff. */
   offences: number;
@@ -341,7 +337,7 @@ class TcpLinks implements Links {
     else this.#events.onAbsent?.(id);
   }
 
-  /** Sends the view chain to an unconnected member, which refuses links if it knows only replaced members. */
+  /** Sends the view chain to an unconnected member, which may be refusing connections because it does not know the current members. */
   #present(slot: Slot): void {
     const { chain, cluster } = this.#options;
     if (!chain || chain.newest() === 0 || slot.presenting) return;

@@ -25,7 +25,7 @@ export class InThreadStage implements IntakeStage {
   readonly #signed = new FairTasks<Signed>();
   #verifying = 0;
 
-  /** Stages that judge requests of the same connections must share one `order` (invariant 1 of contract.ts). */
+  /** Stages that handle the same connections must share one `order`, to keep each connection's outcomes in order. */
   constructor(options: StageOptions, order: ConnectionOrder) {
     this.#options = options;
     this.#order = order;

@@ -53,7 +53,6 @@ export class ConnectionOrder {
     return load.requests < INTAKE_REQUESTS_PER_CLIENT_MAX && load.bytes + bytes <= INTAKE_BYTES_PER_CLIENT_MAX;
   }
 
-  /** True if a request of this connection has no outcome yet. */
   waits(connection: ClientConnection): boolean {
     return this.#lines.size > 0 && this.#lines.has(connection);
   }
@@ -82,7 +81,6 @@ export class ConnectionOrder {
     place.outcome = outcome;
     const { connection } = place;
     const line = this.#lines.get(connection);
-    // The connection was closed.
     if (!line) return;
     let head: QueuedRequest | null = line.head;
     while (head?.outcome) {

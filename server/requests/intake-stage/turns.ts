@@ -2,7 +2,6 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 
 export class Turns<T> {
-  /** In round-robin order. */
   readonly #lines = new Map<Digest, T[]>();
   #size = 0;
 

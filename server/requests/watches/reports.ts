@@ -31,7 +31,7 @@ const LOOKED_AT_MAX = 1_000;
 /** Maximum size of the reports cached for other watches. */
 const KEPT_BYTES_MAX = 8 * 1024 * 1024;
 
-/** A watch's progress: changes up to `told` were sent, and none from there up to `clean` matches. */
+/** A watch's progress: changes up to revision `told` were sent, and no later change up to revision `clean` matches. */
 export interface Cursor {
   readonly told: number;
   readonly clean: number;
@@ -41,7 +41,7 @@ export class Report {
   readonly after: number;
   readonly upTo: number;
   readonly size: number;
-  /** True if released clients cannot decode one of the values. */
+  /** True if older clients cannot decode one of the values. */
   readonly hasLargeValue: boolean;
   readonly #crypto: Crypto;
   readonly #stamps: boolean;
@@ -79,7 +79,6 @@ export class Report {
 }
 
 export class Reports {
-  /** Changes examined so far, for all reports. */
   lookedAt = 0;
   readonly #crypto: Crypto;
   readonly #kept = new Map<string, Report>();
@@ -90,7 +89,7 @@ export class Reports {
     this.#crypto = crypto;
   }
 
-  /** A new revision empties the cache, whose reports lack the newest changes. */
+  /** Empties the cache when the revision changes, because cached reports lack the newest changes. */
   keepFor(revision: number): void {
     if (revision !== this.#revision) this.#forget();
     this.#revision = revision;
@@ -101,7 +100,7 @@ export class Reports {
     this.#keptBytes = 0;
   }
 
-  /** The longest allowed report after `told`. Reading begins at `clean`, so the store must still have the changes after it. */
+  /** Builds the largest allowed report after revision `told`. Reading starts at `clean`, so later changes must not be compacted. */
   next(history: StoreHistory, filter: Filter, { told, clean }: Cursor): Report {
     const name = `${filter.name}${told}.${clean}`;
     const kept = this.#kept.get(name);
@@ -119,7 +118,7 @@ export class Reports {
     let bytes = 0;
     let lookedAt = 0;
     let revision = after;
-    /** The report's changes from the revisions before `revision`. */
+    /** How many of the collected changes belong to revisions before the current one. */
     let earlier = 0;
     for (const change of history.changes(after)) {
       if (change.revision !== revision) {

@@ -6,7 +6,7 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import { WATCH_RANGES_TOTAL_MAX } from "../../../protocol/base/limits.ts";
 import type { StoreCommandOf } from "../../../protocol/store/store-commands.ts";
 
-/** Each this many bytes of range bounds count as one more range, to limit memory. */
+/** Every this many bytes of range keys count as one additional range, to limit memory. */
 const KEY_BYTES_PER_RANGE = 1_024;
 
 /** A watch's size, counted in ranges. At least 1, because a watch without ranges also needs memory. */

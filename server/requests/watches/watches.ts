@@ -62,7 +62,7 @@ const TURN_WORK = 2_000;
 const ANSWER_WORK = 4;
 /** Maximum new revisions to compare with the index. Beyond that, e.g. after a period without reads, each watch reads the history. */
 const LOOK_MAX = 20_000;
-/** Maximum number of watches that are ahead (invariant 2). */
+/** Maximum number of watches that start at a future revision. */
 const AHEAD_MAX = 256;
 
 const NOT_PERMITTED: StoreResult = {
@@ -90,10 +90,8 @@ export interface WatchedReplica {
   schedule(): void;
 }
 
-/** A connection that has watches. */
 interface Feed {
   readonly connection: ClientConnection;
-  /** Keyed by the watch request's sequence number. */
   readonly watches: Map<number, Watch>;
   readonly due: Set<Watch>;
   /** Reports left in this round. */
@@ -141,7 +139,6 @@ export class Watches {
   readonly #ahead = new Set<Watch>();
   /** Watches that have had a report, least recently reported first (`QUIET_US`). */
   readonly #quiet = new Set<Watch>();
-  /** The connections with a due watch. */
   readonly #due = new Set<Feed>();
   /** The connections still to be served in this round, in reverse order. */
   #round: Feed[] = [];

@@ -10,7 +10,7 @@ import type { CarrierLimits } from "../carrier.ts";
 import type { Pem } from "../certificate.ts";
 import type { Implementation } from "../uws.ts";
 
-/** Record types from the thread. */
+/** Event types sent by the thread. */
 export const EVENT = {
   /** The bytes are the client's address. */
   opened: 0,
@@ -24,7 +24,7 @@ export const EVENT = {
   gone: 5,
 } as const;
 
-/** Records to the thread. */
+/** Command types sent to the thread. */
 export const ORDER = {
   send: 0,
   /** The bytes are the key for sending and the key for receiving. */
@@ -66,7 +66,7 @@ export interface ThreadData extends ListenOptions {
   readonly implementation: Exclude<Implementation, "auto">;
   /** Null if the port does not accept TLS. */
   readonly tls: { readonly pem: Pem | null } | null;
-  /** A shared value of `LOOP`. */
+  /** The event loop's state (a `LOOP` value), in shared memory. */
   readonly loop: Int32Array;
   /** Set to 1 when the thread has closed all its sockets. */
   readonly ended: Int32Array;

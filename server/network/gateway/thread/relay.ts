@@ -93,7 +93,7 @@ export interface RelayOptions {
   readonly crypto: Crypto;
   readonly limits: CarrierLimits;
   readonly outbox: Outbox;
-  /** Calls `obey` now for all orders that have arrived. */
+  /** Immediately processes all commands that have arrived from the event loop. */
   readonly takeOrders: () => void;
 }
 
@@ -148,7 +148,7 @@ export class Relay implements Receivers {
     for (const connection of this.#connections.values()) connection.end(CLOSE_CODES.GOING_AWAY, "GOING_AWAY");
   }
 
-  /** Ignores orders for connections that have ended. */
+  /** Executes the event loop's commands, ignoring those for closed connections. */
   obey(records: ArrayBuffer): void {
     let sender: Connection | undefined;
     let frames: Uint8Array[] = [];

@@ -39,7 +39,7 @@ export interface ThreadServerOptions extends GatewayServerOptions<ClientSession>
 
 /** A new certificate reaches the thread within this time. */
 const CERTIFICATE_MS = 500;
-/** Orders are sent at the end of the current task, or earlier at this size. */
+/** Commands for the thread are flushed at the end of the current task, or earlier at this size. */
 const ORDERS_BYTES = 1024 * 1024;
 /** How long an exiting process waits for the thread to close its sockets. */
 const EXIT_MS_MAX = 5_000;
@@ -134,7 +134,7 @@ class ThreadServer implements Orders {
   order(kind: number, connection: number, bytes?: Uint8Array): void {
     if (this.#state === "closed") return;
     if (kind === ORDER.end) this.#sessions.delete(connection);
-    // Flush only before a frame, so that the keys reach the thread with the WELCOME, before the client can answer.
+    // Flush only before a frame, so that the WELCOME and the keys reach the thread together, before the client can answer.
     if (kind === ORDER.send && this.#orders.bytes >= ORDERS_BYTES) this.#flush();
     if (this.#orders.count === 0) queueMicrotask(this.#flush);
     this.#orders.add(kind, connection, bytes);
