@@ -21,7 +21,7 @@ interface Store {
 
 /** This key is put and deleted to create an empty revision. It is hidden from etcd watches. */
 const FILLER = utf8("quorate/etcd");
-/** A compaction keeps the changes of its own revision only up to this count, because they pin the values they replaced. */
+/** If the compaction revision has more changes than this, they are removed too, because they pin the values they replaced. */
 const KEPT_CHANGES_MAX = 16;
 const CHANGES_MS = 10_000;
 const LOOK_EVERY_MS = 5_000;

@@ -73,7 +73,7 @@ function proofLines({ summary: { standing, signedBy, chain, view } }: Refounding
   }
   if (standing === "former") {
     return [
-      "proven       ONLY BY KEYS THAT WERE REPLACED since; anyone who kept them could have forged all of it:",
+      "proven       ONLY BY KEYS THAT WERE REPLACED LATER; anyone who kept them could have forged all of it:",
       ...listed,
     ];
   }

@@ -53,7 +53,7 @@ export function accessWarnings(crypto: Crypto, { steps, before, after, level, ot
   return [
     ...unrevoked.map(
       (party) =>
-        `${party} leaves, but its clients keep their rights unless a step lists them, so check kv client list afterwards${advice}`,
+        `${party} is leaving, but only the clients that this proposal lists are revoked, so check kv client list afterwards${advice}`,
     ),
     ...(isolates ? [...returningNames(before, after), ...unnamedSuccessors(before, after)] : []),
     ...(isolates ? separableNames(changes, before, after) : []),

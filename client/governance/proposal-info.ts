@@ -52,7 +52,7 @@ export interface ProposalInfo {
 export interface FinishProgress {
   /** The zero-based index of the step. */
   readonly step: number;
-  /** A one-line status. It is repeated while waiting for a replica. */
+  /** A one-line status. The same text may be reported repeatedly while a step waits for a replica. */
   readonly text: string;
   /** Further detail, or null. */
   readonly detail: string | null;

@@ -3,9 +3,8 @@
  * disk"). Each chunk is written atomically. The key ranges of chunks never overlap, even if a manifest is wrong, so
  * deleting one never deletes entries of another.
  *
- * Entries are written in key order, so LevelDB only moves its tables. The chunk list is recomputed after a restart, because chunk
- * boundaries depend only on the entries
- * (protocol/ordering/image.ts).
+ * Entries are written in key order, so LevelDB's compactions need not rewrite them. The chunk list is recomputed after a restart, because chunk
+ * boundaries depend only on the entries (protocol/ordering/image.ts).
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { assert } from "../../protocol/base/errors.ts";

@@ -189,6 +189,6 @@ export interface ConsensusOptions {
   readonly executionLagMax: number;
   /** A replica with an empty state that is missing more instances than this fetches a checkpoint. */
   readonly emptyLagMax: number;
-  /** How long to wait for a log that no peer can send before fetching a checkpoint. Default: 0. */
+  /** If no peer offers the missing log, how long to wait before fetching a checkpoint instead. Default: 0. */
   readonly outOfReachMs?: number;
 }

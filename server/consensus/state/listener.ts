@@ -33,7 +33,7 @@ export interface Listener {
   onLeaderFailed?(reason: string): void;
   /** A leader's turn has ended, and the next leader has taken over. */
   onHandedOver?(): void;
-  /** A new regency was installed. `failed` was the acting replica in the previous one. */
+  /** A new regency was installed. `failed` is the previous leader, or the synchronizer that never sent its SYNC. */
   onRegency?(failed: ReplicaId): void;
   /** Vote recovery has lifted a restriction on sending. */
   onAllowed?(): void;

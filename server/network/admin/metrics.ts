@@ -246,7 +246,7 @@ export class Metrics {
       ["quorate_history_bytes_max", "Retention limit: total size of changes", () => this.history?.most.bytes ?? 0],
       ["quorate_pending_proposals", "Proposals that can still be executed", () => this.pendingProposals],
       ["quorate_alarms", "Alarms in /status", () => this.alarms],
-      ["quorate_transfer_active", "1 while a state is fetched from other replicas", () => (this.transfer ? 1 : 0)],
+      ["quorate_transfer_active", "1 while state is being fetched from other replicas", () => (this.transfer ? 1 : 0)],
       ["quorate_transfer_bytes", "Bytes of the checkpoint fetched so far", () => this.transfer?.bytes ?? 0],
       ["quorate_transfer_bytes_wanted", "Bytes of the checkpoint", () => this.transfer?.bytesTotal ?? 0],
       ["quorate_transfer_bytes_per_second", "Rate of the transfer", () => this.transfer?.bytesPerSecond ?? 0],
