@@ -61,7 +61,8 @@ const there = readdirSync(binaries);
 const names = wanted.filter((name) => there.includes(name));
 if (names.length < (named === undefined ? wanted.length : 1)) {
   const systems = new Set(there.flatMap((name) => /^uws_(.+)_137\.node$/.exec(name)?.[1]?.replace("_", "-") ?? []));
-  if (systems.size === 0) refuse(`${binaries} has no ${wanted.join(", ")}: specify an unpacked release of uWebSockets.js`);
+  if (systems.size === 0)
+    refuse(`${binaries} has no ${wanted.join(", ")}: specify an unpacked release of uWebSockets.js`);
   refuse(`uWebSockets.js has binaries for ${[...systems].join(", ")}, not for ${system}: use npm pack`);
 }
 

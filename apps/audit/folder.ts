@@ -71,7 +71,10 @@ function requireCluster(crypto: Crypto, directory: string, files: { found: Clust
     found.id === expected.id
       ? `was made with another cluster file (${editsOf(files.found, files.expected)})`
       : `is the archive of cluster ${shortId(found.id)}, not of ${shortId(expected.id)}`;
-  throw new QuorateError("CLUSTER_MISMATCH", `${directory} ${why}; choose another directory, or select its cluster with --cluster`);
+  throw new QuorateError(
+    "CLUSTER_MISMATCH",
+    `${directory} ${why}; choose another directory, or select its cluster with --cluster`,
+  );
 }
 
 /** The history digest after `instance`, or null if no readable part of the archive has it. */

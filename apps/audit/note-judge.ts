@@ -87,7 +87,9 @@ export class NoteJudge {
         return outside(`the executed log ends at revision ${end.revision}`);
       }
       const judged = this.#judge(each);
-      return judged === TRUE && note.timeMs > end.timeMs ? outside("the executed log ends before its timestamp") : judged;
+      return judged === TRUE && note.timeMs > end.timeMs
+        ? outside("the executed log ends before its timestamp")
+        : judged;
     });
   }
 

@@ -132,7 +132,8 @@ class Walk {
     const { crypto, directory, numbers, tail } = this.#archive;
     await this.#otherHistory();
     const rival = rivalLink(crypto, this.#chain, tail.chain);
-    if (rival) this.#find("contradiction", `its reconfiguration at instance ${rival.instance} conflicts with the known one`);
+    if (rival)
+      this.#find("contradiction", `its reconfiguration at instance ${rival.instance} conflicts with the known one`);
     let expected = 1;
     for (const number of numbers) {
       if (number > expected) {
@@ -208,7 +209,8 @@ class Walk {
       // A repeated instance may belong to another history, so only a certificate for the end of the log counts.
       if (previous.instance === this.#at?.instance) this.#isCurrent = this.#hasPresentKeys(history.proof.certificate);
     }
-    if (flaw?.type === "cut") this.#visitor.remark(`${name}: ${flaw.text}, which is normal during a write or after a crash`);
+    if (flaw?.type === "cut")
+      this.#visitor.remark(`${name}: ${flaw.text}, which is normal during a write or after a crash`);
     else if (flaw) this.#find("damage", `${name}: ${flaw.text}`);
   }
 

@@ -225,7 +225,12 @@ async function locked(directory: string): Promise<Level> {
     const cause = ((error as Error).cause ?? error) as NodeJS.ErrnoException;
     if (cause.code === "LEVEL_LOCKED") {
       const todo = "stop it, or choose another directory";
-      throw new QuorateError("STORAGE_LOCKED", `another kv audit follow is writing to ${directory}; ${todo}`, {}, cause);
+      throw new QuorateError(
+        "STORAGE_LOCKED",
+        `another kv audit follow is writing to ${directory}; ${todo}`,
+        {},
+        cause,
+      );
     }
     const why = `cannot be locked (${cause.message.split(": ").at(-1)})`;
     const todo = `check free space and write permission; you can delete its ${LOCK_FOLDER} while kv audit follow is not running`;

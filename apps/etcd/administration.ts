@@ -101,7 +101,11 @@ export class MaintenanceService {
       throw new EtcdError(status.PERMISSION_DENIED, `only administrators may move the leader; ${todo}`);
     }
     if (targetID.high !== 0 || targetID.low < 0) throw badTransferee();
-    if (this.#moving) throw new EtcdError(status.FAILED_PRECONDITION, "another leader move is in progress; try again when it has finished");
+    if (this.#moving)
+      throw new EtcdError(
+        status.FAILED_PRECONDITION,
+        "another leader move is in progress; try again when it has finished",
+      );
     this.#moving = true;
     try {
       await this.#move(targetID.low);

@@ -145,7 +145,10 @@ export class EtcdClient {
     return new Promise((resolve, reject) => {
       const frames = new FrameReader(ANSWER_BYTES_MAX);
       const lost = (why: string): void => reject(new EtcdError(status.UNAVAILABLE, why));
-      const timer = setTimeout(() => session.destroy(new Error(`no response within ${timeoutMs / 1_000} s`)), timeoutMs);
+      const timer = setTimeout(
+        () => session.destroy(new Error(`no response within ${timeoutMs / 1_000} s`)),
+        timeoutMs,
+      );
       const hear = (headers: IncomingHttpHeaders): void => {
         const code = Number(headers["grpc-status"] ?? 0);
         if (code !== status.OK) reject(new EtcdError(code, querystring.unescape(String(headers["grpc-message"]))));
@@ -157,7 +160,9 @@ export class EtcdClient {
         try {
           for (const message of frames.push(chunk)) resolve(types.response.decode(message) as Answer);
         } catch (error) {
-          reject(error instanceof EtcdError ? error : new EtcdError(status.INTERNAL, "the response is not an etcd response"));
+          reject(
+            error instanceof EtcdError ? error : new EtcdError(status.INTERNAL, "the response is not an etcd response"),
+          );
           stream.destroy();
         }
       });

@@ -169,7 +169,10 @@ export class JsonServer {
 /** @throws EtcdError if a web page has sent the request */
 function targetOf({ url = "", headers }: Request): { readonly path: string; readonly query: URLSearchParams } {
   if (headers.origin !== undefined) {
-    throw new EtcdError(status.PERMISSION_DENIED, "this API server refuses requests from web pages (the Origin header is set)");
+    throw new EtcdError(
+      status.PERMISSION_DENIED,
+      "this API server refuses requests from web pages (the Origin header is set)",
+    );
   }
   const [path = "", query] = url.split("?", 2);
   return { path, query: new URLSearchParams(query) };

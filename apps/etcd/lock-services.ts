@@ -8,7 +8,7 @@ import { requireKey } from "./key-range.ts";
 import type { Header, KeyValue } from "./messages.ts";
 import { numberOf } from "./numbers.ts";
 import { keyValueOf } from "./operations.ts";
-import { announce, entriesOf, leave, type Waiter, queueOf, waitForTurn } from "./queue.ts";
+import { announce, entriesOf, leave, queueOf, type Waiter, waitForTurn } from "./queue.ts";
 import { as, type Store } from "./store.ts";
 
 interface Answer {

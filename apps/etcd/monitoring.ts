@@ -100,7 +100,11 @@ export class Monitoring {
       metric("grpc_server_handled_total", "Calls completed", handled),
       metric("process_cpu_seconds_total", "CPU time of the API server", one((user + system) / 1e6)),
       metric("process_resident_memory_bytes", "Resident memory of the API server", one(process.memoryUsage.rss())),
-      metric("process_start_time_seconds", "Start time of the API server", one(Math.round(performance.timeOrigin / 1_000))),
+      metric(
+        "process_start_time_seconds",
+        "Start time of the API server",
+        one(Math.round(performance.timeOrigin / 1_000)),
+      ),
     ].join("");
   }
 }

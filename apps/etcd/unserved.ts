@@ -5,9 +5,11 @@ const USERS = "this API server uses its own client key and has no users; grant r
 
 export const UNSERVED: Readonly<Record<string, string>> = {
   ...of("etcdserverpb.Cluster", MEMBERS, ["MemberAdd", "MemberRemove", "MemberUpdate", "MemberPromote"]),
-  ...of("etcdserverpb.Maintenance", "etcd snapshots are not supported; save a Quorate snapshot with: kv snapshot save", [
-    "Snapshot",
-  ]),
+  ...of(
+    "etcdserverpb.Maintenance",
+    "etcd snapshots are not supported; save a Quorate snapshot with: kv snapshot save",
+    ["Snapshot"],
+  ),
   ...of("etcdserverpb.Maintenance", "etcd downgrades are not supported; see: kv view upgrade", ["Downgrade"]),
   ...of("etcdserverpb.Auth", USERS, [
     "AuthEnable",

@@ -119,7 +119,8 @@ function keyIn(query: Query): KeyRange | string {
 function rangeIn(query: Query, prefix: string): KeyRange | string {
   const from = query.get("from") ?? prefix;
   const to = query.get("to") ?? null;
-  if (Math.max(from.length, to?.length ?? 0) > KEY_BYTES_MAX) return `from and to must be at most ${KEY_BYTES_MAX} bytes`;
+  if (Math.max(from.length, to?.length ?? 0) > KEY_BYTES_MAX)
+    return `from and to must be at most ${KEY_BYTES_MAX} bytes`;
   if (to !== null) return from < to ? { from, to } : "to must be greater than from";
   return from.startsWith(prefix) ? { from, to: prefixEnd(prefix) } : { from, to };
 }

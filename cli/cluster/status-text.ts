@@ -231,7 +231,8 @@ function leaderLines(cluster: ClusterStatus, wide: boolean): string[] {
   const present = leader === quickest ? undefined : estimates.find((each) => each.leader === leader);
   const gains = present && estimates.some((each) => gainsEnough(present.milliseconds, each.milliseconds));
   const others = present ? `, ${times.get(present.leader)} with the current leader, replica ${leader}` : "";
-  const stays = leader === quickest ? "; it is already the leader" : present && !gains ? "; a move would gain little" : "";
+  const stays =
+    leader === quickest ? "; it is already the leader" : present && !gains ? "; a move would gain little" : "";
   const first =
     (levelOf(cluster) ?? SINCE.leaderMove) < SINCE.leaderMove
       ? ` (after kv view upgrade${cluster.needsProposals ? " --propose" : ""})`

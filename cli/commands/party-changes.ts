@@ -100,6 +100,7 @@ async function unnamedClientsText(governance: Governance): Promise<string> {
   const { clientsOf, presentAccess } = await import("../proposal/summary.ts");
   const unnamed = clientsOf(await presentAccess(governance), null);
   if (unnamed.length === 0) return "";
-  const head = "warning: these clients have no name, and keep their rights; revoke any that belong to the departing party:\n";
+  const head =
+    "warning: these clients have no name, and keep their rights; revoke any that belong to the departing party:\n";
   return head + unnamed.map((id) => `  ${id}\n`).join("");
 }

@@ -111,7 +111,11 @@ async function initParty(io: Io, globals: Globals, name: string, options: PartyI
     refuseUnmirrorable(mirrored, choice.file.mode);
     await followViews(globals, io, choice);
     const known = await knownAddresses(choice);
-    joins = { clusterFile: choice.file, known, id: chooseReplicaId(known.chain.newest, { id: options.id, address, replaces }) };
+    joins = {
+      clusterFile: choice.file,
+      known,
+      id: chooseReplicaId(known.chain.newest, { id: options.id, address, replaces }),
+    };
   } else if (options.id !== undefined || replaces !== undefined) {
     throw usageError("--id and --replaces can be used only with --join");
   } else if (mirrored) {

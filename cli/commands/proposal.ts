@@ -135,7 +135,8 @@ function rejectCommand(io: Io): Command {
       const [first, ...others] = await administratorsOf(invocation.cluster, options.adminKey);
       let info = await governed(invocation, first, (governance) => governance.reject(id));
       for (const key of others) info = await governed(invocation, key, (governance) => governance.reject(info.id));
-      const next = "the other administrators see your rejection in kv proposal list; it does not block them, so tell them your reasons";
+      const next =
+        "the other administrators see your rejection in kv proposal list; it does not block them, so tell them your reasons";
       await writeOut(
         io,
         linesText(invocation.format === "json" ? [JSON.stringify(info)] : [...standingLines(info), next]),

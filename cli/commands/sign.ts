@@ -15,7 +15,7 @@ import { forceOption, type ProposeOptions, withoutOption, withWait } from "../pr
 import { ask } from "../terminal/ask.ts";
 import { type Io, writeErr, writeOut, writeVerbatim } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION, administratorsOf } from "../view/administrators.ts";
-import { signatureProgressText, orderIn, outdated, writeOrderFile } from "../view/order-file.ts";
+import { orderIn, outdated, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
 import { listText, putInForce, stepsText } from "../view/set-addresses.ts";
 
 export function signCommand(io: Io): Command {

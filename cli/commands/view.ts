@@ -166,7 +166,9 @@ function submit(io: Io, command: Command, change: (view: View) => MembershipChan
 /** @throws CommandExit (usage) unless there is one name for each key, or none */
 function namesOf(keys: readonly Uint8Array[], names: readonly string[] = []): KeyName[] {
   if (names.length > 0 && names.length !== keys.length) {
-    throw usageError(`--name has ${names.length} names for ${keys.length} keys; give one for each key, in the same order`);
+    throw usageError(
+      `--name has ${names.length} names for ${keys.length} keys; give one for each key, in the same order`,
+    );
   }
   return names.map((name, index) => ({ key: hex(keys[index] as Uint8Array), name }));
 }
@@ -284,7 +286,11 @@ function readMemberFile<T extends { readonly cluster: Digest }>(
   const { id } = clusterOf(nodeCrypto, chooseCluster(globalsOf(command)).file);
   const file = parse(readJson(path), path);
   if (file.cluster === id) return file;
-  throw new QuorateError("CLUSTER_MISMATCH", `${path} belongs to another cluster; specify a file that was created for this one`, {
-    path,
-  });
+  throw new QuorateError(
+    "CLUSTER_MISMATCH",
+    `${path} belongs to another cluster; specify a file that was created for this one`,
+    {
+      path,
+    },
+  );
 }

@@ -73,7 +73,9 @@ export async function copyEtcd(move: Move): Promise<EtcdCopy> {
         `${copied} of etcd's leases were copied; they expire unless their clients renew them through kv etcd`,
       );
     if (renamed > 0)
-      arrival.note(`${renamed} of them got a new id because the original is in use, so their clients cannot renew them`);
+      arrival.note(
+        `${renamed} of them got a new id because the original is in use, so their clients cannot renew them`,
+      );
     return { ...imported, etcdRevision: String(revision), leases: copied, equal };
   } finally {
     leases.close();

@@ -107,7 +107,11 @@ export class LocalReplicas implements Changeable {
     if (condition === "frozen") await this.#change(id, slot, condition);
   }
 
-  async #start(id: number, slot: ReplicaSlot, condition: "running" | "cut off" | "lying" | "stopped"): Promise<boolean> {
+  async #start(
+    id: number,
+    slot: ReplicaSlot,
+    condition: "running" | "cut off" | "lying" | "stopped",
+  ): Promise<boolean> {
     const log = join(slot.home, "server.log");
     const faulty =
       condition === "running" ? {} : { program: siblingProgram("./faulty-replica"), args: ["--way", condition] };

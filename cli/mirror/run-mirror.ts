@@ -109,15 +109,13 @@ function explained(kind: string, prefix: string): QuorateError | null {
       );
     }
     case "NOT_MIRRORED": {
-      const todo = 'add exactly this prefix to "mirrored" in node.yaml on a quorum of replicas, and restart them one at a time';
+      const todo =
+        'add exactly this prefix to "mirrored" in node.yaml on a quorum of replicas, and restart them one at a time';
       const why = `too few replicas maintain a tree for the prefix "${prefix}" (kv status shows which do)`;
       return new QuorateError(kind, `${why}; ${todo}`);
     }
     case "COMPACTED":
-      return new QuorateError(
-        kind,
-        "changes that the mirror needs were compacted, so it is reloading the prefix",
-      );
+      return new QuorateError(kind, "changes that the mirror needs were compacted, so it is reloading the prefix");
     default:
       return null;
   }

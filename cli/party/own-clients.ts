@@ -30,7 +30,8 @@ export async function revokeOwnClient(
   const names = new Map(me.clients.map(({ id, name }) => [id, name]));
   const id = keyMeant(word, { keys: [...names.keys()], names, what: "client of this party" });
   if (id === me.id && !options.yes) {
-    const effect = "the clients that it added lose their rights, and only administrators can authorize a new main client";
+    const effect =
+      "the clients that it added lose their rights, and only administrators can authorize a new main client";
     await ask(io, [`this permanently revokes the main client of ${me.party}: ${effect}`]);
   }
   await withKv(globals, io, async (kv) => {

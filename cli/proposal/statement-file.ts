@@ -9,7 +9,7 @@ import { awaitsReady, decodeInvitation, decodeReconfiguration } from "../../prot
 import type { SignedStatement } from "../../protocol/ordering/administration.ts";
 import { writeOut, writeReport, writeVerbatim } from "../terminal/io.ts";
 import { levelsOf, requireEverybody } from "../view/levels.ts";
-import { signatureProgressText, outdated, writeOrderFile } from "../view/order-file.ts";
+import { outdated, signatureProgressText, writeOrderFile } from "../view/order-file.ts";
 import { type Invocation, reading } from "./connection.ts";
 import { requireConsent } from "./consent.ts";
 import type { ProposeOptions } from "./options.ts";

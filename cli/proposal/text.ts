@@ -56,7 +56,8 @@ export function nextLines(invocation: Invocation, info: ProposalInfo): string[] 
   if (state === "superseded") return ["check whether the change is in effect; if it is not, propose it again"];
   if (!isOpen(info)) return ["it can no longer be finished; if the change is still wanted, propose it again"];
   const missing = needed - approvals.length;
-  if (missing <= 0) return [`to submit its steps, any party can run: ${ownCommand(invocation, `proposal finish ${id}`)}`];
+  if (missing <= 0)
+    return [`to submit its steps, any party can run: ${ownCommand(invocation, `proposal finish ${id}`)}`];
   if (review.refusals.length > 0)
     return [`to warn the others, run: ${ownCommand(invocation, `proposal reject ${id}`)}`];
   const who = missing === 1 ? "1 more administrator must run" : `${missing} more administrators must run`;

@@ -67,7 +67,8 @@ export class AdminClient {
       const answer = await askMember(address, path, options);
       if (answer.problem === null) {
         const message = decodeMessage(answer.bytes);
-        if (isRejection(message) || message.type !== type) return { value: null, problem: "sent an unexpected response" };
+        if (isRejection(message) || message.type !== type)
+          return { value: null, problem: "sent an unexpected response" };
         return { value: message as MessageOf<T>, problem: null };
       }
       if (answer.status !== 503 || attempt === BUSY_TRIES_MAX) {

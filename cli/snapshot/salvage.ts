@@ -124,7 +124,8 @@ function doubtsAbout({ position: { instance }, undecided, unsettled }: NewestSta
   const doubts: string[] = [];
   if (undecided)
     doubts.push(`the replica had accepted instance ${instance}, but did not know yet whether it was decided`);
-  if (unsettled) doubts.push("the replica had fetched its state from another replica, and no quorum had confirmed it yet");
+  if (unsettled)
+    doubts.push("the replica had fetched its state from another replica, and no quorum had confirmed it yet");
   if (log.last > instance)
     doubts.push(`the replica could not execute its log from instance ${instance + 1} to ${log.last}`);
   return doubts;

@@ -67,9 +67,13 @@ export function orderIn(bytes: Uint8Array, path: string, cluster: Digest): Order
   const file = schema.safeParse(JSON.parse(jsonFileText(bytes, refused, { bytesMax: FILE_BYTES_MAX }))).data;
   if (!file) throw invalid;
   if (latin1(fromHex(file.clusterId)) !== cluster) {
-    throw new QuorateError("CLUSTER_MISMATCH", `${path} belongs to another cluster; specify a file that was created for this one`, {
-      path,
-    });
+    throw new QuorateError(
+      "CLUSTER_MISMATCH",
+      `${path} belongs to another cluster; specify a file that was created for this one`,
+      {
+        path,
+      },
+    );
   }
   const signed = fromHex(file.signed);
   const order = decoded((): Order => {

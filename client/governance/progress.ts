@@ -77,7 +77,9 @@ function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
     case "overtaken":
       // A later REVOKE of the same party supersedes this step.
       if (facts.level >= SINCE.partyAccess && partyRevocationIn(step)) return DONE;
-      return voided(facts.level < SINCE.statementRecord ? LATER_CHANGE : "a later change to the same subject was executed first");
+      return voided(
+        facts.level < SINCE.statementRecord ? LATER_CHANGE : "a later change to the same subject was executed first",
+      );
     case "forgotten":
       if (level !== null) return voided(LATER_CHANGE);
       return {

@@ -138,5 +138,8 @@ export function hasSecretKey(text: string): boolean {
  */
 export function refuseKeyAsPath(path: string, source: string): void {
   if (!hasSecretKey(path)) return;
-  throw new QuorateError("KEY_FILE_UNREADABLE", `${source} contains a secret key, not a path; specify the path of the key file instead`);
+  throw new QuorateError(
+    "KEY_FILE_UNREADABLE",
+    `${source} contains a secret key, not a path; specify the path of the key file instead`,
+  );
 }

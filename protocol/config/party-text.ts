@@ -18,7 +18,8 @@ export function partyFrom(crypto: Crypto, bytes: Uint8Array, name: string): Part
   // With a duplicate name, a human reviewer would see the first value while the parser uses the second.
   const { repeated } = jsonFaults(text);
   if (repeated !== null) throw invalid(`has ${quoted(repeated)} twice`);
-  if (hasSecretKey(text)) throw invalid("is a secret key file: if it has been shared, its party must generate new keys");
+  if (hasSecretKey(text))
+    throw invalid("is a secret key file: if it has been shared, its party must generate new keys");
   const parsed = partyFileSchema.safeParse(JSON.parse(text), { error: settingFault });
   if (!parsed.success) throw invalid(`is not a party file (${firstIssue(parsed.error)})`);
   const party = verifyParty(crypto, parsed.data, name);

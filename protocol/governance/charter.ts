@@ -109,13 +109,16 @@ export function charterOf(
 
 function requireDistinct(crypto: Crypto, parties: readonly Party[]): void {
   const wrong = (why: string): QuorateError => new QuorateError("INVALID_ARGUMENT", why);
-  if (parties.length > PARTIES_MAX) throw wrong(`a cluster can have at most ${PARTIES_MAX} parties, not ${parties.length}`);
+  if (parties.length > PARTIES_MAX)
+    throw wrong(`a cluster can have at most ${PARTIES_MAX} parties, not ${parties.length}`);
   const place = ({ address }: Party) => ({ ...address, host: address.host.toLowerCase() });
   const owners = new Map<string, string>();
   for (const [at, party] of parties.entries()) {
     const { name } = party;
     if (party.file.join) {
-      throw wrong(`the party file of ${name} was made with --join; to found a cluster, create the file without that option`);
+      throw wrong(
+        `the party file of ${name} was made with --join; to found a cluster, create the file without that option`,
+      );
     }
     for (const other of parties.slice(0, at)) {
       if (other.name === name)

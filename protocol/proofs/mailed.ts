@@ -36,7 +36,8 @@ const AS_ATTACHMENT = "ask for the file as an attachment";
 export function withRepaired<T>(saved: string | Uint8Array, check: (text: string) => T): T {
   const compressed = typeof saved === "string" ? null : compressedText(saved);
   if (compressed !== null) throw refusal("FORM", `the file ${compressed}`);
-  if (saved.length > SAVED_BYTES_MAX) throw refusal("TOO_LARGE", "the file exceeds the maximum size of a receipt (8 MiB)");
+  if (saved.length > SAVED_BYTES_MAX)
+    throw refusal("TOO_LARGE", "the file exceeds the maximum size of a receipt (8 MiB)");
   const { text, damage } = repaired(typeof saved === "string" ? saved : fileText(saved));
   try {
     return check(text);
@@ -51,7 +52,8 @@ export function withRepaired<T>(saved: string | Uint8Array, check: (text: string
 function repaired(saved: string): { text: string; damage: string | null } {
   COSTLY.lastIndex = 0;
   for (let count = 0; COSTLY.test(saved); count++) {
-    if (count === COSTLY_MAX) throw refusal("TOO_LARGE", "the file has too many lines or escape sequences to be a receipt");
+    if (count === COSTLY_MAX)
+      throw refusal("TOO_LARGE", "the file has too many lines or escape sequences to be a receipt");
   }
   const plain = saved
     .replace(/\r\n?/g, "\n")

@@ -33,7 +33,8 @@ export function evidenceText({ links, notes }: EvidenceParts): string {
 
 /** Accepts only what `evidenceText` writes. @throws QuorateError RECEIPT_INVALID */
 export function parseEvidence(text: string): EvidenceParts {
-  if (text.length > RECEIPT_BYTES_MAX) throw refusal("TOO_LARGE", "the text exceeds the maximum size of an evidence file (8 MiB)");
+  if (text.length > RECEIPT_BYTES_MAX)
+    throw refusal("TOO_LARGE", "the text exceeds the maximum size of an evidence file (8 MiB)");
   if (!text.startsWith(`${CONTRADICTION_FIRST_LINE}\n`)) {
     throw refusal("FORM", `the first line is not ${CONTRADICTION_FIRST_LINE}`);
   }

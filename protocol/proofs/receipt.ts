@@ -104,7 +104,8 @@ function fromBase64(text: string): Uint8Array | null {
 
 /** Does not parse the note's text. @throws QuorateError RECEIPT_INVALID */
 export function parseReceipt(text: string): ReceiptParts {
-  if (text.length > RECEIPT_BYTES_MAX) throw refusal("TOO_LARGE", "the text exceeds the maximum size of a receipt (8 MiB)");
+  if (text.length > RECEIPT_BYTES_MAX)
+    throw refusal("TOO_LARGE", "the text exceeds the maximum size of a receipt (8 MiB)");
   if (!text.startsWith(`${RECEIPT_FIRST_LINE}\n`)) {
     throw refusal("FORM", `the text is not a receipt: its first line is not ${RECEIPT_FIRST_LINE}`);
   }

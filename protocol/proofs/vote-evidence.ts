@@ -91,7 +91,8 @@ export function checkVoteEvidence(trust: Trust, text: string): Equivocator {
 }
 
 function parse(text: string): VoteEvidence {
-  if (text.length > RECEIPT_BYTES_MAX) throw refusal("TOO_LARGE", "the text exceeds the maximum size of an evidence file (8 MiB)");
+  if (text.length > RECEIPT_BYTES_MAX)
+    throw refusal("TOO_LARGE", "the text exceeds the maximum size of an evidence file (8 MiB)");
   const lines = text.split("\n", LINES + RECEIPT_LINKS_MAX);
   if (lines[0] !== VOTES_FIRST_LINE) throw refusal("FORM", `the text does not begin with ${VOTES_FIRST_LINE}`);
   let at = 1;

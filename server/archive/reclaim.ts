@@ -125,8 +125,7 @@ export class Reclaim {
   #mustWait(storedBytes: number, low: boolean): boolean {
     const { checkpoints, clock } = this.#parts;
     this.#waitsSinceUs ??= clock.nowUs();
-    const mayWait =
-      !low && clock.nowUs() < this.#waitsSinceUs + fetchUsMax(storedBytes, this.#parts.bandwidthMbitMin);
+    const mayWait = !low && clock.nowUs() < this.#waitsSinceUs + fetchUsMax(storedBytes, this.#parts.bandwidthMbitMin);
     return checkpoints.status.computing || (mayWait && checkpoints.images.inUse);
   }
 

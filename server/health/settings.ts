@@ -118,7 +118,9 @@ function runtimeWarnings({ mirrored = [], diskReserveBytes }: ServerConfig, { le
       `mirrored has no effect yet: tree heads are signed only at cluster level ${SINCE.receipts} or higher; raise the level with kv view upgrade`,
     );
   if (diskReserveBytes >= diskBytes)
-    warnings.push(`diskReserveBytes exceeds the file system's ${mib(diskBytes)}, so disk space is always reported as low; lower it`);
+    warnings.push(
+      `diskReserveBytes exceeds the file system's ${mib(diskBytes)}, so disk space is always reported as low; lower it`,
+    );
   else if (diskReserveBytes > 0 && diskBytes === Number.POSITIVE_INFINITY)
     warnings.push("diskReserveBytes has no effect: the file system does not report its free space");
   else if (diskReserveBytes > 0 && diskReserveBytes < DISK_RESERVE_BYTES_MIN)

@@ -209,8 +209,7 @@ export class Executor {
       else this.#loadOwn(key, value);
     } catch (cause) {
       if (!(cause instanceof Malformed)) throw cause;
-      const message =
-        "the stored state contains an invalid entry; rebuild it from the journal or from peers";
+      const message = "the stored state contains an invalid entry; rebuild it from the journal or from peers";
       const detail = { store: "state", key: [...key].map((byte) => byte.charCodeAt(0)) };
       throw new QuorateError("STORAGE_DAMAGED", message, detail, cause);
     }

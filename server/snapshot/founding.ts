@@ -136,7 +136,10 @@ export async function withOrigin(
   const { cluster, charter, crypto, file, scratchParent } = options;
   const origin = charter?.snapshot ? { ...charter.snapshot, snapshot: charter.snapshot.sha256 } : cluster.origin;
   if (!origin)
-    throw new QuorateError("CONFIG_INVALID", "the cluster file does not specify an origin snapshot, so there is no initial state to load");
+    throw new QuorateError(
+      "CONFIG_INVALID",
+      "the cluster file does not specify an origin snapshot, so there is no initial state to load",
+    );
   const snapshot = await verifySnapshot({ file, crypto, clusterFile: null, scratchParent });
   const { summary, state } = snapshot;
   try {

@@ -200,7 +200,9 @@ async function readFrame(reader: SnapshotReader, options: SnapshotOptions): Prom
   for (const { replica, instance, root, signature } of roots) {
     const member = memberOf(view, replica);
     if (!member)
-      throw snapshotInvalid(`it contains a state root from replica ${replica}, which is not a member of view ${view.id}`);
+      throw snapshotInvalid(
+        `it contains a state root from replica ${replica}, which is not a member of view ${view.id}`,
+      );
     const statement = rootStatement(cluster.id, { view: view.id, instance, root });
     if (!crypto.verifyRelayed(member.signKey, statement, signature)) {
       throw snapshotInvalid(`the signature of replica ${replica} on its state root at instance ${instance} is invalid`);
@@ -219,7 +221,9 @@ function salvagerOf(crypto: Crypto, record: Uint8Array, { view, root }: { view: 
   const { replica, signature } = orInvalid("salvage record", () => decode(salvageSchema, record));
   const member = memberOf(view, replica);
   if (member && crypto.verify(member.signKey, salvageStatement(view, root), signature)) return replica;
-  throw snapshotInvalid(`it names replica ${replica} of view ${view.id} as its source, but has no valid signature from that replica`);
+  throw snapshotInvalid(
+    `it names replica ${replica} of view ${view.id} as its source, but has no valid signature from that replica`,
+  );
 }
 
 function clusterIn(bytes: Uint8Array, options: SnapshotOptions): { clusterFile: ClusterFile; cluster: Cluster } {

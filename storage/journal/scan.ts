@@ -258,7 +258,9 @@ class InstancePass {
   /** Returns the number of the newest write. @throws QuorateError STORAGE_DAMAGED if an earlier one is missing */
   end(): number {
     if (this.#writes.complete) return this.#writes.newest;
-    throw damaged("journal", "an earlier write is missing, although a later one is present", { instance: this.held.last });
+    throw damaged("journal", "an earlier write is missing, although a later one is present", {
+      instance: this.held.last,
+    });
   }
 }
 

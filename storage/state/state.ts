@@ -91,7 +91,10 @@ async function readGroups(
     }
   }
   const [only, second] = found;
-  if (second) throw damaged(name, "an earlier write is missing, although a later one is present", { instance: second.applied.instance });
+  if (second)
+    throw damaged(name, "an earlier write is missing, although a later one is present", {
+      instance: second.applied.instance,
+    });
   return only ?? null;
 }
 

@@ -237,7 +237,11 @@ export function pictureOf(known: Known): Picture {
   const idle = answers.filter(({ status }) => status && !isVoting(status)).map(({ replica }) => replica);
   const faulty = new Set([...liars, ...silent, ...idle]).size;
   const leads =
-    leader === null ? "" : silent.includes(leader) ? "The others are choosing a new leader. " : `Replica ${leader} leads. `;
+    leader === null
+      ? ""
+      : silent.includes(leader)
+        ? "The others are choosing a new leader. "
+        : `Replica ${leader} leads. `;
   const tolerance = toleranceText(view, faulty);
   const say = (tone: Tone, headline: string, detail: string, serves = true): Picture => {
     const others = notes.map((note) => (note.title === headline ? { ...note, title: null } : note));

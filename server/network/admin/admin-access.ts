@@ -42,7 +42,8 @@ const ENCRYPT =
   "only callers on this machine can read this without a key; pass a client or administrator key to kv, or see admin.access and " +
   "admin.tokenFile in node.yaml";
 const SEAL = "encrypt and sign the request, as kv does";
-const HIDDEN = "this replica supports encrypted requests, but the client was told otherwise; a proxy or an attacker may have altered the response";
+const HIDDEN =
+  "this replica supports encrypted requests, but the client was told otherwise; a proxy or an attacker may have altered the response";
 
 export class AdminAccess {
   readonly #options: AdminAccessOptions;

@@ -104,7 +104,11 @@ export class Metrics {
     this.#publishRows("prefix", () => this.trees, [
       ["quorate_tree_keys", "Keys in the tree of a mirrored prefix", "keys"],
       ["quorate_tree_bytes", "Memory used by the tree of a mirrored prefix", "bytes"],
-      ["quorate_tree_waiting_cuts", "Sets of state changes not yet applied to the tree of a mirrored prefix", "waitingCuts"],
+      [
+        "quorate_tree_waiting_cuts",
+        "Sets of state changes not yet applied to the tree of a mirrored prefix",
+        "waitingCuts",
+      ],
     ]);
     this.#publishRows("party", () => this.usage, [
       ["quorate_party_quota_bytes", "Quota of the party, if it has one", "quota"],
@@ -209,7 +213,11 @@ export class Metrics {
       ["quorate_ready", "1 while /readyz passes", () => (this.ready ? 1 : 0)],
       ["quorate_refuses_puts", "1 while disk or memory is too low for new data", () => (this.refusesPuts ? 1 : 0)],
       ["quorate_quorum", "Replicas in a quorum", () => this.quorum],
-      ["quorate_weak_quorum", "Weak quorum: the fewest replicas that must include a correct one", () => this.weakQuorum],
+      [
+        "quorate_weak_quorum",
+        "Weak quorum: the fewest replicas that must include a correct one",
+        () => this.weakQuorum,
+      ],
       ["quorate_rotation", "Instances in a leader's turn; 0 if leaders do not rotate", () => this.rotation],
       [
         "quorate_leaders_on_probation",
@@ -250,7 +258,11 @@ export class Metrics {
       ["quorate_transfer_bytes", "Bytes of the checkpoint fetched so far", () => this.transfer?.bytes ?? 0],
       ["quorate_transfer_bytes_wanted", "Bytes of the checkpoint", () => this.transfer?.bytesTotal ?? 0],
       ["quorate_transfer_bytes_per_second", "Rate of the transfer", () => this.transfer?.bytesPerSecond ?? 0],
-      ["quorate_transfer_seconds_left", "Estimated time left to fetch the checkpoint", () => this.transfer?.secondsLeft ?? 0],
+      [
+        "quorate_transfer_seconds_left",
+        "Estimated time left to fetch the checkpoint",
+        () => this.transfer?.secondsLeft ?? 0,
+      ],
       ["quorate_checkpoint_instance", "Instance of the newest checkpoint", () => this.#checkpoint.instance],
       ["quorate_checkpoint_bytes", "Bytes of the newest checkpoint", () => this.#checkpoint.bytes],
       ["quorate_checkpoint_seconds", "Time taken to create the newest checkpoint", () => this.#checkpoint.seconds],

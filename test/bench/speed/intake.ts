@@ -172,7 +172,7 @@ class Feed {
           rightsOf: () => null,
         },
         settledFrom: 0,
-        hooks: { judgesReplies: false, leaves: () => true, refusal: () => null },
+        hooks: { judgesReplies: false, maySend: () => true, refusal: () => null },
         clock: { nowUs: () => 0, wallMs: () => 0 },
         verifier: threadPoolVerifier,
         openIntakeStage: workers === 0 ? inThreadStage : workerStage({ workers, boxSecret: identity.boxSecret }),

@@ -429,7 +429,7 @@ describe("the request", () => {
         self: SELF,
         executor: replica.bench.executor,
         settledFrom: 0,
-        hooks: { judgesReplies: false, leaves: () => true, refusal: () => null },
+        hooks: { judgesReplies: false, maySend: () => true, refusal: () => null },
         clock: { nowUs: () => 0, wallMs: () => 0 },
         verifier: threadPoolVerifier,
         openIntakeStage: inThreadStage,

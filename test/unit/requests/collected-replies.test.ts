@@ -38,7 +38,7 @@ class Replying {
     this.authenticity = new Authenticity({ crypto: nodeCrypto, cluster, self: id, identity, known: EVERYBODY_KNOWN });
     this.authenticity.keysOf(client.id, client.keys);
     const applied = { instance: 0, digest: cluster.genesis, timestampMs: 0 };
-    const hooks = { leaves: (reply: OrderedReply) => !this.withholds(reply) };
+    const hooks = { maySend: (reply: OrderedReply) => !this.withholds(reply) };
     this.replies = new Replies(
       { crypto: nodeCrypto, cluster, self: id, hooks, executor: { applied, history: null } },
       { authenticity: this.authenticity, core: { queue: this.queue } },

@@ -149,7 +149,7 @@ class Bench {
           rightsOf: () => null,
         },
         settledFrom: 0,
-        hooks: { judgesReplies: false, leaves: () => true, refusal: () => null },
+        hooks: { judgesReplies: false, maySend: () => true, refusal: () => null },
         clock: { nowUs: () => this.nowUs, wallMs: () => 0 },
         verifier: (checks, then) => this.verifying.push(() => then(checks.map(() => true))),
         openIntakeStage: inThreadStage,

@@ -61,7 +61,7 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake;
         ...overrides,
       },
       settledFrom: 0,
-      hooks: { judgesReplies: false, leaves: () => leaves, refusal: () => null },
+      hooks: { judgesReplies: false, maySend: () => leaves, refusal: () => null },
       clock: { nowUs: () => nowUs, wallMs: () => 0 },
       verifier: threadPoolVerifier,
       openIntakeStage: (options) => {

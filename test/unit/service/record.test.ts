@@ -215,7 +215,8 @@ describe("the record", () => {
     const [gap, early] = [new Map(replica.store), new Map(replica.store)];
     gap.delete(`a${numberName(1)}`);
     early.set("mlevel", Uint8Array.of(0, 0, 0, 5));
-    for (const store of [gap, early]) expect(() => new Governed({ level: 6 }, { store })).toThrow(/contains an invalid entry/);
+    for (const store of [gap, early])
+      expect(() => new Governed({ level: 6 }, { store })).toThrow(/contains an invalid entry/);
   });
 });
 

@@ -17,7 +17,12 @@ export async function rulesPage(kv: Kv<Uint8Array> | null): Promise<() => Child[
   });
   const rows = (texts: string[][]) => texts.map((row) => ({ cells: row.map((cell) => [cell]) }));
   return () => [
-    heading("Rules", all ? "What each party may write." : 'Without the right to read ".quorate/", you see only your own rules and usage.'),
+    heading(
+      "Rules",
+      all
+        ? "What each party may write."
+        : 'Without the right to read ".quorate/", you see only your own rules and usage.',
+    ),
     section("You", fields(Object.entries(you).map(([label, value]) => ({ label, value: value || "none" })))),
     section("Rules", rules.length ? table("Rules", ["Prefix", "Rule", "Shared"], rows(rules)) : quiet("None.")),
     section("Usage", table("Usage", ["Party", "Uses", "Quota", "Keys"], rows(usage))),

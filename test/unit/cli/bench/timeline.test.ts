@@ -158,7 +158,9 @@ describe("a timeline's text", () => {
     const measured = { rounds: [round, round], operations: 2, errors: 2, histogram: latencyHistogram() };
     const report = reportOf({ ...measured, cpu: new CpuTotal(), timelines });
     expect(report.timeline).toEqual({ longestGap: { ms: 2_000, fromMs: 0 }, errorsByCode: { TIMEOUT: 2 } });
-    expect(reportText(report)).toContain("longest time without a response: 2000 ms, starting at 0.00 s\nerrors: TIMEOUT 2");
+    expect(reportText(report)).toContain(
+      "longest time without a response: 2000 ms, starting at 0.00 s\nerrors: TIMEOUT 2",
+    );
     expect(reportOf({ ...measured, cpu: new CpuTotal() }).timeline).toBeNull();
   });
 });

@@ -250,7 +250,11 @@ describe("refused party files", () => {
     ["zipped", () => Buffer.from(fromHex("504b0304ff80")), /compressed with zip/],
     ["with a field twice", (original) => original.replace('"name"', '"name": "eve", "name"'), /has "name" twice/],
     ["with another field", (original) => original.replace('"name"', '"\\u001b": 1, "name"'), /no setting "\\u001b"/],
-    ["a key file", () => text("bob", "admin.key"), /is a secret key file: if it has been shared, its party must generate new keys/],
+    [
+      "a key file",
+      () => text("bob", "admin.key"),
+      /is a secret key file: if it has been shared, its party must generate new keys/,
+    ],
     ["another file", () => '{"format": 1}', /is not a party file \(name: is missing\)/],
   ])("%s", async (_, change, why) => {
     writeFileSync(parties.file("bob"), change(text("bob", "bob.party.json")));

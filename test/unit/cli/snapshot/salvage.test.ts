@@ -249,7 +249,10 @@ describe("a survivor that lies", () => {
     }
     const withLog = [...records.slice(0, -1), { kind: "history", bytes: roots } as const, ...records.slice(-1)];
     await write(withLog);
-    expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("but has a log or signed state roots") });
+    expect(await verify()).toMatchObject({
+      code: 2,
+      err: expect.stringContaining("but has a log or signed state roots"),
+    });
   });
 
   /** Hands out a signed file with these entries. Its own `kv` would refuse to write it. */

@@ -47,7 +47,9 @@ describe("W keys of a former view", () => {
     const { code, out } = await verify("--current");
     expect(code).toBe(0);
     expect(out).toMatch(/known {6}only view 0, from .*\n +no replica was contacted; .* kv view show --cluster /);
-    expect((await kv(["snapshot", "verify", path])).out).toContain("so replaced keys may be accepted; specify --cluster");
+    expect((await kv(["snapshot", "verify", path])).out).toContain(
+      "so replaced keys may be accepted; specify --cluster",
+    );
   });
 
   test("cannot make it current", async () => {

@@ -83,7 +83,9 @@ it("keys older than the rule: the review counts them by writer, and pins them", 
 
 it("the default quota lists the clients without a party, and what the history sustains", () => {
   const text = shown({ type: "quota", party: "*", bytes: 2 ** 30 });
-  expect(text).toMatch(/set the default quota to 1\.0 GiB[\s\S]*3,300 changes[\s\S]*will be unable to add data: 55555555$/m);
+  expect(text).toMatch(
+    /set the default quota to 1\.0 GiB[\s\S]*3,300 changes[\s\S]*will be unable to add data: 55555555$/m,
+  );
   expect(shown({ type: "quota", party: "zoe", bytes: 1 })).toContain("there is no party zoe now");
 });
 

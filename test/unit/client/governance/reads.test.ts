@@ -97,9 +97,7 @@ describe("equal answers", () => {
     cluster.behaviours.set(3, "silent");
     await expect(cluster.reads().names(SOON)).rejects.toMatchObject({
       code: "QUORUM_UNAVAILABLE",
-      message: expect.stringMatching(
-        /2 replicas .* 3 are needed; replica 0: different answer; replica 3: no answer/,
-      ),
+      message: expect.stringMatching(/2 replicas .* 3 are needed; replica 0: different answer; replica 3: no answer/),
     });
   });
 

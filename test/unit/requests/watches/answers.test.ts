@@ -53,7 +53,7 @@ class Replica {
         self: SELF,
         executor,
         settledFrom: 0,
-        hooks: { judgesReplies: false, leaves: () => true, refusal: () => null },
+        hooks: { judgesReplies: false, maySend: () => true, refusal: () => null },
         clock: { nowUs: () => this.#nowUs, wallMs: () => 0 },
         verifier: threadPoolVerifier,
         openIntakeStage: inThreadStage,

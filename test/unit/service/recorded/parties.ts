@@ -28,7 +28,16 @@ const PARTIES = ["alice", "bob"];
 
 export const PARTY_ADMINISTRATORS = [ADMINISTRATOR.signKey, BOBS_ADMINISTRATOR.signKey].sort(Buffer.compare);
 /** CAROL has all rights, and no party. */
-export const PARTY_CLIENTS: readonly Digest[] = [ALICE, ALICE, ALICE, BOB, BOB, BOB, CAROL, ...APPS.slice(0, 2).map(idOf)];
+export const PARTY_CLIENTS: readonly Digest[] = [
+  ALICE,
+  ALICE,
+  ALICE,
+  BOB,
+  BOB,
+  BOB,
+  CAROL,
+  ...APPS.slice(0, 2).map(idOf),
+];
 
 const naming = (key: Uint8Array, name: string): Unsigned => ({ type: "name", body: encodeNaming({ key, name }) });
 

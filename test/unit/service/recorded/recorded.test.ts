@@ -31,7 +31,15 @@ test("9.1: at level 0 recorded batches have the results and the state that relea
 
 test("there are recordings of levels 1 to 7", () => {
   expect(recordings.map(({ level }) => level)).toEqual(
-    expect.arrayContaining([REPAIRS_LEVEL, STORE_LEVEL, ENCRYPTION_LEVEL, ETCD_LEVEL, SPEED_LEVEL, HARDENING_LEVEL, ISOLATION_LEVEL]),
+    expect.arrayContaining([
+      REPAIRS_LEVEL,
+      STORE_LEVEL,
+      ENCRYPTION_LEVEL,
+      ETCD_LEVEL,
+      SPEED_LEVEL,
+      HARDENING_LEVEL,
+      ISOLATION_LEVEL,
+    ]),
   );
 });
 

@@ -160,7 +160,8 @@ export class Run implements Known {
     const at = { instance: machine.instance + 1, nowMs: this.#nowMs };
     const signed = (statement: Unsigned) => this.#administer(this.#statements.valid(statement, at.nowMs));
     const step = this.#partyBatches++;
-    if (step === 0) return [this.#administer(this.#statements.setAdministrators(machine.view, PARTY_ADMINISTRATORS, at))];
+    if (step === 0)
+      return [this.#administer(this.#statements.setAdministrators(machine.view, PARTY_ADMINISTRATORS, at))];
     if (step === 1) return FOUNDING.map(signed);
     const requests = Array.from({ length: 2 + random.below(8) }, (_, index) => {
       if (random.chance(0.15)) return signed(parties.statement());

@@ -208,7 +208,8 @@ describe("below level 6", () => {
     const cluster = Cluster.at(HARDENING_LEVEL);
     cluster.run(1, ALICE, put("a", "1"));
     const refounded = await cluster.refounded(HARDENING_LEVEL);
-    for (const each of [cluster, refounded]) expect(() => each.setLevel(SPEED_LEVEL)).toThrow("contains an invalid entry");
+    for (const each of [cluster, refounded])
+      expect(() => each.setLevel(SPEED_LEVEL)).toThrow("contains an invalid entry");
   });
 });
 
