@@ -368,7 +368,7 @@ export function newestViewBeside({ cluster, clusterPath, addresses }: ServerConf
   const file = `${clusterPath}${VIEWS_SUFFIX}`;
   const listed = addresses?.chain.newest ?? cluster.view;
   if (!existsSync(file)) return listed;
-  const chain = decodeChain(nodeCrypto, cluster.view, readConfigBytes(file, "the views file that kv wrote"));
+  const chain = decodeChain(nodeCrypto, cluster.view, readConfigBytes(file, "the saved views"));
   return isRejection(chain) || chain.newest.id < listed.id ? listed : chain.newest;
 }
 

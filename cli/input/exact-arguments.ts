@@ -60,7 +60,7 @@ export function argumentBytes(text: string): Uint8Array {
     const code = character.codePointAt(0) ?? 0;
     if (code > BYTES && code <= BYTES + 0xff) return Uint8Array.of(code - BYTES);
     if (!NOT_UTF8.test(character)) return utf8(character);
-    throw usageError("an argument has non-UTF-8 bytes, which this system cannot pass to kv unchanged; use --base64");
+    throw usageError("an argument has non-UTF-8 bytes, which this system does not preserve; use --base64");
   });
   return Buffer.concat(parts);
 }

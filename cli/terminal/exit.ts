@@ -142,7 +142,7 @@ function usageEnding(error: CommanderError, verb: string | null): Ending {
 /** Hides secret keys, because messages quote arguments and end up in logs. */
 function prefixed(message: string): string {
   if (hasSecretKey(message))
-    return "kv: an argument or variable contains a secret key; pass the path of the key file instead";
+    return "kv: an argument or variable contains a secret key, not a path; specify the path of the key file instead";
   const line = oneLine(message);
   return line === "" ? "" : `kv: ${line}`;
 }

@@ -1,5 +1,5 @@
 /**
- * Grants leases (docs/internals/store.md, "Ids of leases"). Below level 6, replicas assign sequential ids, which are guessable and repeat
+ * Grants leases (docs/internals/store.md, "Lease ids"). Below level 6, replicas assign sequential ids, which are guessable and repeat
  * after a restore. The client revokes such a lease, and chooses a random id instead.
  */
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";

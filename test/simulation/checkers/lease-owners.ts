@@ -1,4 +1,4 @@
-/** From level 6 on, nobody takes over a lease (docs/internals/store.md, "Ids of leases"). */
+/** From level 6 on, nobody takes over a lease (docs/internals/store.md, "Lease ids"). */
 import { type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { decodeStoreCommand, decodeStoreResult } from "../../../protocol/store/store-commands.ts";

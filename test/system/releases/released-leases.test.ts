@@ -1,4 +1,4 @@
-/** Level 6 protects the leases of the SDK of ec15e44a (docs/internals/store.md, "Ids of leases"). */
+/** Level 6 protects the leases of the SDK of ec15e44a (docs/internals/store.md, "Lease ids"). */
 
 import { expect, onTestFinished, test } from "vitest";
 import { fromHex } from "../../../protocol/base/bytes.ts";

@@ -94,7 +94,7 @@ describe("kv party found --from-snapshot", () => {
     expect(out).toContain(`${hex(app.id)}  erin/app  "a"         "b\\u{1b}"   never`);
     expect(out).toMatch(new RegExp(`${hex(founder)} +- +everything +everything +never`));
     expect(out).not.toContain(hex(expired.id));
-    expect(err).toMatch(/clients of erin keep their rights.*threshold 1, each party can change the cluster alone/s);
+    expect(err).toMatch(/clients of erin keep their rights.*threshold of 1, each party can change the cluster alone/s);
     const { executor, entries } = await parties.start("alice");
     expect(executor).toMatchObject({ maxClients: 500, retention: HISTORY, clientsMustEncrypt: true });
     expect([...executor.names.all.values()].filter((name) => /erin|owner/.test(name))).toEqual(["erin/app"]);

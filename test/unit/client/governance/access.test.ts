@@ -29,8 +29,8 @@ it.each([replace, grant])("the steps of $type need level 7, and have no warning 
 
 it("warns of a removal that does not revoke the party", () => {
   const listed = steps(replace, { level: 6 });
-  expect(warned(reviewed(listed, { level: 6 }))).toMatch(/^dave leaves, but .*kv view upgrade/);
-  expect(warned(reviewed(listed))).toMatch(/^dave leaves, but .*afterwards$/m);
+  expect(warned(reviewed(listed, { level: 6 }))).toMatch(/^dave is leaving, but .*kv view upgrade/);
+  expect(warned(reviewed(listed))).toMatch(/^dave is leaving, but .*afterwards$/m);
 });
 
 it("warns of a grant whose name can be withheld", () => {

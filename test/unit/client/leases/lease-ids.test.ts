@@ -1,4 +1,4 @@
-/** What the SDK does about the ids of leases, with the real service (docs/internals/store.md, "Ids of leases"). */
+/** What the SDK does about the ids of leases, with the real service (docs/internals/store.md, "Lease ids"). */
 import { expect, test } from "vitest";
 import { fromHex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { isCounted } from "../../../../protocol/store/lease-ids.ts";

@@ -1,4 +1,4 @@
-/** Nobody takes over a lease (docs/internals/store.md, "Ids of leases"). */
+/** Nobody takes over a lease (docs/internals/store.md, "Lease ids"). */
 import { describe, expect, test } from "vitest";
 import { bytesOf, type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_ENTRY } from "../../../../protocol/base/levels.ts";
