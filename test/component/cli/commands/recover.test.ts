@@ -142,7 +142,7 @@ test("refuses while the replica answers, and with --wait waits until it votes", 
 
 describe("the other replicas must be a quorum", () => {
   const short =
-    "the other replicas do not form a quorum without replica 1: 2 of 3 vote, 3 are needed (replica 3: forgotten)";
+    "the other replicas do not form a quorum without replica 1: 2 of 3 are voting, 3 are needed (replica 3: forgotten)";
 
   test("--yes is refused without --force while they report no quorum", async () => {
     await answering({ 0: "voting", 2: "voting", 3: "forgotten" });
@@ -179,7 +179,7 @@ describe("the other replicas must be a quorum", () => {
     const { code, err } = await recover("--yes");
     expect({ code, err }).toEqual({
       code: 0,
-      err: "kv: warning: cannot tell whether the other replicas form a quorum without replica 1: 2 of 3 vote, 3 are needed (replica 0: not running)\n",
+      err: "kv: warning: cannot tell whether the other replicas form a quorum without replica 1: 2 of 3 are voting, 3 are needed (replica 0: not running)\n",
     });
   });
 });

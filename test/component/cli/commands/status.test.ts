@@ -351,7 +351,7 @@ describe("ports", () => {
   test("kv dev reports a taken one at once, and starts nothing", async () => {
     const { code, err } = await kv(["dev", "--dir", folder.in("c")]);
     expect(code).toBe(2);
-    expect(err).toMatch(/^kv: port \d+ of 127\.0\.0\.1 is in use; [^\n]+\n$/);
+    expect(err).toMatch(/^kv: port \d+ on 127\.0\.0\.1 is in use; [^\n]+\n$/);
   });
 
   test("kv dev keeps an existing cluster's size", async () => {

@@ -70,7 +70,7 @@ describe("arguments", () => {
       throw new Error("no /proc");
     });
     expect(plain).toBe("café");
-    expect(() => argumentBytes(text)).toThrow(/this system cannot pass to kv unchanged; use --base64/);
+    expect(() => argumentBytes(text)).toThrow(/this system does not preserve; use --base64/);
     const others = exactArguments(["caf\ufffd"], () => Buffer.from("node\0another\0"));
     expect(() => argumentBytes(others[0] ?? "")).toThrow(/--base64/);
   });
