@@ -3,7 +3,7 @@
  * alone. A part that fails or misses a target is reported, and the others still run. Nothing else should run on the machine meanwhile.
  *
  *   npm run bench -- all --etcd FILE
- *   npm run bench -- all modes reads       only these parts
+ *   npm run bench -- all modes start       only these parts
  *   npm run bench -- all --from overload   this part and those after it
  *   npm run bench -- all --list            the commands, without running them
  */
@@ -16,7 +16,7 @@ import { commitOf } from "../../build/commit.ts";
 import { BUILD, versionText } from "../../files/version.ts";
 import { commandOf, startProgram } from "./benchmarks.ts";
 
-/** The most important first. Rounds are shorter and data is smaller than by default, so that all fit into 35 minutes on two cores. */
+/** The most important first. Rounds are shorter and data is smaller than by default, so that all fit into half an hour on two cores. */
 const PARTS = [
   "peers --clients 1000,100 --value-bytes 100 --seconds 3 --warmup 3 --rounds 3",
   // One client needs long to make Node.js optimize the path of a put.
@@ -25,10 +25,7 @@ const PARTS = [
   "peers --clients 100 --value-bytes 65536 --seconds 3 --warmup 2 --rounds 1",
   "distance --seconds 3 --warmup 4 --rounds 1",
   "bandwidth --cases one-20,many-100,recovery-20 --seconds 15",
-  "leader-move --rounds 1",
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
-  "reads --seconds 3 --warmup 2 --rounds 2",
-  "mirror",
   "leader-kill --rounds 1",
   "transfer --records 100000",
   "power-cuts --rounds 8",
@@ -36,12 +33,7 @@ const PARTS = [
   "overload --seconds 8 --rounds 1",
   "timeline --quiet-seconds 8",
   "start --keys 200000 --rounds 1",
-  "full-heap --heap-mib 256 --key-bytes 1000",
   "malicious --seconds 3 --rounds 1 --slow 0.24",
-  "watchers --seconds 4 --rounds 1",
-  "leases --leases 20000 --seconds 10 --spread 3 --frozen 0",
-  "connections --seconds 4 --warmup 6 --rounds 1",
-  "collector --clients 1 --connections 1 --seconds 4 --warmup 3 --rounds 1",
   "stopped --seconds 10 --records 2000",
   "lying-donors --case 0",
 ].map((part) => part.split(" ") as Part);

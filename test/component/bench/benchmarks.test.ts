@@ -24,5 +24,5 @@ test("the parts of `all` are benchmarks, and can be chosen", () => {
     run(...commandOf("all"), "--list", ...args).stdout.match(/(?<=^npm run bench -- )\S+/gm) ?? [];
   const all = parts();
   expect(all.filter((name) => !BENCHMARKS.has(name))).toEqual([]);
-  expect(parts("--from", "reads", "modes", "transfer", "reads")).toEqual(["reads", "transfer"]);
+  expect(parts("--from", "transfer", "modes", "start", "transfer")).toEqual(["transfer", "start"]);
 });
