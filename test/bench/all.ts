@@ -22,7 +22,7 @@ const PARTS = [
   // One client needs long to make Node.js optimize the path of a put.
   "peers --clients 1 --value-bytes 100 --operations put --seconds 4 --warmup 30 --rounds 1",
   "peers --clients 1 --value-bytes 100 --operations get --seconds 2 --warmup 3 --rounds 1",
-  "peers --clients 100 --value-bytes 65536 --seconds 3 --warmup 2 --rounds 1",
+  "peers --clients 100 --value-bytes 65536 --seconds 3 --warmup 4 --rounds 1",
   "distance --seconds 3 --warmup 4 --rounds 1",
   "bandwidth --cases one-20,many-100,recovery-20 --seconds 15",
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
