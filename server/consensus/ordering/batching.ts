@@ -9,6 +9,7 @@ import { RESULTS_PACE } from "../../../protocol/base/limits.ts";
 import { attachesReady, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
+import type { Mode } from "../../../protocol/ordering/view.ts";
 import { costOf } from "../queue/client-queue.ts";
 import { DOUBT_SHARE } from "../queue/lateness.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
@@ -27,6 +28,7 @@ const LATE_SHARE = 1 / 4;
 const RETURNS_KEPT = 7;
 /** The longest wait for closed-loop clients, as a fraction of the request timeout. A longer wait could make the leader seem slow. */
 const LOOP_WAIT_SHARE = 1 / 4;
+const ROUND_TRIP_MARGIN = 5 / 4;
 /** After this fraction of the request timeout, an urgent request may exceed its client's share of a batch. */
 const URGENT_SHARE = 1 / 2;
 const URGENT_SHARE_IN_TURNS = 1 / 4;
@@ -49,6 +51,7 @@ export class Batching {
   readonly distance: Distance;
   readonly #queue: RequestQueue;
   readonly #capacity: Capacity;
+  readonly #mode: Mode;
   /**
    * Limits on the closed loops worth waiting for. One that exceeds the send window is bandwidth-bound, so waiting would leave the
    * links idle.
@@ -78,7 +81,9 @@ export class Batching {
     rotation: number,
     founding = new Founding([], 0),
     capacity = UNLIMITED,
+    mode: Mode = "bft",
   ) {
+    this.#mode = mode;
     this.#capacity = capacity;
     this.distance = new Distance(options.farUs);
     this.#queue = queue;
@@ -163,7 +168,9 @@ export class Batching {
   }
 
   #waitForLoopUs(waitedUs: number): number {
-    const longestUs = this.#options.requestTimeoutMs * 1_000 * LOOP_WAIT_SHARE;
+    // In crash mode, followers decide before the leader, so the delay that they hold against it includes a round trip.
+    const roundTripUs = this.#mode === "cft" ? this.distance.quickestUs * ROUND_TRIP_MARGIN : 0;
+    const longestUs = Math.max(0, this.#options.requestTimeoutMs * 1_000 * LOOP_WAIT_SHARE - roundTripUs);
     return Math.min(longestUs, this.#closedLoop?.waitUs({ waitedUs, instanceUs: this.#instanceUs }) ?? 0);
   }
 

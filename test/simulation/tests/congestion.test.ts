@@ -28,6 +28,10 @@ describe("a correct leader stays", () => {
       "a slow member in every quorum",
       { ...SLOW, mbit: 50, siteMbit: { 1: 4 }, stopped: 2, valueBytes: 1_400_000, seconds: 4 },
     ],
+    [
+      "its own wait for a closed loop, in crash mode over distance",
+      { mode: "cft", replicas: 3, mbit: 10, valueBytes: 100_000, rttMs: 100, seconds: 12, seed: 786290379 },
+    ],
     ["a writer that cannot reach it", { ...SLOW, detour: true, seconds: 1 }],
     [
       "a backlog of 20 s in bytes",
