@@ -13,6 +13,7 @@ import { encodeSpaceReport } from "../../../../protocol/ordering/space-report.ts
 import type { StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
 import { ALICE, BOB, CAROL, CLUSTER } from "../fixtures.ts";
+import { jointWrite, type Writes } from "../rules/fixture.ts";
 import { ADMINISTRATOR, identityOf } from "./identities.ts";
 import { idOf } from "./statements.ts";
 
@@ -41,21 +42,14 @@ export const PARTY_CLIENTS: readonly Digest[] = [
 
 const naming = (key: Uint8Array, name: string): Unsigned => ({ type: "name", body: encodeNaming({ key, name }) });
 
-function jointWrite(writes: Record<string, string | null>): Unsigned {
-  const operations = Object.entries(writes).map(([key, value]) =>
-    value === null
-      ? ({ type: "delete", key: utf8(key) } as const)
-      : ({ type: "put", key: utf8(key), value: utf8(value) } as const),
-  );
-  return { type: "apply", body: encodeJointWrite({ type: "txn", conditions: [], operations }) };
-}
+const applying = (writes: Writes): Unsigned => ({ type: "apply", body: jointWrite(writes) });
 
 export const FOUNDING: readonly Unsigned[] = [
   naming(ADMINISTRATOR.signKey, "alice"),
   naming(bytesOf(ALICE), "alice"),
   naming(BOBS_ADMINISTRATOR.signKey, "bob"),
   naming(bytesOf(BOB), "bob"),
-  jointWrite({ ".quorate/rule/a/": "owned shared", ".quorate/rule/b/": "append", ".quorate/rule/c/": "joint" }),
+  applying({ ".quorate/rule/a/": "owned shared", ".quorate/rule/b/": "append", ".quorate/rule/c/": "joint" }),
 ];
 
 export class Parties {
@@ -73,8 +67,8 @@ export class Parties {
     if (random.chance(0.1)) return { type: "apply", body: encodeJointWrite({ type: "compact", revision: 1 }) };
     const rule = random.pick(["owned", "append shared", "joint", "no rule", null]);
     const quota = random.pick(["0", "7000", "100000000", "no quota", null]);
-    return jointWrite(
-      random.pick<Record<string, string | null>>([
+    return applying(
+      random.pick<Writes>([
         { [`.quorate/rule/${random.pick(["n/", "n/", "a/1"])}`]: rule },
         { [`.quorate/quota/${random.pick([...PARTIES, "*"])}`]: quota },
         { [random.pick(KEYS)]: random.pick(["joint", null]) },
