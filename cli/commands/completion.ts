@@ -46,8 +46,8 @@ function verbsOf(command: Command): Command[] {
   return command.commands.filter((verb) => visible.includes(verb));
 }
 
-function placesIn(command: Command, path = ""): CommandPath[] {
-  const below = verbsOf(command).flatMap((verb) => placesIn(verb, `${path} ${verb.name()}`.trim()));
+function pathsIn(command: Command, path = ""): CommandPath[] {
+  const below = verbsOf(command).flatMap((verb) => pathsIn(verb, `${path} ${verb.name()}`.trim()));
   return [{ path, command }, ...below];
 }
 
@@ -59,19 +59,19 @@ function optionsOf({ command }: CommandPath, program: Command): Option[] {
 const takesValue = (option: Option): boolean => option.required || option.optional;
 
 function bashScript(program: Command): string {
-  const places = placesIn(program);
+  const paths = pathsIn(program);
   const choices = new Map<string, string>();
   const silent = new Set<string>();
-  for (const option of places.flatMap((place) => optionsOf(place, program)).filter(takesValue)) {
+  for (const option of paths.flatMap((each) => optionsOf(each, program)).filter(takesValue)) {
     const flags = [option.short, option.long].filter((flag) => flag !== undefined).join("|");
     if (option.argChoices) choices.set(flags, option.argChoices.join(" "));
     else silent.add(flags);
   }
-  const verbs = places.slice(1).map(({ path }) => shellWord(path));
-  const words = places.map((place) => {
-    const flags = optionsOf(place, program).map(({ long }) => long);
-    const names = verbsOf(place.command).map((verb) => verb.name());
-    return `      ${shellWord(place.path)}) verbs='${names.join(" ")}' flags='${[...flags, "--help"].join(" ")}' ;;`;
+  const verbs = paths.slice(1).map(({ path }) => shellWord(path));
+  const words = paths.map((each) => {
+    const flags = optionsOf(each, program).map(({ long }) => long);
+    const names = verbsOf(each.command).map((verb) => verb.name());
+    return `      ${shellWord(each.path)}) verbs='${names.join(" ")}' flags='${[...flags, "--help"].join(" ")}' ;;`;
   });
   return `_kv() {
   local current=\${COMP_WORDS[COMP_CWORD]} previous=\${COMP_WORDS[COMP_CWORD - 1]} place= word verbs flags at
@@ -99,16 +99,16 @@ complete -o default -F _kv kv
 }
 
 function fishScript(program: Command): string {
-  const lines = placesIn(program).flatMap((place) => {
-    const names = verbsOf(place.command).map((verb) => verb.name());
-    const inside = place.path.split(" ").filter((verb) => verb !== "");
+  const lines = pathsIn(program).flatMap((each) => {
+    const names = verbsOf(each.command).map((verb) => verb.name());
+    const inside = each.path.split(" ").filter((verb) => verb !== "");
     const seen = inside.map((verb) => `__fish_seen_subcommand_from ${verb}`);
     const notBelow = names.length > 0 ? [`not __fish_seen_subcommand_from ${names.join(" ")}`] : [];
     const condition = shellWord([...seen, ...notBelow].join("; and ") || "true");
-    const verbs = verbsOf(place.command).map(
+    const verbs = verbsOf(each.command).map(
       (verb) => `complete -c kv -n ${condition} -f -a ${verb.name()} -d ${fishText(verb.description())}`,
     );
-    const own = place.command === program ? program.options : place.command.options;
+    const own = each.command === program ? program.options : each.command.options;
     const when = shellWord(seen.join("; and ") || "true");
     return [...verbs, ...own.filter(({ hidden }) => !hidden).map((option) => fishOption(option, when))];
   });

@@ -16,12 +16,12 @@ interface Change {
 /** `rest` has the steps that the title does not explain. Null if the proposal does not change the parties. */
 export function partyTitle(crypto: Crypto, change: Change): { title: string; rest: Description[] } | null {
   const { before, after } = change;
-  const [had, has] = [placesIn(before), placesIn(after)];
+  const [had, has] = [seatsIn(before), seatsIn(after)];
   const [leaves, alsoLeaves] = partiesOnlyIn(had, has);
   const [joins, alsoJoins] = partiesOnlyIn(has, had);
   if (leaves === null || joins === null || alsoLeaves !== undefined || alsoJoins !== undefined) return null;
-  const isWhole = (party: string | undefined, own: Places, other: Places): boolean =>
-    party === undefined || [...own].every(([place, each]) => each !== party || !other.has(place));
+  const isWhole = (party: string | undefined, own: Seats, other: Seats): boolean =>
+    party === undefined || [...own].every(([seat, each]) => each !== party || !other.has(seat));
   if ((leaves ?? joins) === undefined || !isWhole(leaves, had, has) || !isWhole(joins, has, had)) return null;
   const rest = change.described.filter(({ type, access }, at) => {
     const step = accessChangeOf(crypto, change.steps[at] as Step);
@@ -38,17 +38,17 @@ export function partyTitle(crypto: Crypto, change: Change): { title: string; res
 }
 
 /** The party of each member and administrator, keyed by all of its fields in the view. */
-type Places = ReadonlyMap<string, string | null>;
+type Seats = ReadonlyMap<string, string | null>;
 
-function placesIn({ view, names }: NamedView): Places {
+function seatsIn({ view, names }: NamedView): Seats {
   const members = view.members.map(
     ({ id, signKey, boxKey, host, clientPort, peerPort, adminPort }) =>
       [hex(signKey), id, hex(boxKey), host, clientPort, peerPort, adminPort] as const,
   );
-  const places = [...members, ...view.administrators.map((key) => [hex(key)] as const)];
-  return new Map(places.map((place) => [[...place, partyOfKey(names, place[0])].join(), partyOfKey(names, place[0])]));
+  const seats = [...members, ...view.administrators.map((key) => [hex(key)] as const)];
+  return new Map(seats.map((seat) => [[...seat, partyOfKey(names, seat[0])].join(), partyOfKey(names, seat[0])]));
 }
 
-function partiesOnlyIn(places: Places, others: Places): (string | null)[] {
-  return [...new Set([...places].filter(([place]) => !others.has(place)).map(([, party]) => party))];
+function partiesOnlyIn(seats: Seats, others: Seats): (string | null)[] {
+  return [...new Set([...seats].filter(([seat]) => !others.has(seat)).map(([, party]) => party))];
 }

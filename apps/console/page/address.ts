@@ -17,22 +17,22 @@ export type GovernanceRoute =
 
 export type Route = { readonly type: "cluster" } | { readonly type: "verify" } | KeysRoute | GovernanceRoute;
 
-export function isOfKeys(place: Route): place is KeysRoute {
-  return ["keys", "changes", "new", "key"].includes(place.type);
+export function isOfKeys(route: Route): route is KeysRoute {
+  return ["keys", "changes", "new", "key"].includes(route.type);
 }
 
-export function addressOf(place: Route): string {
-  switch (place.type) {
+export function addressOf(route: Route): string {
+  switch (route.type) {
     case "keys":
-      return place.prefix.length === 0 ? "#keys" : `#keys/${encoded(place.prefix)}`;
+      return route.prefix.length === 0 ? "#keys" : `#keys/${encoded(route.prefix)}`;
     case "key":
-      return `#key/${encoded(place.key)}`;
+      return `#key/${encoded(route.key)}`;
     case "proposal":
-      return `#proposal/${place.id}`;
+      return `#proposal/${route.id}`;
     case "record":
-      return place.before === null ? "#record" : `#record/${place.before}`;
+      return route.before === null ? "#record" : `#record/${route.before}`;
     default:
-      return `#${place.type}`;
+      return `#${route.type}`;
   }
 }
 

@@ -72,19 +72,19 @@ export class KeysView {
     );
   }
 
-  show(place: KeysRoute): void {
+  show(route: KeysRoute): void {
     this.#takeTyped();
-    set(this.element, "class", place.type === "keys" ? "browser" : "browser detail");
-    if (place.type === "keys") {
-      this.#prefix = place.prefix;
+    set(this.element, "class", route.type === "keys" ? "browser" : "browser detail");
+    if (route.type === "keys") {
+      this.#prefix = route.prefix;
       this.#wanted = STEP;
-      const text = textIn(place.prefix);
+      const text = textIn(route.prefix);
       if (this.#field.value !== text) this.#field.value = text ?? "";
       // A binary prefix cannot be edited as text, so it is shown as the placeholder.
-      set(this.#field, "placeholder", text === null ? lineOf(place.prefix) : ALL_KEYS);
+      set(this.#field, "placeholder", text === null ? lineOf(route.prefix) : ALL_KEYS);
     }
-    const address = place.type === "keys" || place.type === "changes" ? "changes" : addressOf(place);
-    if (this.#open?.address !== address || place.type === "keys") this.#openRight(place, address);
+    const address = route.type === "keys" || route.type === "changes" ? "changes" : addressOf(route);
+    if (this.#open?.address !== address || route.type === "keys") this.#openRight(route, address);
     this.#mark();
     this.#read(this.#wanted);
   }
@@ -129,31 +129,31 @@ export class KeysView {
 
   #typed(): void {
     this.#takeTyped();
-    const place = { type: "keys", prefix: this.#prefix } as const;
-    history.replaceState(null, "", addressOf(place));
-    this.show(place);
+    const route = { type: "keys", prefix: this.#prefix } as const;
+    history.replaceState(null, "", addressOf(route));
+    this.show(route);
   }
 
-  #openRight(place: KeysRoute, address: string): void {
+  #openRight(route: KeysRoute, address: string): void {
     this.#leave();
     const list = addressOf({ type: "keys", prefix: this.#prefix });
     const view =
-      place.type === "key" || place.type === "new"
-        ? (this.#drafts.get(address) ?? this.#entryView(place, list))
+      route.type === "key" || route.type === "new"
+        ? (this.#drafts.get(address) ?? this.#entryView(route, list))
         : new ChangesView(this.#store, this.#prefix);
     this.#open = { address, view };
     const back = make("a", { class: "back", href: list }, "Back to the keys");
     this.#right.replaceChildren(back, view.element);
   }
 
-  #entryView(place: Extract<KeysRoute, { type: "key" | "new" }>, list: string): EntryView {
-    const view: EntryView = new EntryView(this.#store, place.type === "key" ? place.key : null, {
+  #entryView(route: Extract<KeysRoute, { type: "key" | "new" }>, list: string): EntryView {
+    const view: EntryView = new EntryView(this.#store, route.type === "key" ? route.key : null, {
       prefix: this.#field.value,
       list,
       changed: () => this.#open && this.#read(this.#wanted),
-      typed: () => this.#noteDraft(addressOf(place), view),
+      typed: () => this.#noteDraft(addressOf(route), view),
       created: (key) => {
-        if (this.#open?.view === view && location.hash === addressOf(place))
+        if (this.#open?.view === view && location.hash === addressOf(route))
           location.hash = addressOf({ type: "key", key });
       },
     });
@@ -222,12 +222,12 @@ function addressOfItem(item: Item): string {
 }
 
 function createDraft(address: string): HTMLElement {
-  const place = routeIn(address);
+  const route = routeIn(address);
   return make(
     "li",
     {},
     "Not saved: ",
-    make("a", { href: address }, place.type === "key" ? lineOf(place.key) : "a new key"),
+    make("a", { href: address }, route.type === "key" ? lineOf(route.key) : "a new key"),
   );
 }
 

@@ -145,23 +145,23 @@ class Page {
   }
 
   #route(): void {
-    const place = routeIn(location.hash);
-    const isKeys = isOfKeys(place);
-    const governed = isKeys || place.type === "cluster" || place.type === "verify" ? null : place;
-    set(byId("cluster-page"), "hidden", place.type !== "cluster");
+    const route = routeIn(location.hash);
+    const isKeys = isOfKeys(route);
+    const governed = isKeys || route.type === "cluster" || route.type === "verify" ? null : route;
+    set(byId("cluster-page"), "hidden", route.type !== "cluster");
     set(byId("keys-page"), "hidden", !isKeys);
     set(byId("governance-page"), "hidden", governed === null);
-    set(byId("verify-page"), "hidden", place.type !== "verify");
-    const current = `to-${isKeys ? "keys" : place.type === "proposal" ? "proposals" : place.type}`;
+    set(byId("verify-page"), "hidden", route.type !== "verify");
+    const current = `to-${isKeys ? "keys" : route.type === "proposal" ? "proposals" : route.type}`;
     for (const link of document.querySelectorAll("nav a")) set(link, "aria-current", link.id === current && "page");
     this.#governance.show(governed);
-    this.#pending.show(place.type === "cluster" ? { type: "pending" } : null);
+    this.#pending.show(route.type === "cluster" ? { type: "pending" } : null);
     if (isKeys && this.#kv && this.#stamps && !this.#keys) {
       const { cluster, options } = this.#cluster;
       this.#keys = new KeysView({ kv: this.#kv, cluster, stamps: this.#stamps, command: commandsWith(options) });
       byId("keys-page").replaceChildren(this.#keys.element);
     }
-    if (isKeys) this.#keys?.show(place);
+    if (isKeys) this.#keys?.show(route);
     else this.#keys?.hide();
   }
 

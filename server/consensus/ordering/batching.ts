@@ -9,7 +9,7 @@ import { RESULTS_PACE } from "../../../protocol/base/limits.ts";
 import { attachesReady, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
-import type { Mode } from "../../../protocol/ordering/view.ts";
+import type { Mode, View } from "../../../protocol/ordering/view.ts";
 import { costOf } from "../queue/client-queue.ts";
 import { DOUBT_SHARE } from "../queue/lateness.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
@@ -78,10 +78,9 @@ export class Batching {
   constructor(
     queue: RequestQueue,
     options: ConsensusOptions,
-    rotation: number,
+    { rotation, mode }: Pick<View, "rotation" | "mode">,
     founding = new Founding([], 0),
     capacity = UNLIMITED,
-    mode: Mode = "bft",
   ) {
     this.#mode = mode;
     this.#capacity = capacity;

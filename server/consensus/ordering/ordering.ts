@@ -96,14 +96,7 @@ export class Ordering implements Listener {
     this.#equivocations = new Equivocations(context);
     const founding = new Founding(context.foundingUpgrades, context.view.n);
     this.#capacity = capacityOf(context);
-    this.#batching = new Batching(
-      queue,
-      context.options,
-      context.view.rotation,
-      founding,
-      this.#capacity,
-      context.view.mode,
-    );
+    this.#batching = new Batching(queue, context.options, context.view, founding, this.#capacity);
     const progress = () => this.progress();
     this.#viewEnd = new ViewEnd(context, progress);
     this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {

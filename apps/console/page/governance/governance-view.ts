@@ -33,7 +33,7 @@ export class GovernanceView {
   kv: Kv<Uint8Array> | null = null;
   readonly #server: Server;
   readonly #command: CommandOf;
-  #place: GovernanceRoute | null = null;
+  #route: GovernanceRoute | null = null;
   #observed: Observed | null = null;
   #draw: Draw = () => [];
   #timer: ReturnType<typeof setTimeout> | undefined;
@@ -44,24 +44,24 @@ export class GovernanceView {
     this.element.addEventListener("input", () => patch(this.element, this.#draw()));
   }
 
-  show(place: GovernanceRoute | null): void {
-    if (place && this.#place && addressOf(place) === addressOf(this.#place)) return;
+  show(route: GovernanceRoute | null): void {
+    if (route && this.#route && addressOf(route) === addressOf(this.#route)) return;
     const hadFocus = this.element.contains(document.activeElement);
     clearTimeout(this.#timer);
-    this.#place = place;
+    this.#route = route;
     this.#draw = () => [];
-    this.element.replaceChildren(...(place && TITLES[place.type] ? [heading(TITLES[place.type], "Reading…")] : []));
-    if (!place) return;
+    this.element.replaceChildren(...(route && TITLES[route.type] ? [heading(TITLES[route.type], "Reading…")] : []));
+    if (!route) return;
     // Restore the focus, because the clicked link has been removed.
     if (hadFocus) this.element.focus({ preventScroll: true });
-    if (place.type === "parties") this.#drawParties();
-    else void this.#refresh(place);
+    if (route.type === "parties") this.#drawParties();
+    else void this.#refresh(route);
   }
 
   observe(observed: Observed): void {
     const isFirst = this.#observed === null;
     this.#observed = observed;
-    if (this.#place?.type === "parties") this.#drawParties();
+    if (this.#route?.type === "parties") this.#drawParties();
     else if (isFirst && this.#draw().length > 0) patch(this.element, this.#draw());
   }
 
@@ -70,25 +70,25 @@ export class GovernanceView {
   }
 
   /** Reloads the page and schedules the next refresh. Errors of the local server are ignored here, because main.ts shows them. */
-  async #refresh(place: GovernanceRoute): Promise<void> {
+  async #refresh(route: GovernanceRoute): Promise<void> {
     const startMs = performance.now();
-    const { draw, failed } = (document.hidden ? null : await this.#read(place).catch(() => null)) ?? {};
-    if (place !== this.#place) return;
+    const { draw, failed } = (document.hidden ? null : await this.#read(route).catch(() => null)) ?? {};
+    if (route !== this.#route) return;
     if (draw) {
       this.#draw = draw;
       patch(this.element, draw());
     }
     const pauseMs = failed ? REFRESH_MS : Math.max(REFRESH_MS, PAUSE_FACTOR * (performance.now() - startMs));
-    this.#timer = setTimeout(() => void this.#refresh(place), pauseMs);
+    this.#timer = setTimeout(() => void this.#refresh(route), pauseMs);
   }
 
-  async #read(place: GovernanceRoute): Promise<{ readonly draw: Draw; readonly failed: boolean } | null> {
+  async #read(route: GovernanceRoute): Promise<{ readonly draw: Draw; readonly failed: boolean } | null> {
     const drawn = <T>(read: Read<T>, page: (value: T) => Child[]) => ({
-      draw: () => (read.problem ? [heading(TITLES[place.type]), problemNote(read.problem)] : page(read.value)),
+      draw: () => (read.problem ? [heading(TITLES[route.type]), problemNote(read.problem)] : page(read.value)),
       failed: read.problem !== null,
     });
     const command = this.#command;
-    switch (place.type) {
+    switch (route.type) {
       case "parties":
         return null;
       case "grants":
@@ -103,15 +103,15 @@ export class GovernanceView {
       case "proposals":
         return drawn(await this.#server.proposals(), (proposals) => proposalsPage(proposals, command));
       case "proposal":
-        return drawn(await this.#server.proposal(place.id), (proposal) =>
+        return drawn(await this.#server.proposal(route.id), (proposal) =>
           proposalPage(proposal, this.#observed?.parties.administrators ?? [], command),
         );
       case "record":
-        return drawn(await this.#server.record(place.before), (page) =>
-          recordPage(page, { isNewest: place.before === null }),
+        return drawn(await this.#server.record(route.before), (page) =>
+          recordPage(page, { isNewest: route.before === null }),
         );
       default:
-        return assertNever(place);
+        return assertNever(route);
     }
   }
 

@@ -129,7 +129,7 @@ describe("section 5, leaders in turn", () => {
       executionLagMax: 1,
       emptyLagMax: 1,
     };
-    const batching = new Batching(new RequestQueue(), options, 1);
+    const batching = new Batching(new RequestQueue(), options, { mode: "bft", rotation: 1 });
     batching.wantEmpty();
     expect(batching.due(0, 0)).toBe(0);
     batching.decided([], 1);

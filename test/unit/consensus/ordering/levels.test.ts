@@ -234,7 +234,10 @@ test("9.9: at level 5, a leader proposes a RECONFIGURE in a batch that begins wi
     0,
     0,
   );
-  const batching = new Batching(queue, { batchRequestsMax: 10, batchBytesMax: 10_000 } as ConsensusOptions, 0);
+  const batching = new Batching(queue, { batchRequestsMax: 10, batchBytesMax: 10_000 } as ConsensusOptions, {
+    mode: "bft",
+    rotation: 0,
+  });
   const { batch, requests } = batching.take({ instance: 1, timestampMs: 1 }, 0, SPEED_LEVEL);
   expect(requests).toHaveLength(1);
   expect(latin1(batch.subarray(0, 4))).toBe("QBT1");

@@ -112,7 +112,11 @@ export class QueueModel {
     this.#queues = Array.from({ length: REPLICAS }, () => new RecordingQueue(accounts));
     if (options.cautious) for (const queue of this.#queues) queue.demandMembers(WITNESSES);
     this.#options = options;
-    this.#batching = new Batching(this.#leader, { ...OPTIONS, requestTimeoutMs: this.#timeoutMs }, 0);
+    this.#batching = new Batching(
+      this.#leader,
+      { ...OPTIONS, requestTimeoutMs: this.#timeoutMs },
+      { mode: "bft", rotation: 0 },
+    );
     this.#served = options.clients.map(() => 0);
     this.#sequences = options.clients.map(() => 0);
   }
