@@ -312,7 +312,7 @@ export const BUGS: readonly Mutation[] = [
     name: "a-head-includes-the-batch-of-its-second",
     breaks: "verification",
     rule: "12: a replica cuts before it executes the batch",
-    foundBy: { suite: "world", seed: 3 },
+    foundBy: { suite: "world", seed: 9 },
     file: "server/replica/execution.ts",
     find: "trees.beforeBatch(batch.timestampMs); const replies = executor.execute(batch, digest);",
     replace:

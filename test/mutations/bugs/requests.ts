@@ -313,7 +313,7 @@ export const BUGS: readonly Mutation[] = [
     name: "silence-taken-for-not-executed",
     breaks: "safety",
     rule: "3: only reports prove that a write of an expired session was not executed",
-    foundBy: { suite: "world", seed: 191 },
+    foundBy: "test/unit/client/session/session-outcomes.test.ts",
     file: "server/requests/replies.ts",
     find: '(reply.status === "SESSION_EXPIRED")',
     replace: "(false)",

@@ -132,7 +132,7 @@ describe("metering", () => {
     };
     const [old, replica] = [new Replica(6, { service }), new Replica(7, { service })];
     for (const each of [old, replica]) each.one(request());
-    expect(replica.executor.work?.get(ALICE)).toBeGreaterThan(250_000);
+    expect(replica.executor.work?.get(ALICE) ?? 0).toBeGreaterThan(250_000);
     expect(old.executor.work).toBeNull();
     old.executor.query(request({ kind: "unordered" }));
     expect(old.executor.queryCost).toBeGreaterThan(60_000);

@@ -241,6 +241,17 @@ describe("unknown outcomes", () => {
       expect(await ending(say)).toBe(outcome);
     });
 
+    test("is not cleared by the absence of replies, because they may have been lost", async () => {
+      const { clock, cluster, kv } = await connected();
+      cluster.paused = true;
+      const write = kv.put("a", "1", { timeoutMs: 20_000 });
+      await clock.advance(300);
+      for (const replica of cluster.replicas) cluster.advise(replica, "SESSION_EXPIRED");
+      cluster.forgetWaiting();
+      cluster.resume();
+      await expect(answerOf(clock, write, 2_000)).rejects.toBeInstanceOf(UnknownOutcomeError);
+    });
+
     test("is not cleared by a report on a connection that is younger than the write", async () => {
       const say = async (cluster: FakeCluster, clock: FakeClock) => {
         for (const id of [1, 2, 3]) cluster.disconnect(cluster.replica(id));

@@ -241,6 +241,20 @@ describe("normal operation (section 4)", () => {
     ).toEqual([0, 1, 2]);
   });
 
+  it.each(["WRITE", "ACCEPT"])("copies of one replica's %s do not make a quorum", (type) => {
+    const cluster = new CoreCluster({
+      n: 4,
+      seed: 8,
+      liar(from, _to, message) {
+        if (message.type !== type) return [message];
+        return from === 3 ? [message, message, message] : [];
+      },
+    });
+    cluster.request();
+    cluster.settle(4);
+    expect(cluster.heights()).toEqual([0, 0, 0, 0]);
+  });
+
   it("votes of another regency or another view do not count", () => {
     const cluster = new CoreCluster({
       n: 4,

@@ -89,7 +89,8 @@ describe("admission (section 8)", () => {
     };
     expect(pending(false)).toBeLessThan(500);
     expect(pending(true)).toBeGreaterThan(1_000);
-    const newcomer = { ...ALONE, wanted, count: 0, cost: 0, clients: 2 };
+    // A smaller request would be accepted anyway, as less than a quarter of its client's share.
+    const newcomer = { ...ALONE, wanted: admission.capacity / 2, count: 0, cost: 0, clients: 2 };
     expect(admission.admits({ ...newcomer, total: pending(true) * wanted })).toBe(true);
   });
 
