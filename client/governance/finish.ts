@@ -31,7 +31,7 @@ import { readiness } from "../admin/readiness.ts";
 import { aborted, pause } from "../base/cancelling.ts";
 import type { WaitOptions } from "../session/session.ts";
 import { absenceWarnings, reconfigurationsIn } from "./absence.ts";
-import { DONE, firstOf, isOpen, stateOf, withInvitations } from "./progress.ts";
+import { DONE, firstOf, isOpen, stateOf, withInvitations, withViewChanges } from "./progress.ts";
 import type { FinishOptions, StepInfo } from "./proposal-info.ts";
 import { progressOf, type Sources } from "./survey.ts";
 import { administers, type Tally } from "./tally.ts";
@@ -96,7 +96,7 @@ export class Finisher {
       await this.#send(index, signed);
     } catch (error) {
       if (!(error instanceof QuorateError) || error.code === "ABORTED") throw error;
-      // This read fails if the step removed our key; keep the original error then.
+      // This read fails if the step removed our key. The view link then shows the outcome.
       await this.#look().catch(() => undefined);
       if (this.#steps[index]?.state !== "waiting") return;
       throw new QuorateError(error.code, `${title}: ${error.message}`, error.detail, error);
@@ -215,8 +215,12 @@ export class Finisher {
 
   /** Refreshes the steps. Done steps stay done, because below level 6 the cluster forgets them. */
   async #look(): Promise<void> {
-    const [steps = []] = (await progressOf(this.#parts, [this.#tally.proposal], this.#wait)).steps;
-    this.#steps = steps.map((step, index) => (this.#steps[index]?.state === "done" ? DONE : step));
+    try {
+      const [steps = []] = (await progressOf(this.#parts, [this.#tally.proposal], this.#wait)).steps;
+      this.#steps = steps.map((step, index) => (this.#steps[index]?.state === "done" ? DONE : step));
+    } finally {
+      this.#steps = withViewChanges(this.#statements, this.#steps, this.#parts.session.chain);
+    }
   }
 
   #note(done: number): void {

@@ -61,6 +61,15 @@ export function withInvitations(steps: readonly Step[], infos: readonly StepInfo
   });
 }
 
+/** Updates the membership steps from the view links, which need no quorum and no right to read. */
+export function withViewChanges(steps: readonly Step[], infos: readonly StepInfo[], chain: ViewChain): StepInfo[] {
+  const updated = infos.map((info, index) => {
+    const step = steps[index];
+    return info.state === "waiting" && step?.type === "reconfigure" ? viewChangeInfo(step, chain) : info;
+  });
+  return withInvitations(steps, updated);
+}
+
 function stepInfoOf(step: Step, outcome: Outcome, facts: Facts): StepInfo {
   if (step.type === "reconfigure") return viewChangeInfo(step, facts.chain);
   const level = step.type === "upgrade" ? decoded(() => decodeUpgrade(step.body)) : null;

@@ -17,6 +17,12 @@ function sentWrite(call: Call): RequestId | null {
   return call.lane === "write" ? requestIdOf(call) : null;
 }
 
+function isSentChange(call: Call): boolean {
+  return call.lane === "administer" && call.entry !== null;
+}
+
+const CHECK_CHANGE = "the change may still take effect, so check whether it did before you sign another one";
+
 /** `blockedMs`: how long the event loop was blocked during the call. */
 export function timedOut(call: Call, reach: Reach, blockedMs = 0): QuorateError {
   const { have, need, missing } = reach;
@@ -25,8 +31,8 @@ export function timedOut(call: Call, reach: Reach, blockedMs = 0): QuorateError 
     const message = `${timedOut}: none of the ${have} connected replicas answered a local read${missing}; try again`;
     return new QuorateError("TIMEOUT", message, { have });
   }
-  if (call.lane === "administer" && call.entry !== null) {
-    const message = `${timedOut}: no quorum answered; the change may still take effect, so check whether it did before you sign another one`;
+  if (isSentChange(call)) {
+    const message = `${timedOut}: no quorum answered; ${CHECK_CHANGE}`;
     return new QuorateError("UNKNOWN_OUTCOME", message, { have, need, outcome: "unknown" });
   }
   const short = have < need;
@@ -59,6 +65,12 @@ const UNKNOWN = "it is unknown whether the write was executed";
 
 /** `ending` is the error that permanently ended the connection. */
 export function cutOff(call: Call, ending: QuorateError): QuorateError {
+  if (isSentChange(call)) {
+    return new QuorateError(ending.code, `${ending.message}; ${CHECK_CHANGE}`, {
+      ...ending.detail,
+      outcome: "unknown",
+    });
+  }
   const requestId = sentWrite(call);
   if (requestId === null) return ending;
   const message = `${ending.message}; ${UNKNOWN}`;

@@ -2,13 +2,17 @@
 import { readdirSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
+import type { Transport } from "../../../client/base/ports.ts";
 import { proposalFileText, readProposalFile, withApproval } from "../../../client/governance/proposal-file.ts";
 import { connectGovernance, type Governance, type Identity, newIdentity } from "../../../client/index.ts";
+import { wsTransport } from "../../../client/transports/transport-ws.ts";
 import { hex, utf8 } from "../../../protocol/base/bytes.ts";
+import { isRejection } from "../../../protocol/base/errors.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { parseJoinFile } from "../../../protocol/config/member-file.ts";
 import { clientIdOf, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
+import { decodeGatewayFrame } from "../../../protocol/gateway/client-frames.ts";
 import { clusterOf } from "../../../protocol/membership/cluster.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";
 import { TestCluster } from "../../support/cluster.ts";
@@ -99,3 +103,28 @@ test("administrators on their own machines raise the level, grant, add a replica
   await alice.close();
   await rejected;
 }, 300_000);
+
+test("an administrator who hands over learns that it is done, although the answers are lost", async () => {
+  const cluster = await TestCluster.start({ clients: "listed" });
+  let lost = 0;
+  const transport: Transport = {
+    open: (member, events) =>
+      wsTransport.open(member, {
+        ...events,
+        onFrame(bytes) {
+          const frame = decodeGatewayFrame(bytes);
+          if (!isRejection(frame) && frame.type === "REPLY" && frame.kind === "administer") lost++;
+          else events.onFrame(bytes);
+        },
+      }),
+  };
+  const identity = join(cluster.directory, "admin.key");
+  const options = { cluster: cluster.clusterPath, identity, transport, timeoutMs: 30_000 };
+  const owner = await connectGovernance(options);
+  onTestFinished(() => owner.close());
+  const { signKey } = newIdentity();
+  const handedOver = await owner.propose({ type: "administrators", keys: [signKey] }, { force: true });
+  expect(handedOver).toMatchObject({ state: "done" });
+  expect(owner.view.administrators.map(hex)).toEqual([hex(signKey)]);
+  expect(lost).toBeGreaterThan(0);
+}, 120_000);

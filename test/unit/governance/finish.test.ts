@@ -315,6 +315,24 @@ describe("one administrator", () => {
 });
 
 describe("a removed administrator", () => {
+  it.each([
+    ["its own removal", (parties: Parties) => parties.proposal(administrators(parties, THREE))],
+    ["a replacement that ends with its removal", replacement],
+  ])("learns from the view link that %s is done, although the answer is lost", async (_, proposalOf) => {
+    const parties = new Parties();
+    const proposal = await parties.approved(proposalOf(parties), THREE);
+    const parts = parties.client(parties.administrator(3));
+    const refuseIfRemoved = <T>(answer: T): T => {
+      if (parties.view.administrators.length === 3) throw new QuorateError("REFUSED", "this key is not authorized");
+      return answer;
+    };
+    const { standing } = parts.reads;
+    parts.reads.standing = (...question) => standing.apply(parts.reads, question).then(refuseIfRemoved);
+    const submit: FinishParts["submit"] = (signed, wait) => parts.submit(signed, wait).then(refuseIfRemoved);
+    await parties.finish(proposal, {}, { ...parts, submit });
+    expect((await parties.info(proposal)).state).toBe("done");
+  });
+
   it("cannot approve, or count in a pending proposal", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(), [0, 1, 3]);

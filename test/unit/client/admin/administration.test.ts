@@ -3,6 +3,7 @@ import { describe, expect, test } from "vitest";
 import { Administration } from "../../../../client/admin/administration.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
+import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
 import { DEFAULT_RETENTION } from "../../../../protocol/ordering/settings.ts";
 import { STORE_LEVEL } from "../../../support/levels.ts";
 import { behaviours, crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
@@ -37,6 +38,27 @@ test("the administrators are those of the view in force, also for a client that 
   await answerOf(clock, administration.close());
   const refused = errorOf(clock, open([before as typeof after]), 10_000);
   expect(await refused).toMatchObject({ code: "NOT_ADMINISTRATOR" });
+});
+
+test("an administrator who is refused after sending a change is told that its outcome is unknown", async () => {
+  const clock = new FakeClock();
+  const cluster = new FakeCluster({ clock });
+  const { administrators } = cluster.world;
+  const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
+  const administration = await answerOf(clock, Administration.open(options));
+  for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
+  const failure = administration.upgrade(1).catch((error) => error);
+  await clock.advance(100);
+  for (const replica of cluster.replicas) {
+    replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
+    cluster.disconnect(replica);
+  }
+  expect(await answerOf(clock, failure, 1_000)).toMatchObject({
+    code: "REFUSED",
+    message: expect.stringContaining("the change may still take effect"),
+    detail: { outcome: "unknown" },
+  });
+  await answerOf(clock, administration.close());
 });
 
 test("a client is told the level in force, 0 by replicas that may not know the question (protocol.md section 9.8)", async () => {
