@@ -203,7 +203,7 @@ describe("what a watch is told", () => {
           else if (!connection.gone) expect(upTo).toBe(Math.max(revision, asked.after ?? 0));
         }
       }),
-      { numRuns: 300 },
+      { numRuns: 500 },
     );
     expect(answers).toBeGreaterThan(1_000);
     expect(ends).toBeGreaterThan(10);
