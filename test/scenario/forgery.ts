@@ -46,6 +46,7 @@ export class Forgery {
       instance,
       timestampMs: timestampMs ?? Math.floor(core.nowUs / 1000) + (name.split("'").length - 1),
       requests: requests.map((each) => this.#cluster.requestNamed(each).bytes),
+      outlined: core.outlines,
     });
     names.batch(bytes);
     const made = names.find(instance, name);

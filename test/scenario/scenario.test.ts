@@ -5,6 +5,7 @@
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
+import { FOUNDING_LEVEL } from "../../protocol/base/levels.ts";
 import { transcriptOf } from "./transcript.ts";
 
 const files = readdirSync(import.meta.dirname).filter((file) => file.endsWith(".txt"));
@@ -16,6 +17,9 @@ describe("scenarios", () => {
       const transcript = transcriptOf(readFileSync(path, "utf8"));
       expect(transcript).not.toContain("VIOLATION");
       await expect(transcript).toMatchFileSnapshot(path);
+      // Level 0 differs only in that it has no early proposals.
+      if (!/^> cluster .*\bfar\b/m.test(transcript)) expect(transcriptOf(transcript, FOUNDING_LEVEL)).toBe(transcript);
+      else expect(transcriptOf(transcript, FOUNDING_LEVEL)).not.toBe(transcript);
     });
   }
 });

@@ -68,6 +68,8 @@ export class ScriptedCluster {
     readonly mode: Mode;
     readonly byzantine: readonly number[];
     readonly rotation: number;
+    readonly level: number;
+    readonly far: boolean;
     readonly requestTimeoutMs: number;
   }) {
     this.byzantine = new Set(options.byzantine);

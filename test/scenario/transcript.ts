@@ -1,5 +1,6 @@
 /** Runs a scenario and writes its transcript: the same text with what the replicas did now under each command. */
 import { InvariantViolation } from "../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { faultsTolerated } from "../../protocol/ordering/view.ts";
 import { Violation } from "../simulation/core-cluster.ts";
 import { Forgery } from "./forgery.ts";
@@ -27,8 +28,13 @@ function microseconds(text: string): number {
 }
 
 class Scenario {
+  readonly #level: number;
   #cluster: ScriptedCluster | null = null;
   #forgery: Forgery | null = null;
+
+  constructor(level: number) {
+    this.#level = level;
+  }
 
   /** What happened, as lines. */
   run(command: Command): string[] {
@@ -44,7 +50,17 @@ class Scenario {
     const f = Number(setting(words, "f") ?? faultsTolerated({ n, mode }));
     const byzantine = numbers(setting(words, "byzantine") ?? "").slice(setting(words, "byzantine") ? 0 : 1);
     const rotation = Number(setting(words, "rotation") ?? 0);
-    this.#cluster = new ScriptedCluster({ n, f, mode, byzantine, rotation, requestTimeoutMs: 1_000 });
+    const far = words.includes("far");
+    this.#cluster = new ScriptedCluster({
+      n,
+      f,
+      mode,
+      byzantine,
+      rotation,
+      level: this.#level,
+      far,
+      requestTimeoutMs: 1_000,
+    });
     this.#forgery = new Forgery(this.#cluster);
     const { quorum, weakQuorum } = this.#cluster.core.view;
     return [`n=${n} f=${f} Q=${quorum} W=${weakQuorum}`];
@@ -146,8 +162,8 @@ class Scenario {
 }
 
 /** Comments, empty lines and commands as they are; what is recorded under the commands is made anew. */
-export function transcriptOf(text: string): string {
-  const scenario = new Scenario();
+export function transcriptOf(text: string, level = LEVEL_NEWEST): string {
+  const scenario = new Scenario(level);
   const out: string[] = [];
   text.split("\n").forEach((line, index) => {
     if (line.startsWith("  ")) return;

@@ -6,7 +6,7 @@
  */
 
 import { type Digest, utf8 } from "../../protocol/base/bytes.ts";
-import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
+import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import { isFor } from "../../protocol/ordering/message-routes.ts";
 import { encodeMessage, type Message } from "../../protocol/ordering/messages.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../protocol/ordering/request.ts";
@@ -64,7 +64,7 @@ export interface ClusterOptions {
   readonly administrators?: readonly Uint8Array[];
   /** The newest level that a replica knows; this release's by default. */
   readonly levelNewest?: (replica: number) => number;
-  /** The level in force. Default: the founding one. */
+  /** The level in force. Default: the newest. */
   readonly level?: number;
   /** Leaders behave as if the members were far apart. */
   readonly far?: boolean;
@@ -118,10 +118,14 @@ export class CoreCluster {
   nowUs = 1_000_000;
   /** What the execution of a batch takes. */
   executionUs = 0;
+  /** PROPOSEs that were sent before their sender had decided the previous instance. */
+  earlyProposals = 0;
+  readonly level: number;
   #sequence = 0;
 
   constructor(options: ClusterOptions) {
     this.#options = options;
+    this.level = options.level ?? LEVEL_NEWEST;
     this.random = options.random ?? seeded(options.seed);
     this.view = coreView(options.n, options.f, options.mode, options.rotation, options.administrators);
     const ids = this.view.members.map((member) => member.id);
@@ -141,9 +145,8 @@ export class CoreCluster {
     const requestTimeoutMs = this.#options.requestTimeoutMs ?? 1_000;
     const hear = this.#options.recoversVotes ? this.view.consulted : 0;
     const levelNewest = this.#options.levelNewest?.(id) ?? LEVEL_NEWEST;
-    const { level = FOUNDING_LEVEL } = this.#options;
     const foundingUpgrades = this.#options.foundingUpgrades?.(id) ?? [];
-    const levels = { levelNewest, level, foundingUpgrades };
+    const levels = { levelNewest, level: this.level, foundingUpgrades };
     const { wakeMs = () => null, wantsFirstBatch = false, far = false } = this.#options;
     return boot({
       view: this.view,
@@ -158,6 +161,11 @@ export class CoreCluster {
       far,
       ...levels,
     });
+  }
+
+  /** Whether correct leaders use the outlined batch format. */
+  get outlines(): boolean {
+    return this.level >= SINCE.outlinedBatches;
   }
 
   /** Correct and not a twin, so that what it does is checked. */
@@ -226,6 +234,8 @@ export class CoreCluster {
         this.#postTo(replica, (id) => id === effect.to, effect.message);
         return;
       case "broadcast":
+        if (effect.message.type === "PROPOSE" && effect.message.instance > replica.core.lastDecided + 1)
+          this.earlyProposals++;
         this.#postTo(replica, () => true, effect.message);
         return;
       case "journal":

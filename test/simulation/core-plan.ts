@@ -1,4 +1,5 @@
 /** What the seed of a core schedule stands for: sizes, who lies how, and the rate of each fault, none of them in many runs. */
+import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../protocol/base/levels.ts";
 import { faultsTolerated, type Mode, type ReplicaId } from "../../protocol/ordering/view.ts";
 import { type Character, drawCharacter } from "./byzantine/attacker.ts";
 import { type Random, seeded } from "./random.ts";
@@ -31,7 +32,8 @@ export interface CorePlan {
   readonly f: number;
   /** Instances per leader where leaders take turns, or 0: the plain fault model. */
   readonly rotation: number;
-  /** Level 6, and leaders that propose early. */
+  readonly level: number;
+  /** Leaders propose early, which only the plain Byzantine fault model allows. */
   readonly far: boolean;
   readonly steps: number;
   readonly liars: ReadonlyMap<ReplicaId, Character>;
@@ -59,6 +61,12 @@ function drawRotation(random: Random, mode: Mode): number {
   return mode === "bft" && random.chance(0.4) ? random.pick([1, 1, 2, 5, 20]) : 0;
 }
 
+/** Mostly the newest level, half of it with distant members; one seed in five runs at level 0. */
+export function levelAndDistanceOf(seed: number): Pick<CorePlan, "level" | "far"> {
+  const roll = seeded(seed ^ DISTANCE_SALT).next();
+  return { level: roll < 0.8 ? LEVEL_NEWEST : FOUNDING_LEVEL, far: roll < 0.4 };
+}
+
 const SIZES = { bft: [4, 4, 4, 4, 7, 7, 7, 5, 10], cft: [3, 3, 3, 3, 5, 5, 5, 4, 7] } as const;
 
 /** In crash mode nobody lies but clients. */
@@ -67,6 +75,7 @@ export function drawCorePlan(random: Random, seed: number): CorePlan {
   const n = random.pick(SIZES[mode]);
   const f = faultsTolerated({ n, mode });
   const rotation = drawRotation(seeded(seed ^ FAULT_MODEL_SALT), mode);
+  const { level, far } = levelAndDistanceOf(seed);
   const liars = new Map<ReplicaId, Character>();
   const count = mode === "bft" && random.chance(0.65) ? 1 + random.below(f) : 0;
   while (liars.size < count) liars.set(random.below(n), drawCharacter(random, rotation > 0 ? "malicious" : "plain"));
@@ -78,7 +87,8 @@ export function drawCorePlan(random: Random, seed: number): CorePlan {
     n,
     f,
     rotation,
-    far: seeded(seed ^ DISTANCE_SALT).chance(0.3),
+    level,
+    far: far && mode === "bft" && rotation === 0,
     steps: 300 + random.below(1_500),
     liars,
     rates: {

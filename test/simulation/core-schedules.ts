@@ -6,7 +6,6 @@
  */
 
 import type { Mode, ReplicaId } from "../../protocol/ordering/view.ts";
-import { HARDENING_LEVEL } from "../support/levels.ts";
 import { attackerOf, describe } from "./byzantine/attacker.ts";
 import { Guild } from "./byzantine/guild.ts";
 import { AgreementChecker } from "./checkers/agreement.ts";
@@ -27,6 +26,8 @@ import { type Piece, ScheduleRandom, scheduleName } from "./schedule-random.ts";
 const REQUEST_TIMEOUT_MS = 200;
 const LEAP_US_MAX = 150_000;
 const STEP_US_MAX = 20_000;
+/** With distant members, faults are this many times rarer and time passes as much slower, so that a leader lasts long enough to propose early. */
+const FAR_CALM = 4;
 const SKEWED_JUMP = 0.3;
 /** Of 60 ms each: for every liar in a row, twice a time-out that has doubled five times. */
 const LIVENESS_ROUNDS = 2_000;
@@ -51,6 +52,8 @@ export interface ScheduleReport {
   readonly name: string;
   readonly mode: Mode;
   readonly digest: string;
+  readonly level: number;
+  readonly earlyProposals: number;
   readonly n: number;
   readonly steps: number;
   readonly decided: number;
@@ -92,7 +95,7 @@ class ScheduleRun {
     this.#plan = drawCorePlan(this.#random, seed);
     this.#watch = watch;
     this.#trace = new CoreTrace(listener ?? null);
-    const { mode, n, f, liars, rotation } = this.#plan;
+    const { mode, n, f, liars, rotation, level, far } = this.#plan;
     const view = coreView(n, f, mode, rotation);
     this.#memory = new MemoryChecker({ bufferedMessages: n * BUFFERED_PER_SENDER_MAX, pendingRequests: PENDING_MAX });
     const observers: readonly RunObserver[] = [
@@ -112,7 +115,8 @@ class ScheduleRun {
       n,
       mode,
       rotation,
-      ...(this.#plan.far ? { far: true, level: HARDENING_LEVEL } : {}),
+      level,
+      far,
       seed,
       random: this.#random,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
@@ -132,9 +136,15 @@ class ScheduleRun {
   // ---- safety
 
   safety(): void {
+    if (this.#plan.far) {
+      // A leader measures its distance on its first batch.
+      this.#clients.issue(this.#cluster);
+      this.#cluster.settle(2);
+    }
     for (let step = 0; step < this.#plan.steps; step++) {
       this.#random.at(step);
-      this.#faults();
+      if (this.#random.chance(this.#plan.rates.request)) this.#clients.issue(this.#cluster);
+      if (!this.#plan.far || step % FAR_CALM === 0) this.#faults();
       this.#step();
       this.#watch?.step(this.#cluster, step);
     }
@@ -143,7 +153,6 @@ class ScheduleRun {
   #faults(): void {
     const { rates } = this.#plan;
     const random = this.#random;
-    if (random.chance(rates.request)) this.#clients.issue(this.#cluster);
     if (random.chance(rates.falseRequest)) this.#counted("false request", () => this.#clients.lie(this.#cluster));
     if (random.chance(rates.cut)) this.#cutSome(false);
     if (random.chance(rates.oneWay)) this.#cutSome(true);
@@ -179,7 +188,7 @@ class ScheduleRun {
       if (!this.#slow.has(replica.slot) || random.chance(0.05)) cluster.journalOne(replica);
     } else if (roll < 0.88) cluster.verifyOne(replica);
     else if (roll < 0.95) cluster.executeOne(replica);
-    else cluster.tick(random.below(STEP_US_MAX));
+    else cluster.tick(random.below(STEP_US_MAX / (this.#plan.far ? FAR_CALM : 1)));
   }
 
   #deliver(): void {
@@ -384,6 +393,8 @@ class ScheduleRun {
       name: this.#name,
       digest: this.#trace.digest(),
       mode: this.#plan.mode,
+      level: this.#plan.level,
+      earlyProposals: this.#cluster.earlyProposals,
       n: this.#plan.n,
       steps: this.#plan.steps,
       decided: Math.max(0, ...correct.map(({ core }) => core.lastDecided)),

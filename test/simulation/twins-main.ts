@@ -18,6 +18,7 @@ const USAGE = `npm run sim -- --twins [options]
   --roles R      the members to twin (default ${ROLES.join(",")})
   --rounds K     rounds (default ${ROUNDS})
   --rotation K   leaders take turns of K instances: the malicious fault model
+  --level L      the level in force (default: the newest)
   --workers W    processes (default: one per core)
   --keep-going   run all, whatever fails`;
 
@@ -42,6 +43,7 @@ export async function runTwins(args: readonly string[]): Promise<number> {
       roles: { type: "string", default: ROLES.join(",") },
       rounds: { type: "string", default: String(ROUNDS) },
       rotation: { type: "string" },
+      level: { type: "string" },
       workers: { type: "string", default: String(availableParallelism()) },
       "keep-going": { type: "boolean", default: false },
       help: { type: "boolean", default: false },
@@ -55,11 +57,14 @@ export async function runTwins(args: readonly string[]): Promise<number> {
   const roles = values.roles.split(",").map(Number);
   const rounds = Number(values.rounds);
   const seed = values.from === undefined ? Math.floor(Math.random() * 1_000_000_000) : Number(values.from);
-  const turns = values.rotation === undefined ? {} : { rotation: Number(values.rotation) };
+  const variant = {
+    ...(values.rotation === undefined ? {} : { rotation: Number(values.rotation) }),
+    ...(values.level === undefined ? {} : { level: Number(values.level) }),
+  };
   const names =
     values.sample === undefined
-      ? all(roles, rounds, turns)
-      : sampled({ roles, rounds, seed, count: Number(values.sample), turns });
+      ? all(roles, rounds, variant)
+      : sampled({ roles, rounds, seed, count: Number(values.sample), variant });
   if (values.sample !== undefined) console.log(`sample of seed ${seed}`);
   return many(names, { processes: Number(values.workers), keepGoing: values["keep-going"] });
 }
@@ -73,10 +78,10 @@ function one(name: string, trace: boolean): number {
   return failure?.exit ?? 0;
 }
 
-type Turns = Pick<Scenario, "rotation">;
+type Variant = Pick<Scenario, "rotation" | "level">;
 
-function* all(roles: readonly number[], rounds: number, turns: Turns): Generator<string> {
-  for (const scenario of scenarios(roles, rounds)) yield scenarioName({ ...scenario, ...turns });
+function* all(roles: readonly number[], rounds: number, variant: Variant): Generator<string> {
+  for (const scenario of scenarios(roles, rounds)) yield scenarioName({ ...scenario, ...variant });
 }
 
 function* sampled(options: {
@@ -84,13 +89,13 @@ function* sampled(options: {
   readonly rounds: number;
   readonly seed: number;
   readonly count: number;
-  readonly turns: Turns;
+  readonly variant: Variant;
 }): Generator<string> {
   const random = seeded(options.seed);
   for (let drawn = 0; drawn < options.count; drawn++) {
     const twin = random.pick(options.roles);
     const partitions = Array.from({ length: options.rounds }, () => random.below(PARTITIONS));
-    yield scenarioName({ twin, partitions, ...options.turns });
+    yield scenarioName({ twin, partitions, ...options.variant });
   }
 }
 

@@ -3,10 +3,12 @@
  * twice and forget, without a line of attack code. Four replicas and the twin of one of them go through rounds; in each
  * the five may talk within two groups only, and each round ends in a change of regency that timeouts force. Then all is healed
  * but the second twin, and everything must be executed. Every choice of groups is tried; what is the same with the twins'
- * names exchanged is dropped.
+ * names exchanged is dropped. Where leaders may propose early, each round ends with such a proposal undecided.
  */
+import { LEVEL_NEWEST, SINCE } from "../../protocol/base/levels.ts";
 import type { Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { allowsEarly } from "../../server/consensus/ordering/proposal.ts";
 import { AgreementChecker } from "./checkers/agreement.ts";
 import type { RunObserver } from "./checkers/events.ts";
 import { VotesChecker } from "./checkers/votes.ts";
@@ -38,23 +40,34 @@ export interface Scenario {
   readonly partitions: readonly number[];
   /** Instances per leader where leaders take turns. */
   readonly rotation?: number;
+  /** Default: the newest. */
+  readonly level?: number;
 }
 
-/** As the command line names it: the twinned member, then the partition of each round; "/2" at the end for turns of two instances. */
-export function scenarioName({ twin, partitions, rotation }: Scenario): string {
-  return `${twin}:${partitions.join(".")}${rotation === undefined ? "" : `/${rotation}`}`;
+/** As the command line names it: the twinned member, then the partition of each round; then "/2" for turns of two instances, and "@0" for level 0. */
+export function scenarioName({ twin, partitions, rotation, level }: Scenario): string {
+  const turns = rotation === undefined ? "" : `/${rotation}`;
+  return `${twin}:${partitions.join(".")}${turns}${level === undefined ? "" : `@${level}`}`;
 }
 
 export function scenarioOf(name: string): Scenario {
-  const [places = "", turns] = name.split("/");
+  const [rest = "", level] = name.split("@");
+  const [places = "", turns] = rest.split("/");
   const [twin = "", rounds = ""] = places.split(":");
   const partitions = rounds.split(".").map(Number);
   const known = partitions.every(
     (partition) => Number.isInteger(partition) && partition >= 0 && partition < PARTITIONS,
   );
   const counted = turns === undefined || /^[1-9]\d{0,5}$/.test(turns);
-  if (!known || !counted || rounds === "" || !/^[0-3]$/.test(twin)) throw new Error(`no scenario of twins: ${name}`);
-  return { twin: Number(twin), partitions, ...(turns === undefined ? {} : { rotation: Number(turns) }) };
+  const supported = level === undefined || (/^\d+$/.test(level) && Number(level) <= LEVEL_NEWEST);
+  if (!known || !counted || !supported || rounds === "" || !/^[0-3]$/.test(twin))
+    throw new Error(`no scenario of twins: ${name}`);
+  return {
+    twin: Number(twin),
+    partitions,
+    ...(turns === undefined ? {} : { rotation: Number(turns) }),
+    ...(level === undefined ? {} : { level: Number(level) }),
+  };
 }
 
 /** The group, 0 or 1, of each of the five slots. */
@@ -101,6 +114,7 @@ export interface ScenarioReport {
   readonly regency: number;
   /** Instances decided before the world was healed. */
   readonly decidedEarly: number;
+  readonly earlyProposals: number;
 }
 
 /** @throws Violation, Stall, or whatever the code under test throws. */
@@ -127,6 +141,8 @@ class TwinsRun {
       seed: 1,
       twins: [scenario.twin],
       ...(scenario.rotation === undefined ? {} : { rotation: scenario.rotation }),
+      level: scenario.level ?? LEVEL_NEWEST,
+      far: true,
       requestTimeoutMs: REQUEST_TIMEOUT_MS,
       observers,
       probe: { input: (slot, input) => this.#trace.input(slot, input) },
@@ -148,6 +164,7 @@ class TwinsRun {
       decided: this.#cluster.decided.size,
       regency: Math.max(...correct.map(({ core }) => core.state.regency)),
       decidedEarly,
+      earlyProposals: this.#cluster.earlyProposals,
     };
   }
 
@@ -172,7 +189,18 @@ class TwinsRun {
     this.#ask(groups);
     for (let pass = 0; pass < 3; pass++) {
       cluster.tick(TICK_US / 10);
-      this.#drain(null);
+      this.#drain(() => true);
+    }
+    if (cluster.level < SINCE.earlyProposals || !allowsEarly(cluster.view)) return;
+    for (const decides of [true, false]) {
+      // A second request arrives while the first is being ordered, and the leader proposes it before any ACCEPT arrives.
+      this.#ask(groups);
+      cluster.tick(TICK_US / 10);
+      this.#ask(groups);
+      const accepts = this.#drain(({ type }) => type !== "ACCEPT");
+      cluster.tick(0);
+      if (decides) for (const { link, message } of accepts) cluster.links.get(link)?.push(message);
+      this.#drain(() => true);
     }
   }
 
@@ -193,9 +221,10 @@ class TwinsRun {
       this.#cluster.input(replica, { type: "request", request, envelope: ENVELOPE, replier: 0 });
   }
 
-  /** Everything on the way arrives and completes; with `only`, the rest of the messages is lost. */
-  #drain(only: ReadonlySet<Message["type"]> | null): void {
+  /** Everything on the way arrives and completes; returns the messages that `arrives` refused. */
+  #drain(arrives: (message: Message) => boolean): { link: string; message: Message }[] {
     const cluster = this.#cluster;
+    const refused: { link: string; message: Message }[] = [];
     let deliveries = 0;
     for (let busy = true; busy && deliveries < DELIVERIES_MAX; ) {
       busy = false;
@@ -203,7 +232,7 @@ class TwinsRun {
         while (queue.length > 0) {
           busy = true;
           deliveries++;
-          if (only && !only.has((queue[0] as Message).type)) queue.shift();
+          if (!arrives(queue[0] as Message)) refused.push({ link: name, message: queue.shift() as Message });
           else cluster.deliverOne(name);
         }
       }
@@ -215,6 +244,7 @@ class TwinsRun {
         for (let left = replica.toExecute.length; left > 0; left--) cluster.executeOne(replica);
       }
     }
+    return refused;
   }
 
   /** Nothing but STOP and FORWARD gets through until all that is asked for is overdue, and everybody installed the next regency. */
@@ -230,7 +260,7 @@ class TwinsRun {
     for (const { slot } of cluster.replicas) this.#submit(slot, request);
     for (let ticks = 0; ticks < FORCING_TICKS; ticks++) {
       cluster.tick(TICK_US);
-      this.#drain(FORCING);
+      this.#drain(({ type }) => FORCING.has(type));
       if (cluster.replicas.every(({ core, up }) => !up || core.state.regency >= next)) return;
     }
     throw new Stall(`twins ${scenarioName(this.#scenario)}: timeouts do not end regency ${next - 1}`);

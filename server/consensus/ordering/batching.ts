@@ -4,7 +4,7 @@
  * (leader-record.ts). On high-latency links it waits only if the clients form a closed loop (closed-loop.ts).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
-import { FOUNDING_LEVEL, SINCE } from "../../../protocol/base/levels.ts";
+import { SINCE } from "../../../protocol/base/levels.ts";
 import { RESULTS_PACE } from "../../../protocol/base/limits.ts";
 import { attachesReady, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
@@ -141,7 +141,7 @@ export class Batching {
   }
 
   /** When to propose: 0 for now, or null if there is nothing to propose. */
-  due(nowUs: number, sinceUs: number, level = FOUNDING_LEVEL): number | null {
+  due(nowUs: number, sinceUs: number, level: number): number | null {
     if (this.#founding.waits) return 0;
     const readyUs = this.#queue.readyUs(nowUs, sinceUs + this.#debtorWaitUs(level));
     if (readyUs === null || readyUs > nowUs) return this.#emptyWanted ? 0 : readyUs;
@@ -200,7 +200,7 @@ export class Batching {
     if (this.#backUs.length > RETURNS_KEPT) this.#backUs.shift();
   }
 
-  take(at: BatchPosition, nowUs: number, level = FOUNDING_LEVEL): Taken {
+  take(at: BatchPosition, nowUs: number, level: number): Taken {
     this.#proposedUs = nowUs;
     this.#closedLoop?.proposed();
     this.#measureReturn(nowUs);

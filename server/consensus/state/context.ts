@@ -5,7 +5,6 @@
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert } from "../../../protocol/base/errors.ts";
-import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Crypto, Signer } from "../../../protocol/crypto/contract.ts";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
@@ -43,9 +42,9 @@ export interface ContextOptions {
   readonly viewAt: (instance: number) => View;
   /** Carried over from the previous view (caution.ts). */
   readonly cautiousUntilUs?: number;
-  readonly levelNewest?: number;
+  readonly levelNewest: number;
   /** The level in force. The core may use it only to decide whether it votes for a proposal. */
-  readonly level?: () => number;
+  readonly level: () => number;
   readonly wakeMs?: () => number | null;
   /** Whether the cluster orders an empty batch at its start (wake-time.ts). Default false. */
   readonly wantsFirstBatch?: boolean;
@@ -98,8 +97,8 @@ export class CoreContext {
     this.options = options.options;
     this.firstInstance = options.firstInstance;
     this.viewAt = options.viewAt;
-    this.levelNewest = options.levelNewest ?? LEVEL_NEWEST;
-    this.level = options.level ?? (() => FOUNDING_LEVEL);
+    this.levelNewest = options.levelNewest;
+    this.level = options.level;
     this.wakeMs = options.wakeMs ?? (() => null);
     this.wantsFirstBatch = options.wantsFirstBatch ?? false;
     this.executedMs = options.executedMs ?? (() => 0);

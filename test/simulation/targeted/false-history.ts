@@ -36,11 +36,11 @@ interface Lie {
 }
 
 /** A history of the liars' own: empty batches from genesis. */
-function invented(timestampMs: number): Known[] {
+function invented(timestampMs: number, outlined: boolean): Known[] {
   const batches: Known[] = [];
   let previous = GENESIS;
   for (let instance = 1; instance <= LENGTH; instance++) {
-    const bytes = Uint8Array.from(encodeBatch({ instance, timestampMs, requests: [] }));
+    const bytes = Uint8Array.from(encodeBatch({ instance, timestampMs, requests: [], outlined }));
     const batchDigest = fastCrypto.sha256(bytes);
     const digest = historyDigest(fastCrypto, { cluster: CLUSTER, instance, previous, batchDigest });
     batches.push({ instance, digest, bytes });
@@ -148,7 +148,13 @@ export function falseHistory(seed: number): void {
   if (others.some((id) => stage.decided(id) !== LENGTH)) throw new Error("nothing was decided");
   stage.drop();
 
-  const plot: Plot = { stage, liar: liars[0] as ReplicaId, victim, others, invented: invented(stage.wallMs) };
+  const plot: Plot = {
+    stage,
+    liar: liars[0] as ReplicaId,
+    victim,
+    others,
+    invented: invented(stage.wallMs, stage.cluster.outlines),
+  };
   const { batches, proof } = (LIES[name] as (plot: Plot) => Lie)(plot);
   stage.drop();
   const place = { view: cluster.view.id, regency: 0 };

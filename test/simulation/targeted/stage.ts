@@ -15,6 +15,7 @@ import { ValidityChecker } from "../checkers/validity.ts";
 import { VotesChecker } from "../checkers/votes.ts";
 import { type Attacker, Stall, Violation } from "../contract.ts";
 import { CoreCluster } from "../core-cluster.ts";
+import { levelAndDistanceOf } from "../core-plan.ts";
 import { CLUSTER, ENVELOPE, GENESIS, type SimulatedReplica, signerOf } from "../core-replica.ts";
 import { fastCrypto } from "../fast-crypto.ts";
 import { type Random, seeded } from "../random.ts";
@@ -69,6 +70,7 @@ export class Stage {
     const sizes = f === undefined ? { n } : { n, f };
     this.cluster = new CoreCluster({
       ...sizes,
+      ...levelAndDistanceOf(seed),
       mode,
       seed,
       random: this.random,
@@ -196,7 +198,12 @@ export class Stage {
   /** A batch that could be `instance`, with this time, as the liars see the history. */
   batch(instance: number, timestampMs: number, requests: readonly Request[] = []): KnownBatch {
     const bytes = Uint8Array.from(
-      encodeBatch({ instance, timestampMs, requests: requests.map((request) => request.bytes) }),
+      encodeBatch({
+        instance,
+        timestampMs,
+        requests: requests.map((request) => request.bytes),
+        outlined: this.cluster.outlines,
+      }),
     );
     const known = this.guild.learnBatch(
       bytes,

@@ -1,4 +1,5 @@
 import { describe, expect, it } from "vitest";
+import { FOUNDING_LEVEL, LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { SEARCH_MS_MAX, SOAK, searched } from "../../support/soak.ts";
 import { runCoreSchedule } from "../core-schedules.ts";
 import { scheduleName, scheduleOf } from "../schedule-random.ts";
@@ -22,14 +23,20 @@ describe("schedules of real cores: safe while anything fails, live once at most 
     let changed = 0;
     let lied = 0;
     let turns = 0;
+    let pipelined = 0;
+    const levels = new Set<number>();
     for (let seed = 1; seed <= FIXED; seed++) {
       const report = run(seed);
       for (const [name, count] of report.counts) counts.set(name, (counts.get(name) ?? 0) + count);
       if (report.regency > 0) changed++;
+      if (report.earlyProposals > 0) pipelined++;
+      levels.add(report.level);
       if (report.liars > 0) lied++;
       if (report.rotation > 0 && report.handovers > 1) turns++;
       if (report.rotation === 0) expect(report.handovers).toBe(0);
     }
+    expect(levels).toEqual(new Set([FOUNDING_LEVEL, LEVEL_NEWEST]));
+    expect(pipelined).toBeGreaterThan(FIXED / 20);
     if (!SOAK) return;
     expect([...counts.keys()].sort()).toEqual([
       "ambush",

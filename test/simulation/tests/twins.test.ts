@@ -1,4 +1,5 @@
 import { expect, it } from "vitest";
+import { FOUNDING_LEVEL } from "../../../protocol/base/levels.ts";
 import { searched } from "../../support/soak.ts";
 import { seeded } from "../random.ts";
 import { mirrored, PARTITIONS, ROLES, runScenario, scenarioName, scenarioOf, scenarios } from "../twins.ts";
@@ -6,21 +7,26 @@ import { mirrored, PARTITIONS, ROLES, runScenario, scenarioName, scenarioOf, sce
 it("a random sample of Twins: two of one identity break nothing, and the rest goes on without one of them", () => {
   const random = seeded(2);
   let early = 0;
+  let pipelined = 0;
   for (let drawn = 0; drawn < searched(200); drawn++) {
     const scenario = {
       twin: random.pick(ROLES),
       partitions: Array.from({ length: 4 }, () => random.below(PARTITIONS)),
+      ...(drawn % 5 === 0 ? { level: FOUNDING_LEVEL } : {}),
     };
     try {
       const report = runScenario(scenario);
       expect(report.regency).toBeGreaterThanOrEqual(4);
       early += report.decidedEarly;
+      if (report.earlyProposals > 0) pipelined++;
+      if (scenario.level === FOUNDING_LEVEL) expect(report.earlyProposals).toBe(0);
     } catch (error) {
       const name = scenarioName(scenario);
       throw new Error(`replay it: npm run sim -- --twins --scenario ${name} --trace`, { cause: error });
     }
   }
   expect(early).toBeGreaterThan(searched(200));
+  expect(pipelined).toBeGreaterThan(searched(200) / 2);
 });
 
 it("and where leaders take turns", () => {
@@ -47,6 +53,7 @@ it("the same scenario has the same trace, and its name is all that a replay need
   expect(scenarioOf(scenarioName(scenario))).toEqual(scenario);
   expect(scenarioOf("1:3.5.12.1/2")).toEqual({ ...scenario, rotation: 2 });
   expect(scenarioName({ ...scenario, rotation: 2 })).toBe("1:3.5.12.1/2");
+  expect(scenarioName(scenarioOf("1:3.5.12.1/2@0"))).toBe("1:3.5.12.1/2@0");
   expect(() => scenarioOf("1:3.5.12.1/0")).toThrow("no scenario of twins");
   expect(runScenario(scenario).digest).toBe(runScenario(scenario).digest);
 });

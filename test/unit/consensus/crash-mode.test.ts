@@ -1,5 +1,7 @@
 /** Crash mode (protocol section 4, "Crash mode"): one test per rule. Agreement and "nobody votes twice" are checked at every step. */
+
 import { describe, expect, it } from "vitest";
+import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
 import { VoteRecovery } from "../../../server/consensus/ordering/vote-recovery.ts";
 import { CoreContext } from "../../../server/consensus/state/context.ts";
@@ -298,6 +300,8 @@ describe("section 4: restarts in crash mode", () => {
       signer: signerOf(4),
       authenticate: () => "authentic",
       settled: () => false,
+      levelNewest: LEVEL_NEWEST,
+      level: () => LEVEL_NEWEST,
       firstInstance: 1,
       viewAt: () => view,
       options: OPTIONS,

@@ -1,6 +1,8 @@
 /** Leaders in turn (protocol section 5) in clusters of real cores; step by step in scenario/turns-*.txt. */
+
 import { describe, expect, it } from "vitest";
 import { isRejection } from "../../../../protocol/base/errors.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { decodeEnvelope, encodeEnvelope } from "../../../../protocol/ordering/request.ts";
 import { leaderOf } from "../../../../protocol/ordering/view.ts";
@@ -131,13 +133,13 @@ describe("section 5, leaders in turn", () => {
     };
     const batching = new Batching(new RequestQueue(), options, { mode: "bft", rotation: 1 });
     batching.wantEmpty();
-    expect(batching.due(0, 0)).toBe(0);
+    expect(batching.due(0, 0, LEVEL_NEWEST)).toBe(0);
     batching.decided([], 1);
-    expect(batching.due(1, 1)).toBeNull();
+    expect(batching.due(1, 1, LEVEL_NEWEST)).toBeNull();
     batching.wantEmpty();
-    batching.take({ instance: 1, timestampMs: 1 }, 1);
+    batching.take({ instance: 1, timestampMs: 1 }, 1, LEVEL_NEWEST);
     batching.wantEmpty();
     batching.decided([], 2);
-    expect(batching.due(2, 2), "wanted while our own was under way").toBe(0);
+    expect(batching.due(2, 2, LEVEL_NEWEST), "wanted while our own was under way").toBe(0);
   });
 });

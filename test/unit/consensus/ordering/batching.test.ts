@@ -1,5 +1,7 @@
 /** When the leader proposes its next batch (protocol section 4.1, "PROPOSE"). */
+
 import { expect, test } from "vitest";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { clientOf, requestOf } from "../queue/queue-model.ts";
@@ -17,7 +19,7 @@ function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
     instance(clients: number, waiting: number): void {
       queue.waiting = waiting;
       queue.clients = waiting;
-      batching.take({ instance: 1, timestampMs: 1 }, nowUs);
+      batching.take({ instance: 1, timestampMs: 1 }, nowUs, LEVEL_NEWEST);
       nowUs += INSTANCE_US;
       const requests = Array.from({ length: clients }, (_, client) => ({
         session: client,
@@ -30,7 +32,7 @@ function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
     waits(waiting: number): number {
       queue.waiting = waiting;
       queue.clients = waiting;
-      const dueUs = batching.due(nowUs, nowUs) ?? Number.NaN;
+      const dueUs = batching.due(nowUs, nowUs, LEVEL_NEWEST) ?? Number.NaN;
       return dueUs === 0 ? 0 : (dueUs - nowUs) / INSTANCE_US;
     },
   };
@@ -78,11 +80,11 @@ test("a debtor's backlog does not make the batch look full", () => {
   });
   const add = (client: number, sequence: number) => queue.add(requestOf(client, sequence, 100), new Uint8Array(), 0, 0);
   const requests = [1, 2, 3, 4, 5].map((client) => requestOf(client, 1, 100));
-  batching.take({ instance: 1, timestampMs: 1 }, 1);
+  batching.take({ instance: 1, timestampMs: 1 }, 1, LEVEL_NEWEST);
   batching.decided(requests, INSTANCE_US);
   queue.executed({ requests, costs: new Map([[clientOf(0), 1e7]]), timestampMs: 1 }, INSTANCE_US);
   for (const client of [0, 1, 2, 3]) add(client, 2);
-  expect(batching.due(INSTANCE_US, INSTANCE_US)).toBeGreaterThan(INSTANCE_US);
+  expect(batching.due(INSTANCE_US, INSTANCE_US, LEVEL_NEWEST)).toBeGreaterThan(INSTANCE_US);
   add(4, 2);
-  expect(batching.due(INSTANCE_US, INSTANCE_US)).toBe(0);
+  expect(batching.due(INSTANCE_US, INSTANCE_US, LEVEL_NEWEST)).toBe(0);
 });

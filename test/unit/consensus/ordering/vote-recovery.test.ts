@@ -2,7 +2,9 @@
  * What a replica may have said and does not know any more (protocol section 4, "Lost journal"): a lost disk, one
  * rolled back to an older copy, and liars about either. Agreement and "nobody votes twice" are checked at every step.
  */
+
 import { describe, expect, it } from "vitest";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { type Message, type MessageOf, writeStatement } from "../../../../protocol/ordering/messages.ts";
 import type { Mode } from "../../../../protocol/ordering/view.ts";
 import { VoteRecovery } from "../../../../server/consensus/ordering/vote-recovery.ts";
@@ -552,6 +554,8 @@ function optionsOf(self = 3): ContextOptions {
     signer: signerOf(self),
     authenticate: () => "authentic",
     settled: () => false,
+    levelNewest: LEVEL_NEWEST,
+    level: () => LEVEL_NEWEST,
     firstInstance: 1,
     viewAt: () => view,
     options: {

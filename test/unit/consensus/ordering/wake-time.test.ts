@@ -182,6 +182,10 @@ describe("a correct leader is not blamed", () => {
       pass(cluster, 60);
       for (let id = 0; id < n - 1; id++) cluster.mend(id, n - 1);
       pass(cluster, 10);
+      // The missed batches use up its credit of elapsed time, so it briefly holds back its vote. It sends no STOP.
+      for (const held of cluster.suspicions.splice(0)) expect(held).toEqual({ at: n - 1, reason: "HELD_DRIFT" });
+      expect(last.core.state.wantedRegency).toBe(0);
+      pass(cluster, 10);
       calm(cluster);
     }
   });

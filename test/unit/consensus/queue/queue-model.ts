@@ -5,6 +5,7 @@
  */
 
 import type { Digest } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { RESULTS_PACE } from "../../../../protocol/base/limits.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
@@ -199,14 +200,14 @@ export class QueueModel {
 
   #propose(): void {
     if (this.#running) return;
-    const dueUs = this.#batching.due(this.#nowUs, this.#decidedUs);
+    const dueUs = this.#batching.due(this.#nowUs, this.#decidedUs, LEVEL_NEWEST);
     if (dueUs === null) return;
     if (dueUs > this.#nowUs) {
       this.#at(dueUs, () => this.#propose());
       return;
     }
     this.#running = true;
-    this.#batching.take({ instance: 1, timestampMs: 0 }, this.#nowUs);
+    this.#batching.take({ instance: 1, timestampMs: 0 }, this.#nowUs, LEVEL_NEWEST);
     const requests = this.#leader.taken.map((entry) => entry.request);
     const cost = requests.reduce((sum, request) => sum + costOf(request), 0);
     const { instanceUs, usPerCost } = this.#options;
