@@ -24,6 +24,7 @@ import type { Certificate, Message, MessageOf } from "../../protocol/ordering/me
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { Claims, type Status } from "./claims.ts";
+import { Lag } from "./lag.ts";
 import { type CatchUpRun, GapPace, type LogProgress } from "./log-progress.ts";
 import { LogRequests, RANGE_INSTANCES } from "./log-requests.ts";
 import { type HistoryEffect, OtherHistories, type OtherHistory } from "./other-histories.ts";
@@ -66,7 +67,7 @@ export interface CatchUpContext {
   readonly viewAt: ViewAt;
   readonly self: ReplicaId;
   readonly crypto: Crypto;
-  readonly options: { readonly emptyLagMax: number; readonly outOfReachMs?: number };
+  readonly options: { readonly requestTimeoutMs: number; readonly emptyLagMax: number; readonly outOfReachMs?: number };
   readonly nowUs: number;
   readonly linkBytesPerSMin: number;
   send(to: ReplicaId, message: Message): void;
@@ -99,6 +100,7 @@ export class CatchUp {
   readonly #chain: CatchUpChain;
   readonly #claims: Claims;
   readonly #requests: LogRequests;
+  readonly #lag: Lag;
   /** For each member whose last answer was empty: the first instance that it was asked for. */
   readonly #lacks = new Map<ReplicaId, number>();
   /** Answers that wait for the history below them, by their first instance. */
@@ -129,6 +131,7 @@ export class CatchUp {
       send: (to, message) => context.send(to, message),
     });
     this.#claims = new Claims(context.view);
+    this.#lag = new Lag(context.options.requestTimeoutMs * 1_000);
     this.#others = new OtherHistories(context, chain);
   }
 
@@ -274,12 +277,13 @@ export class CatchUp {
   /** Asks each member without an open request for another range. */
   #ask(): void {
     const { instance } = this.#chain.lastDecided;
+    const { nowUs } = this.#context;
+    const overdue = this.#lag.isOverdue({ decided: instance, credible: this.#claims.credible }, nowUs);
     const gap = this.highestClaim - instance;
     if (gap <= 0 || this.#chain.executionLags || this.#isBeyondReach(instance)) return;
-    const nowUs = this.#context.nowUs;
     if (this.#awaitsClaims(instance, nowUs)) return;
-    if (gap <= SMALL_GAP && nowUs - this.#movedUs < SMALL_GAP_WAIT_US) return;
-    if (this.#chain.awaitsBatch?.()) return;
+    const votesMayClose = gap <= SMALL_GAP && nowUs - this.#movedUs < SMALL_GAP_WAIT_US;
+    if (!overdue && (votesMayClose || this.#chain.awaitsBatch?.())) return;
     for (;;) {
       const { from, to } = this.#nextWanted(instance);
       if (from > instance + AHEAD_MAX || (from > instance + 1 && this.#waitingBytes > WAITING_BYTES_MAX)) return;

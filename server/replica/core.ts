@@ -353,7 +353,7 @@ export class Core {
       case "PROPOSE":
         // Arm the timers here, because the driver may skip the tick (see `voting`).
         this.#wakeForTimers();
-        this.#ordering.chain.awaited.received(from, message);
+        this.#ordering.chain.proposalArrived(from, message);
         return this.#ordering.receive(from, message);
       case "SIGNED_ACCEPT":
         return this.#ordering.receive(from, message);

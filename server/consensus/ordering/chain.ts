@@ -15,6 +15,7 @@ import { levelUnknown, SINCE } from "../../../protocol/base/levels.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import { type BatchDigests, decodeBatch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
+import { PACED_BATCH_BYTES_MIN } from "../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
@@ -36,7 +37,6 @@ import {
 } from "../state/running-instance.ts";
 import { synchronizerOf } from "../state/selection.ts";
 import { AgreedTime } from "./agreed-time.ts";
-import { AwaitedBatch } from "./awaited-batch.ts";
 import { ElapsedTime } from "./elapsed-time.ts";
 import { allowsEarly, candidateOf, type Known, viewAfter } from "./proposal.ts";
 import type { ViewEnd } from "./view-end.ts";
@@ -69,11 +69,12 @@ export class Chain {
   #running: RunningInstance;
   #previous: RunningInstance | null;
   readonly #lastBatch: LastBatch;
-  readonly awaited: AwaitedBatch;
   readonly agreedTime: AgreedTime;
   readonly elapsedTime: ElapsedTime;
   /** The member whose log is being fetched for an instance. Set once catch-up is constructed. */
   logSourceOf: (instance: number) => ReplicaId | null = () => null;
+  /** The instance of each member's last large PROPOSE. These arrive in order. */
+  readonly #lastProposed = new Map<ReplicaId, number>();
   #executionUs = 0;
   #upgradedAt = 0;
 
@@ -101,7 +102,6 @@ export class Chain {
     });
     this.#previous = this.#previousOf(start);
     this.#lastBatch = new LastBatch(context, queue);
-    this.awaited = new AwaitedBatch(context);
     this.agreedTime = new AgreedTime(context, start.lastDecided.timestampMs);
     this.elapsedTime = new ElapsedTime(context);
   }
@@ -218,7 +218,7 @@ export class Chain {
     const isBusy = (id: ReplicaId): number => Number(this.#context.arrivals.delivers(id, "PROPOSE", nowUs));
     const idleFirst = sources.toSorted((a, b) => isBusy(a) - isBusy(b));
     const next = nextFetch(running.fetch, { digest, sources: idleFirst, self, nowUs }, (fetch) =>
-      this.awaited.waits(fetch.source, "BATCH"),
+      this.#isArriving(fetch),
     );
     if (!next) return;
     running.fetch = next;
@@ -226,14 +226,30 @@ export class Chain {
     this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
   }
 
-  /** True if the running instance's batch is in transit, so that catching up would fetch a second copy. */
+  proposalArrived(from: ReplicaId, { instance, batch }: MessageOf<"PROPOSE">): void {
+    if (batch.length < PACED_BATCH_BYTES_MIN) return;
+    this.#lastProposed.set(from, instance);
+    this.#context.arrivals.completed(from, "PROPOSE");
+  }
+
+  /**
+   * True if the running instance's batch seems to be in transit, so that catching up would fetch a second copy. The bytes
+   * are unchecked, so the catch-up deadline overrides this (recovery/lag.ts).
+   */
   awaitsBatch(): boolean {
     const { fetch } = this.#running;
-    return this.#awaitsProposal() || (fetch !== null && this.awaited.waits(fetch.source, "BATCH"));
+    return this.#awaitsProposal() || (fetch !== null && this.#isArriving(fetch));
+  }
+
+  #isArriving({ source, atUs }: BatchFetch): boolean {
+    return this.#context.arrivals.delivers(source, "BATCH", atUs);
   }
 
   #awaitsProposal(): boolean {
-    return this.awaited.waitsForLeader(this.#running, this.acting, this.#regency.isSynced ? "PROPOSE" : "SYNC");
+    const { instance, round } = this.#running;
+    const { arrivals, nowUs } = this.#context;
+    if (round.proposal || (this.#lastProposed.get(this.acting) ?? 0) >= instance) return false;
+    return arrivals.delivers(this.acting, this.#regency.isSynced ? "PROPOSE" : "SYNC", round.arrival?.sinceUs ?? nowUs);
   }
 
   #awaitsLog(): boolean {
@@ -275,7 +291,6 @@ export class Chain {
     const leader = leaderOf(this.#context.view, this.#regency.number, instance);
     this.agreedTime.decided(timestampMs, this.#movesTime(leader) ? leader : null);
     decided.excusedUs = excusedUs(this.#context, decided, candidate);
-    this.awaited.decided(candidate.bytes.length);
     const excusedMs = decided.excusedUs / 1_000;
     this.elapsedTime.decided(elapsedMsOf(batch, lastMs), { own: leader === this.#context.self, excusedMs });
     this.#queue.decided(batch.requests, this.#context.nowUs);

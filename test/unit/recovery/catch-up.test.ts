@@ -35,7 +35,7 @@ function catchUpWith(setting: Setting): CatchUp {
     viewAt: () => view,
     self: 0,
     crypto: nodeCrypto,
-    options: setting,
+    options: { requestTimeoutMs: 1_000, ...setting },
     linkBytesPerSMin: 100_000,
     send,
     verify,
