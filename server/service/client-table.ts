@@ -50,6 +50,7 @@ import {
   type Answer,
   type BatchPlace,
   type Client,
+  ENDED,
   type Executed,
   newClient,
   newExecuted,
@@ -299,6 +300,12 @@ export class ClientTable {
     const resultDigest = this.#resolutionDigests.get(earlier) ?? this.#crypto.sha256(result);
     this.#resolutionDigests.set(earlier, resultDigest);
     return { status: "OK", instance, resultDigest, result };
+  }
+
+  /** Whether the request ends a session that is not open, and so changes nothing. No client waits for its answer. */
+  endsClosedSession(request: Request): boolean {
+    if (request.kind !== "resolve" || readTarget(request)?.sequence !== SESSION_END) return false;
+    return (this.#store.session(request.client, request.session)?.lastInstance ?? ENDED) === ENDED;
   }
 
   /** Removes a revoked client. Its sessions never open again. */

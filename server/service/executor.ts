@@ -396,7 +396,7 @@ export class Executor {
 
   /** Whether the request no longer needs ordering, so that a leader that omits it is not suspected. */
   settled(request: Request): boolean {
-    if (this.lookup(request) !== null) return true;
+    if (this.lookup(request) !== null || this.#clients.endsClosedSession(request)) return true;
     if (request.kind === "administer") return this.#space.senderOf(request) !== null && !this.#space.isNext(request);
     return !this.permits(request.client) || this.refusal(request) !== null;
   }

@@ -122,7 +122,7 @@ export class Forwarding implements Listener {
     if (this.#isOverdueUpgrade(request)) return;
     if (!this.#queue.add(request, envelope, replier, this.#context.nowUs, source)) return;
     const { digest } = request;
-    this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind));
+    this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind, this.#context.nowUs));
     const entry = this.#queue.authentic(digest);
     if (entry && this.missing.size > 0) {
       entry.announcedBeforeUs = this.missing.urgentUs(digest);
@@ -157,13 +157,15 @@ export class Forwarding implements Listener {
   }
 
   #heldBy(member: ReplicaId, pending: PendingRequest, digest: Digest): void {
-    this.#queue.addHolder(digest, member);
+    this.#queue.addHolder(digest, member, "forwarded", this.#context.nowUs);
     this.#countForwards(pending);
     if (pending.request.digest === digest) this.#vouching.proven(digest);
   }
 
   onDecided(_: LedInstance | null, batch: Batch): void {
     this.#decided.add(batch);
+    // These may leave no trace in the state. FORWARDs from before the decision must not add up with late ones.
+    for (const { kind, digest } of batch.requests) if (kind !== "ordered") this.#holders.take(digest, () => undefined);
     if (this.missing.size > 0) for (const { digest } of batch.requests) this.#arrivedInBatch.push(digest);
   }
 

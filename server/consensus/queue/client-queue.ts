@@ -50,8 +50,8 @@ export interface PendingRequest {
   announcedBeforeUs: number | null;
   /** The client resent the request, so it is still waiting for the reply. */
   asked: boolean;
-  /** Members that forwarded it. */
-  holders: ReadonlySet<ReplicaId>;
+  /** Members that forwarded it, and when each last did. */
+  holders: ReadonlyMap<ReplicaId, number>;
   /** Members that forwarded it or sent a HAVE. */
   had: ReadonlySet<ReplicaId>;
 }

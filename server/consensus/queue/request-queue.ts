@@ -59,6 +59,7 @@ export interface Wanted {
 export type Accounts = Readonly<{ of: (client: Digest) => Digest; version: () => number }>;
 
 const NOBODY: ReadonlySet<ReplicaId> = new Set();
+const NO_HOLDERS: ReadonlyMap<ReplicaId, number> = new Map();
 
 /** Maximum pending requests of a throttled client, so that each is served in bounded time. */
 const DEBTOR_PENDING_MAX = 64;
@@ -249,7 +250,7 @@ export class RequestQueue {
       urgentUs: null,
       announcedBeforeUs: null,
       asked: false,
-      holders: NOBODY,
+      holders: NO_HOLDERS,
       had: NOBODY,
     };
     this.#byKey.set(request.key, entry);
@@ -462,10 +463,10 @@ export class RequestQueue {
     return this.#executedForwards.has(digest);
   }
 
-  addHolder(digest: Digest, replica: ReplicaId, kind: Holding = "forwarded"): void {
+  addHolder(digest: Digest, replica: ReplicaId, kind: Holding, nowUs: number): void {
     const entry = this.#byDigest.get(digest);
     if (!entry) return;
-    if (kind === "forwarded" && !entry.holders.has(replica)) entry.holders = new Set([...entry.holders, replica]);
+    if (kind === "forwarded") entry.holders = new Map(entry.holders).set(replica, nowUs);
     if (entry.had.has(replica)) return;
     entry.had = new Set([...entry.had, replica]);
     this.#show(entry);
@@ -505,13 +506,18 @@ export class RequestQueue {
     if (entry) this.#drop(entry);
   }
 
-  /** Drops old requests that no leader could order. An honest client sends them again. */
+  /**
+   * Drops old requests that no leader could order: too few members have them, or have stopped forwarding them. A correct
+   * client sends them again.
+   */
   dropHopeless(beforeUs: number, witnesses: number, leads = false): void {
     const willPropose = leads && this.lateness.decidedSince(beforeUs);
     for (const entry of this.#arrivals) {
       if (entry.dueUs > beforeUs) break;
       if (entry.state === "waiting" && (willPropose || this.lateness.forwardUs(entry) > beforeUs)) continue;
-      const alone = isIdle(entry) && entry.had.size + 1 < witnesses;
+      const others =
+        entry.witnessedUs === null ? entry.had.size : [...entry.holders.values()].filter((us) => us > beforeUs).length;
+      const alone = isIdle(entry) && others + 1 < witnesses;
       if (alone || entry.state === "barred") this.#drop(entry);
     }
   }

@@ -240,6 +240,14 @@ describe("3: sessions that have ended", () => {
     expect(bench.one(request({ session: living })).status).toBe("OK");
   });
 
+  test("the end of a session is settled once the session has ended", () => {
+    const bench = benchAt(6);
+    bench.one(request({ session: living }), START_MS);
+    expect(bench.executor.settled(end(ALICE, living))).toBe(false);
+    bench.one(end(ALICE, living), START_MS);
+    expect(bench.executor.settled(end(ALICE, living))).toBe(true);
+  });
+
   test("only a session can end itself, and below level 6 none can", () => {
     const bench = benchAt(6);
     const foreign = resolve({ session: living, sequence: SESSION_END }, { session: living + 1 });

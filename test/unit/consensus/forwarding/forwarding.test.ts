@@ -123,6 +123,34 @@ it("the leader has T for an old request that others have only just forwarded", (
   expect(core.state.wantedRegency).toBe(1);
 });
 
+describe("a late FORWARD of a request that leaves no trace in the state", () => {
+  const RESOLVE = requestOf(1, { kind: "resolve", commands: [encodeResolve({ session: 1, sequence: 1 })] });
+
+  it("does not add up with a FORWARD from before the decision", () => {
+    const { cluster, forward, core, queue } = replicaOf(1);
+    forward(RESOLVE, [2]);
+    const leader = cluster.replicas[0] as SimulatedReplica;
+    cluster.input(leader, { type: "request", request: RESOLVE, envelope: WITH_MACS, replier: 0 });
+    cluster.settle();
+    expect(core.lastDecided).toBe(1);
+    // The harness regards every executed request as settled.
+    (cluster.replicas[1] as SimulatedReplica).executedKeys.clear();
+    forward(RESOLVE, [3]);
+    expect(queue.pending).toBe(0);
+  });
+
+  it("leaves nothing pending, even if one member keeps repeating it", () => {
+    const { cluster, queue, forward } = replicaOf(1);
+    forward(RESOLVE, [2, 3]);
+    expect(queue.pending).toBe(1);
+    for (let second = 0; second < 10; second++) {
+      cluster.tick(T_US);
+      forward(RESOLVE, [3]);
+    }
+    expect(queue.pending).toBe(0);
+  });
+});
+
 describe("a large request", () => {
   const LARGE = requestOf(1, { commands: [new Uint8Array(10_000)] });
   const about = { view: 0, regency: 0, digests: [LARGE.digest] };
@@ -169,7 +197,7 @@ describe("a large request", () => {
     step({ type: "progress", from: 3, progress: { type: "FORWARD", bytes: 1 } });
     expect(at(T_US / 4)).toEqual(second);
     forward(LARGE, [2]);
-    expect(queue.find(LARGE.key)?.holders).toEqual(new Set([2, 3]));
+    expect(new Set(queue.find(LARGE.key)?.holders.keys())).toEqual(new Set([2, 3]));
   });
 
   it("is requested from a third member if the first body came too early and the second trickles", () => {

@@ -77,7 +77,7 @@ it.each([1, 3])("moves pending requests to a client's new account, and leaks not
   queue.demandMembers(members);
   charge(1e7, PARENT);
   const requests = [add(ADDED, 1), add(SIBLING, 1), add(ADDED, 2)] as const;
-  for (const replica of [1, 2]) queue.addHolder(requests[2].digest, replica);
+  for (const replica of [1, 2]) queue.addHolder(requests[2].digest, replica, "forwarded", 0);
   const urgent = queue.find(requests[2].key);
   if (urgent) queue.makeUrgent(urgent, 0);
   expect(queue.lateness.oldestDueUs(3)).toBeGreaterThan(0);

@@ -249,7 +249,7 @@ describe("the queue of a client that owes", () => {
         queue.decided([requestOf(0, 1_000 + atMs, 100), requestOf(1, atMs, 100)], nowUs);
         queue.executed(batch([0, 1], greedy(COST), atMs), nowUs);
         for (const { request } of queue.overdue(nowUs, 1_000_000, 256)) {
-          for (const other of followers) if (other !== queue) other.addHolder(request.digest, at + 1);
+          for (const other of followers) if (other !== queue) other.addHolder(request.digest, at + 1, "forwarded", 0);
         }
         overdue ||= (queue.lateness.oldestDueUs(followers.length) ?? nowUs) < nowUs;
       }

@@ -63,7 +63,7 @@ describe("request queue (section 4.1 and 8)", () => {
     for (let sequence = 1; sequence <= count; sequence++) {
       const settled = requestOf(2, sequence, 10);
       queue.add(settled, ENVELOPE, 0, 1_000_000);
-      for (const member of [1, 2]) queue.addHolder(settled.digest, member);
+      for (const member of [1, 2]) queue.addHolder(settled.digest, member, "forwarded", 0);
     }
     queue.dropSettled(1_500_000, (each) => each !== head, 256);
     expect(queue.lateness.oldestDueUs(3)).toBeNull();
@@ -86,9 +86,9 @@ describe("request queue (section 4.1 and 8)", () => {
     const [lone, shared] = [requestOf(1, 1, 100), requestOf(2, 1, 100)];
     for (const each of [lone, shared]) queue.add(each, ENVELOPE, 0, 1);
     expect([queue.waiting, queue.pending, queue.pendingCost, queue.clients]).toEqual([0, 2, 0, 0]);
-    queue.addHolder(shared.digest, 1, "named");
+    queue.addHolder(shared.digest, 1, "named", 0);
     expect(queue.take(LIMITS)).toEqual([]);
-    queue.addHolder(shared.digest, 2, "named");
+    queue.addHolder(shared.digest, 2, "named", 0);
     expect(queue.lateness.oldestDueUs(3), "HAVE blames no leader").toBeNull();
     expect([queue.waiting, queue.clients]).toEqual([1, 1]);
     expect(queue.take(LIMITS).map(({ request }) => request)).toEqual([shared]);
@@ -117,7 +117,7 @@ describe("request queue (section 4.1 and 8)", () => {
     for (let client = 1; client < UNSEEN_MAX; client++) queue.add(requestOf(client, 1, 100), ENVELOPE, 0, 1);
     const shared = requestOf(0, 1, 100);
     queue.add(shared, ENVELOPE, 0, 2);
-    for (const replica of [1, 2]) queue.addHolder(shared.digest, replica);
+    for (const replica of [1, 2]) queue.addHolder(shared.digest, replica, "forwarded", 0);
     expect(queue.lateness.oldestDueUs(3)).toBe(2);
     expect(queue.lateness.oldestDueUs(1), "nor does it blame a leader on probation").toBe(2);
     expect(queue.overdue(2_000_000, 1_000_000, 256).map(({ request }) => request)).toEqual([shared]);
@@ -145,11 +145,11 @@ describe("request queue (section 4.1 and 8)", () => {
     queue.add(second, ENVELOPE, 0, 20);
     queue.add(other, ENVELOPE, 0, 30);
     expect(queue.lateness.neglectedSinceUs(2)).toBeNull();
-    queue.addHolder(second.digest, 3);
+    queue.addHolder(second.digest, 3, "forwarded", 0);
     expect(queue.lateness.neglectedSinceUs(2), "behind an older one of its client").toBeNull();
-    queue.addHolder(other.digest, 3);
+    queue.addHolder(other.digest, 3, "forwarded", 0);
     expect(queue.lateness.neglectedSinceUs(2)).toBe(30);
-    queue.addHolder(first.digest, 3);
+    queue.addHolder(first.digest, 3, "forwarded", 0);
     expect(queue.lateness.neglectedSinceUs(2)).toBe(10);
     queue.decided([first], 40);
     expect(queue.lateness.neglectedSinceUs(2), "the turn of the other has not come").toBe(40);
