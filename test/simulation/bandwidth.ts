@@ -1,6 +1,7 @@
 /**
  * The bandwidth of simulated sites. A limited endpoint has an uplink and a downlink, which its busy connections share max-min fairly, as
- * TCP does in the long run. There is no slow start, no header and no router queue. Nothing here draws a random number.
+ * TCP does in the long run. A path may have a lower rate of its own. There is no slow start, no header and no router queue. Nothing here
+ * draws a random number.
  */
 import type { Scheduled, Scheduler } from "./scheduler.ts";
 
@@ -31,6 +32,8 @@ export class Flow {
 }
 
 export class Bandwidth {
+  /** The most that one connection on this path carries, in bytes per µs. */
+  pathRate: (from: number, to: number) => number = () => Number.POSITIVE_INFINITY;
   readonly #scheduler: Pick<Scheduler, "nowUs" | "after">;
   readonly #sites = new Map<number, { readonly up: Link; readonly down: Link }>();
   readonly #busy = new Set<Flow>();
@@ -50,7 +53,7 @@ export class Bandwidth {
   }
 
   limits(a: number, b: number): boolean {
-    return this.#sites.has(a) || this.#sites.has(b);
+    return this.#sites.has(a) || this.#sites.has(b) || Number.isFinite(this.pathRate(a, b));
   }
 
   /** Calls `through` when the last byte has passed both links: at once if neither is limited. */
@@ -111,7 +114,8 @@ export class Bandwidth {
     const links = new Map<Link, { left: number; readonly flows: Set<Flow> }>();
     for (const flow of this.#busy) {
       flow.bytesPerUs = Number.POSITIVE_INFINITY;
-      for (const link of [this.#sites.get(flow.from)?.up, this.#sites.get(flow.to)?.down]) {
+      const path: Link = { bytesPerUs: this.pathRate(flow.from, flow.to) };
+      for (const link of [this.#sites.get(flow.from)?.up, this.#sites.get(flow.to)?.down, path]) {
         if (!link || !Number.isFinite(link.bytesPerUs)) continue;
         if (!links.has(link)) links.set(link, { left: link.bytesPerUs, flows: new Set() });
         links.get(link)?.flows.add(flow);

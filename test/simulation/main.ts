@@ -9,6 +9,7 @@ import { runGuided } from "./guided.ts";
 import { drawOddPlan } from "./plan.ts";
 import { planted } from "./planted.ts";
 import { runPool } from "./pool.ts";
+import { runProgress } from "./progress/command.ts";
 import { type Report, runSeed } from "./run.ts";
 import { failureLines, Totals } from "./totals.ts";
 import { runTwins } from "./twins-main.ts";
@@ -26,13 +27,15 @@ const USAGE = `npm run sim -- [options]
   --core ...     cores alone, without driver, disk and SDK: several times faster
   --twins ...    every scenario in which one replica runs twice
   --guided ...   the search for schedules close to trouble
-Each of the last three has options of its own: add --help.`;
+  --progress ... the search for calls that wait too long, and for needless leader changes
+Each of the last four has options of its own: add --help.`;
 
 /** Ways of running that have a command line of their own. */
 const WAYS: Readonly<Record<string, (args: readonly string[]) => Promise<number>>> = {
   "--core": runCoreSchedules,
   "--twins": runTwins,
   "--guided": runGuided,
+  "--progress": runProgress,
 };
 
 const SEEDS = 1_000;

@@ -5,8 +5,9 @@
  * packets vanish, double and overtake each other on streams that allow it.
  */
 
-import { Bandwidth, Flow } from "./bandwidth.ts";
+import { Bandwidth, BYTES_PER_MBIT, Flow } from "./bandwidth.ts";
 import type { Scheduler } from "./scheduler.ts";
+import { lossPauseUs, rateUnderLoss } from "./tcp-loss.ts";
 import type { Trace } from "./trace.ts";
 
 /** A machine (from 0) or a client (after the machines). */
@@ -66,6 +67,10 @@ export class Network {
   profile: Profile = CALM;
   /** One-way, beside what the profile draws. Healing does not change it. */
   distanceUs: (from: Endpoint, to: Endpoint) => number = () => 0;
+  /** The fraction of packets that every path loses and TCP sends again (tcp-loss.ts). Healing does not change it. */
+  lossRate = 0;
+  /** The rate of each connection on a path. Healing does not change it. */
+  pathMbit: (from: Endpoint, to: Endpoint) => number = () => Number.POSITIVE_INFINITY;
   /** Called when a path opened. */
   onOpened: () => void = () => undefined;
   readonly #size: number;
@@ -79,6 +84,11 @@ export class Network {
     this.scheduler = options.scheduler;
     this.trace = options.trace;
     this.bandwidth = new Bandwidth(options.scheduler);
+    this.bandwidth.pathRate = (from, to) =>
+      Math.min(
+        (this.pathMbit(from, to) * BYTES_PER_MBIT) / 1e6,
+        rateUnderLoss({ lossRate: this.lossRate, roundTripUs: this.#roundTripUs(from, to) }),
+      );
     this.#size = options.endpoints;
     this.#blocks = new Uint8Array(this.#size * this.#size);
     this.#cloggedUntilUs = new Float64Array(this.#size * this.#size);
@@ -134,6 +144,17 @@ export class Network {
     if (profile.tailChance > 0 && scheduler.random.chance(profile.tailChance))
       delayUs += scheduler.random.next() * profile.tailUs;
     return Math.max(scheduler.nowUs + delayUs, this.#cloggedUntilUs[from * this.#size + to] as number);
+  }
+
+  /** How much later these bytes arrive because some of their packets are lost. */
+  lossPauseUs(from: Endpoint, to: Endpoint, bytes: number): number {
+    if (this.lossRate === 0) return 0;
+    const path = { lossRate: this.lossRate, roundTripUs: this.#roundTripUs(from, to) };
+    return lossPauseUs(path, bytes, this.scheduler.random);
+  }
+
+  #roundTripUs(from: Endpoint, to: Endpoint): number {
+    return this.distanceUs(from, to) + this.distanceUs(to, from) + 2 * (this.profile.minUs + this.profile.meanUs);
   }
 
   add(stream: AnyStream): void {
@@ -267,12 +288,13 @@ export class Stream<P> implements AnyStream {
 
   #post(side: Side, parcel: Parcel<P>, overtaking: boolean): void {
     const bytes = parcel.packet === null ? 0 : this.#bytesOf(parcel.packet);
-    this.#network.bandwidth.send(this.#flows[side], bytes, () => this.#propagate(side, parcel, overtaking));
+    this.#network.bandwidth.send(this.#flows[side], bytes, () => this.#propagate(side, parcel, bytes, overtaking));
   }
 
-  #propagate(side: Side, parcel: Parcel<P>, overtaking: boolean): void {
+  #propagate(side: Side, parcel: Parcel<P>, bytes: number, overtaking: boolean): void {
     const { scheduler } = this.#network;
-    let atUs = this.#network.arrivalUs(this.ends[side], this.ends[(1 - side) as Side]);
+    const { from, to } = this.#flows[side];
+    let atUs = this.#network.arrivalUs(from, to) + this.#network.lossPauseUs(from, to, bytes);
     if (!overtaking) {
       atUs = Math.max(atUs, this.#lastUs[side]);
       this.#lastUs[side] = atUs;

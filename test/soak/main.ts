@@ -13,6 +13,7 @@ const STAGES: Readonly<Record<string, string>> = {
   seeds: `npm run sim -- --from ${seed} --seeds 300`,
   distant: `npm run sim -- --from ${seed} --seeds 50 --distant`,
   cores: `npm run sim -- --core --from ${seed} --seeds 300`,
+  progress: `npm run sim -- --progress --from ${seed} --seeds 300 --mutate 120`,
   fuzz: "npm run fuzz -- 60",
   "planted-bugs": "npm run planted-bugs",
 };

@@ -1,0 +1,114 @@
+/** `npm run sim -- --progress`: judges random plans, and then mutations of the most harmful ones. */
+import { availableParallelism } from "node:os";
+import { parseArgs } from "node:util";
+import type { Mode } from "../../../protocol/ordering/view.ts";
+import { runPool } from "../pool.ts";
+import { judge, type Verdict } from "./judge.ts";
+import { drawPlan, type Plan } from "./plan.ts";
+import { Population } from "./population.ts";
+
+const USAGE = `npm run sim -- --progress [options]
+  --seeds N      how many seeds in each mode (default 300)
+  --from S       the first of them (default: a fresh one, printed)
+  --mode M       only bft or cft
+  --mutate N     afterwards, mutate the most harmful plans for N seconds
+  --workers W    processes (default: one per core)
+  --keep-going   do not stop at a failure
+  --plan JSON    one plan alone, as a failure prints it
+  --trace        what happens in it, line by line`;
+
+const OPTIONS = {
+  seeds: { type: "string", default: "300" },
+  from: { type: "string" },
+  mode: { type: "string" },
+  mutate: { type: "string", default: "0" },
+  workers: { type: "string" },
+  "keep-going": { type: "boolean", default: false },
+  plan: { type: "string" },
+  trace: { type: "boolean", default: false },
+  help: { type: "boolean", default: false },
+} as const;
+
+const SEED_MAX = 1_000_000_000;
+const PROGRESS_MS = 60_000;
+
+class Results {
+  exit = 0;
+  runs = 0;
+  #failures = 0;
+  /** With one faulty member. */
+  #longest: { readonly us: number; readonly plan: Plan } | null = null;
+
+  add(plan: Plan, { failure, longestUs }: Verdict): void {
+    this.runs++;
+    if (failure) {
+      this.#failures++;
+      this.exit = Math.max(this.exit, failure.exit);
+      console.log(`FAILED ${failure.text}\n  replay: npm run sim -- --progress --plan '${JSON.stringify(plan)}'`);
+    } else if (plan.type === "faulty" && plan.faulty.length === 1 && longestUs > (this.#longest?.us ?? 0)) {
+      this.#longest = { us: longestUs, plan };
+    }
+  }
+
+  get line(): string {
+    const seconds = ((this.#longest?.us ?? 0) / 1e6).toFixed(1);
+    return `${this.runs} runs, ${this.#failures} failed; longest wait with one faulty member ${seconds} s`;
+  }
+
+  get worst(): string {
+    return JSON.stringify(this.#longest?.plan ?? null);
+  }
+}
+
+async function replay(plan: Plan, trace: boolean): Promise<number> {
+  const verdict = await judge(plan, trace ? (line) => void process.stdout.write(`${line}\n`) : undefined);
+  console.log(JSON.stringify(verdict));
+  return verdict.failure?.exit ?? 0;
+}
+
+export async function runProgress(args: readonly string[]): Promise<number> {
+  const { values } = parseArgs({ args: [...args], options: OPTIONS });
+  const modes = (["bft", "cft"] as const).filter((mode) => (values.mode ?? mode) === mode);
+  const [seeds, mutateS] = [Number(values.seeds), Number(values.mutate)];
+  const from = Number(values.from ?? Math.floor(Math.random() * SEED_MAX));
+  const processes = Number(values.workers ?? availableParallelism());
+  if (values.help || modes.length === 0 || ![seeds, mutateS, from, processes].every(Number.isSafeInteger)) {
+    console.log(USAGE);
+    return values.help ? 0 : 2;
+  }
+  if (values.plan !== undefined) return replay(JSON.parse(values.plan) as Plan, values.trace);
+
+  const { bundled, NODE_OPTIONS } = await import("../bundled.ts");
+  const worker = await bundled(new URL("./worker.ts", import.meta.url));
+  const [results, population] = [new Results(), new Population(from)];
+  const search = (next: () => Plan | null): Promise<void> =>
+    runPool<Plan, Verdict>({
+      script: worker.script,
+      execArgv: NODE_OPTIONS,
+      processes,
+      take: () => (results.exit > 0 && !values["keep-going"] ? null : next()),
+      done(plan, verdict) {
+        results.add(plan, verdict);
+        if (!verdict.failure) population.add(plan, verdict.harm);
+      },
+      died: (plan, text) =>
+        results.add(plan, { failure: { exit: 127, text }, harm: 0, longestUs: 0, leaderChanges: 0 }),
+    });
+  console.log(`seeds ${from} to ${from + seeds - 1} in ${modes.join(" and ")}, in ${processes} processes`);
+  const progress = setInterval(() => console.log(results.line), PROGRESS_MS);
+  try {
+    let drawn = 0;
+    await search(() => {
+      const [seed, mode] = [from + Math.floor(drawn / modes.length), modes[drawn++ % modes.length] as Mode];
+      return seed < from + seeds ? drawPlan(seed, mode) : null;
+    });
+    if (mutateS > 0) console.log(`${results.line}; mutating for ${mutateS} s`);
+    const untilMs = performance.now() + mutateS * 1_000;
+    await search(() => (performance.now() < untilMs ? population.mutant() : null));
+  } finally {
+    clearInterval(progress);
+    worker.remove();
+  }
+  console.log(`${results.line}, in ${results.worst}`);
+  return results.exit;
+}

@@ -1,0 +1,215 @@
+/**
+ * Runs a plan, and judges it at a correct client while the fault or the load lasts:
+ * 1. With up to f faulty members, every call succeeds within the longest wait of the guarantees.
+ * 2. Without one, the leader stays, every call succeeds, and the queues are empty afterwards.
+ * 3. In the malicious fault model, a leader that orders slowly is replaced.
+ */
+import type { Kv } from "../../../client/kv/kv.ts";
+import { open } from "../../../client/open.ts";
+import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
+import { clientIdOf } from "../../../protocol/crypto/identity.ts";
+import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
+import { longestWaitUs } from "../../../server/consensus/deadlines/timing.ts";
+import { Violation } from "../contract.ts";
+import { identityOf } from "../crypto.ts";
+import { type Failure, failureOf } from "../failures.ts";
+import { RELEASE_CONSENSUS } from "../release.ts";
+import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { includes, Liar } from "./liar.ts";
+import { type FaultyPlan, faultsOf, type HealthyPlan, type Plan } from "./plan.ts";
+import type { Load } from "./policy.ts";
+
+export interface Verdict {
+  readonly failure: Failure | null;
+  /** How close the run came to failing. The search mutates the plans with the highest. */
+  readonly harm: number;
+  readonly longestUs: number;
+  readonly leaderChanges: number;
+}
+
+const T_US = RELEASE_CONSENSUS.requestTimeoutMs * 1_000;
+const [CORRECT, CROWD] = [0, 1];
+/** Allows for any queue in these runs. */
+const TIMEOUT_MS = 600_000;
+const CALLS = 6;
+const THINK_US = 150_000;
+/** No call begins after this time. */
+const FAULT_US = 10 * SECOND_US;
+const LOAD_US = 5 * SECOND_US;
+/** After its first puts, the load ends at these totals, which bound the real time of a run. */
+const LOAD_PUTS_MAX = 400;
+const LOAD_BYTES_MAX = 4_000_000;
+/** A FORWARD counts for 8 T. */
+const SETTLING_US = 10 * T_US;
+/** Rule 3 allows each put this long to be ordered, and a leader this much excess in all. */
+const ORDERING_US = T_US / 2;
+const EXCESS_US_MAX = 4 * T_US;
+
+class Run {
+  readonly world: CalmWorld;
+  longestUs = 0;
+  harm = 0;
+  /** The load goes on while this is true. */
+  #loaded = true;
+
+  constructor({ seed, mode, n, rotation }: Plan, listener?: (line: string) => void) {
+    this.world = new CalmWorld({ seed, mode, n, f: faultsOf({ n, mode }), rotation, ...(listener && { listener }) });
+  }
+
+  #connect(name: string, endpoint: number, signed = false): Promise<Kv<string>> {
+    const { file: cluster, crypto, clock } = this.world;
+    const [identity, transport] = [identityOf(name), this.world.transport(endpoint)];
+    return open<string>({
+      cluster,
+      identity,
+      crypto,
+      transport,
+      clock,
+      timeoutMs: TIMEOUT_MS,
+      ...(signed && { signed }),
+    });
+  }
+
+  #crowd({ clients, signed }: Load): Promise<Kv<string>>[] {
+    return Array.from({ length: clients }, (_, at) => this.#connect(`crowd ${at}`, CROWD, signed));
+  }
+
+  async #write(crowd: readonly Promise<Kv<string>>[], { callers, valueBytes, pauseMs }: Load): Promise<void> {
+    const value = "v".repeat(valueBytes);
+    let left = Math.min(LOAD_PUTS_MAX, LOAD_BYTES_MAX / valueBytes);
+    const loop = async (connecting: Promise<Kv<string>>, key: string): Promise<void> => {
+      const kv = await connecting;
+      do {
+        await kv.put(key, value);
+        await this.world.scheduler.sleep(pauseMs * 1_000);
+      } while (this.#loaded && left-- > 0);
+    };
+    await Promise.all(
+      crowd.flatMap((kv, at) => Array.from({ length: callers }, (_, caller) => loop(kv, `${at}/${caller}`))),
+    );
+  }
+
+  async #timed(call: Promise<unknown>, limitUs: number): Promise<void> {
+    const { scheduler } = this.world;
+    const sinceUs = scheduler.nowUs;
+    const late = scheduler.after(limitUs, () => {
+      this.longestUs = limitUs;
+      scheduler.fail(new Violation("longest wait", `a call is unanswered after ${(limitUs / SECOND_US).toFixed(1)} s`));
+    });
+    await call;
+    late.cancel();
+    this.longestUs = Math.max(this.longestUs, scheduler.nowUs - sinceUs);
+  }
+
+  faulty({ policy, faulty, rttMs, callers, startMs, rotation }: FaultyPlan): Promise<void> {
+    const { world } = this;
+    const { network, scheduler, cluster } = world;
+    const { pace, load } = policy;
+    const transferUsMax = (REQUEST_BYTES_MAX * SECOND_US) / linkBytesPerSMin(RELEASE_CONSENSUS, cluster.view);
+    const limitUs = longestWaitUs(faulty.length, { timeoutUs: T_US, transferUsMax });
+    const victim = { client: clientIdOf(world.crypto, identityOf("correct")), endpoint: world.endpointOf(CORRECT) };
+    const liars = faulty.map((id) => new Liar(world, id, policy));
+    network.distanceUs = () => rttMs * 500;
+    return world.play(300, async () => {
+      const crowd = load ? this.#crowd(load) : [];
+      const kv = await this.#connect("correct", CORRECT);
+      await Promise.all([kv.put("k", "v"), ...crowd]);
+      for (const liar of liars) liar.begin(victim);
+      if (pace)
+        network.pathMbit = (from, to) => (faulty.includes(from) && includes(pace.peers, to) ? pace.mbit : Infinity);
+      // The liar's own clients have no guarantee.
+      if (load) this.#write(crowd, load).catch(() => undefined);
+      await scheduler.sleep(startMs * 1_000);
+      // The fault model allows large batches their transfer time.
+      const ordering = rotation > 0 && (load?.valueBytes ?? 0) < 1_000 ? this.#watchOrdering(victim.client) : null;
+      const untilUs = world.nowUs + FAULT_US;
+      const call = async (_: unknown, caller: number): Promise<void> => {
+        await scheduler.sleep(caller * 1_000);
+        for (let count = 0; count < CALLS && world.nowUs < untilUs; count++) {
+          await this.#timed(count % 3 === 2 ? kv.get("k") : kv.put("k", "v"), limitUs);
+          this.harm = this.longestUs / limitUs;
+          await scheduler.sleep(THINK_US);
+        }
+      };
+      await Promise.all(Array.from({ length: callers }, call));
+      ordering?.();
+    });
+  }
+
+  /** Sums the time by which the first leader orders the client's requests late. The result judges the sum. */
+  #watchOrdering(client: string): () => void {
+    const { world } = this;
+    const sentUs = new Map<string, number>();
+    let [excessUs, countedUs] = [0, 0];
+    world.onRequest = (_, request) => request.client === client && sentUs.set(request.key, world.nowUs);
+    world.effectWatchers.push(({ trusted }, effect) => {
+      if (!trusted || effect.type !== "decide" || world.highestRegency > 0) return;
+      for (const { key } of effect.decision.batch.requests) {
+        const lateUs = Math.max(countedUs, (sentUs.get(key) ?? Infinity) + ORDERING_US);
+        sentUs.delete(key);
+        if (lateUs >= world.nowUs) continue;
+        excessUs += world.nowUs - lateUs;
+        countedUs = world.nowUs;
+      }
+    });
+    return () => {
+      if (world.highestRegency > 0) return;
+      this.harm = Math.max(this.harm, excessUs / EXCESS_US_MAX);
+      if (excessUs > EXCESS_US_MAX)
+        throw new Violation("slow leader", `it stays after delays of ${(excessUs / SECOND_US).toFixed(1)} s`);
+    };
+  }
+
+  healthy({ links, load }: HealthyPlan): Promise<void> {
+    const { world } = this;
+    const { network, scheduler, machines } = world;
+    const suspicions: string[] = [];
+    world.effectWatchers.push(({ name }, effect) => {
+      if (effect.type !== "suspect") return;
+      suspicions.push(`${name} ${effect.reason}`);
+      this.harm = Math.min(1, 0.5 + suspicions.length / 10);
+    });
+    world.onSample = () => {
+      if (world.highestRegency > 0)
+        scheduler.fail(new Violation("stable leader", `replaced for ${suspicions.join(", ")}`));
+    };
+    return world.play(900, async () => {
+      network.distanceUs = () => links.rttMs * 500;
+      const kv = await this.#connect("correct", CORRECT);
+      await kv.put("k", "v");
+      network.lossRate = links.lossRate;
+      for (const { number } of machines) if (links.mbit) network.bandwidth.limit(number, links.mbit);
+      const crowd = this.#crowd(load);
+      scheduler.after(LOAD_US, () => {
+        this.#loaded = false;
+      });
+      let writing = true;
+      const written = this.#write(crowd, load).finally(() => {
+        writing = false;
+      });
+      const call = async (): Promise<void> => {
+        while (writing) {
+          await this.#timed(kv.put("k", "v"), TIMEOUT_MS * 1_000);
+          await scheduler.sleep(THINK_US);
+        }
+      };
+      await Promise.all([written, call()]);
+      for (const each of [kv, ...(await Promise.all(crowd))]) await each.close();
+      this.harm = Math.max(this.harm, Math.min(0.5, this.longestUs / (60 * SECOND_US)));
+      await scheduler.sleep(SECOND_US);
+      const pending = (): boolean => machines.some(({ replica }) => replica?.core.queue.pending !== 0);
+      for (const untilUs = world.nowUs + 2 * SETTLING_US; pending(); await scheduler.sleep(SECOND_US)) {
+        if (world.nowUs > untilUs)
+          throw new Violation("settling", machines.map((each) => world.standing(each)).join("; "));
+      }
+      world.onSample();
+    });
+  }
+}
+
+export async function judge(plan: Plan, listener?: (line: string) => void): Promise<Verdict> {
+  const run = new Run(plan, listener);
+  const played = plan.type === "faulty" ? run.faulty(plan) : run.healthy(plan);
+  const failure = await played.then(() => null, failureOf);
+  return { failure, harm: run.harm, longestUs: run.longestUs, leaderChanges: run.world.highestRegency };
+}
