@@ -202,6 +202,11 @@ export class Archive {
     return { type: "OFFER", ...facts, logFirst, logBytes, checkpoints, roots: this.#checkpoints.roots() };
   }
 
+  /** Call for each FETCH_OFFER, which a replica repeats throughout its transfer. */
+  stillFetches(receiver: ReplicaId): void {
+    this.#checkpoints.images.stillFetches(receiver);
+  }
+
   serve(to: ReplicaId, request: ImageRequest): void {
     this.#images.request(to, request);
   }

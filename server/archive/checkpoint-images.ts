@@ -1,7 +1,7 @@
 /**
  * The completed checkpoints that other replicas can fetch, with their open snapshots (protocol section 6): the newest, and older ones that
- * are *pinned* by a running transfer. A pin ends after a minute without a request for a new chunk, or when the transfer is too slow to
- * catch up. It also ends when two newer checkpoints are pinned, unless a receiver used it last; this exception keeps a faulty member from
+ * are *pinned* by a running transfer. A pin ends after a minute without a request for a new chunk or an offer, or when the transfer is too slow to
+ * catch up; that receiver then gets twice the time for its next checkpoint. It also ends when two newer checkpoints are pinned, unless a receiver used it last; this exception keeps a faulty member from
  * aborting other transfers.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -23,7 +23,7 @@ export function fetchUsMax(bytes: number, bandwidthMbitMin: number = BANDWIDTH_M
 export class HeldImage {
   readonly image: Image;
   readonly snapshot: StateSnapshot;
-  /** When a replica last requested the manifest or a new chunk. */
+  /** When a replica last requested the manifest, a new chunk or an offer. */
   lastUsedUs = Number.NEGATIVE_INFINITY;
   supersededUs = Number.POSITIVE_INFINITY;
   /** One byte per chunk for each receiver: 1 if it has requested that chunk. */
@@ -79,6 +79,8 @@ export class HeldImages {
   /** Newest first. */
   #held: HeldImage[] = [];
   readonly #lastUsed = new Map<ReplicaId, number>();
+  /** The multiple of `fetchUsMax` for each receiver that has run out of time. */
+  readonly #times = new Map<ReplicaId, number>();
   #cancelTimer: (() => void) | null = null;
   readonly #bandwidthMbitMin: number | undefined;
 
@@ -111,6 +113,13 @@ export class HeldImages {
     held.lastUsedUs = this.#clock.nowUs();
   }
 
+  /** Extends the pin of the receiver's last checkpoint, because on a slow link one chunk can take longer than `PIN_IDLE_US_MAX`. */
+  stillFetches(receiver: ReplicaId): void {
+    const nowUs = this.#clock.nowUs();
+    const held = this.#held.find(({ instance }) => instance === this.#lastUsed.get(receiver));
+    if (held && this.#pinnedUntilUs(held) > nowUs) held.lastUsedUs = nowUs;
+  }
+
   /** `held` must be newer than all others. */
   add(held: HeldImage): void {
     const before = this.#held[0];
@@ -131,11 +140,18 @@ export class HeldImages {
   }
 
   /** When a superseded checkpoint is dropped, unless a new chunk is requested first. */
-  #pinnedUntilUs({ lastUsedUs, supersededUs, image }: HeldImage): number {
-    return Math.min(
-      lastUsedUs + PIN_IDLE_US_MAX,
-      supersededUs + fetchUsMax(image.header.bytes, this.#bandwidthMbitMin),
-    );
+  #pinnedUntilUs(held: HeldImage): number {
+    const times = Math.max(1, ...this.#receiversOf(held).map((receiver) => this.#timesOf(receiver)));
+    const fetchUs = times * fetchUsMax(held.image.header.bytes, this.#bandwidthMbitMin);
+    return Math.min(held.lastUsedUs + PIN_IDLE_US_MAX, held.supersededUs + fetchUs);
+  }
+
+  #receiversOf(held: HeldImage): ReplicaId[] {
+    return [...this.#lastUsed].flatMap(([receiver, instance]) => (instance === held.instance ? [receiver] : []));
+  }
+
+  #timesOf(receiver: ReplicaId): number {
+    return this.#times.get(receiver) ?? 1;
   }
 
   #dropUnpinned(): void {
@@ -147,7 +163,11 @@ export class HeldImages {
       .filter((held) => this.#pinnedUntilUs(held) > nowUs)
       .filter((held, at) => at < PINS_MAX || fetched.has(held.instance));
     this.#held = [newest, ...pinned];
-    for (const held of older) if (!pinned.includes(held)) held.drop();
+    for (const held of older.filter((each) => !pinned.includes(each))) {
+      held.drop();
+      if (held.lastUsedUs + PIN_IDLE_US_MAX <= nowUs) continue;
+      for (const receiver of this.#receiversOf(held)) this.#times.set(receiver, 2 * this.#timesOf(receiver));
+    }
     this.#cancelTimer?.();
     this.#cancelTimer = null;
     if (pinned.length === 0) return;

@@ -1,26 +1,26 @@
 /**
- * The timeout for one large answer (protocol section 6, "Slow links"). It expires after a fixed period of silence. Arriving
- * bytes extend it, but only up to the size of the largest correct answer.
+ * The timeout for one large answer (protocol section 6, "Slow links"). Only silence ends it, however slowly the bytes arrive. Bytes beyond
+ * the size of the largest correct answer count as silence.
  */
 import type { BulkType, Progress } from "../../protocol/ordering/progress.ts";
 
-/** The fraction of a link's bandwidth assumed for an answer, because TCP is uneven and proposals share the link. */
-const RATE_SHARE = 1 / 2;
+/** TCP pauses for a few retransmission timeouts when packets are lost. */
+export const SILENCE_US = 5_000_000;
+/** A source is outpaced if another has delivered this many times as fast. */
+export const OUTPACED_TIMES = 4;
+/** The clock's resolution, added to durations so that rounding cannot make a link look fast. */
+export const TICK_US = 100_000;
+
+/** A member sends these one after another, so an answer may be queued behind any of them. */
+const ANSWERS: ReadonlySet<BulkType> = new Set(["HISTORY", "MANIFEST", "CHUNK"]);
 
 export interface AnswerClock {
   nowUs(): number;
-  readonly linkBytesPerSMin: number;
-}
-
-/** How long a correct member may need for these bytes. */
-export function allowedUs({ linkBytesPerSMin }: Pick<AnswerClock, "linkBytesPerSMin">, bytes: number): number {
-  return (bytes / (linkBytesPerSMin * RATE_SHARE)) * 1_000_000;
 }
 
 interface Expected {
   readonly type: BulkType;
   readonly bytesMax: number;
-  readonly silenceUs: number;
 }
 
 export class AnswerTimeout {
@@ -39,20 +39,26 @@ export class AnswerTimeout {
 
   /** Returns how many of the bytes count toward the answer. */
   onProgress({ type, bytes }: Progress): number {
-    if (type !== null && type !== this.#expected.type) return 0;
+    if (type !== null && type !== this.#expected.type) {
+      if (ANSWERS.has(type)) this.#heardUs = this.#clock.nowUs();
+      return 0;
+    }
     const counted = Math.min(bytes, this.#expected.bytesMax - this.bytes);
     this.bytes += counted;
     if (counted > 0) this.#heardUs = this.#clock.nowUs();
     return counted;
   }
 
+  /** Call when the answer must start again. The silence goes on, so reconnecting gains no time. */
+  forgetBytes(): void {
+    this.bytes = 0;
+  }
+
   get silentUs(): number {
     return this.#clock.nowUs() - this.#heardUs;
   }
 
-  get expired(): boolean {
-    const { silenceUs } = this.#expected;
-    const waitedUs = this.#clock.nowUs() - this.sinceUs;
-    return this.silentUs >= silenceUs || waitedUs >= silenceUs + allowedUs(this.#clock, this.bytes);
+  get waitedUs(): number {
+    return this.#clock.nowUs() - this.sinceUs;
   }
 }

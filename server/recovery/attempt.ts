@@ -6,15 +6,14 @@
  *    checkpoint, and the state has the same root there, after executing proven log.
  * 2. Until then, batches are executed only up to the next instance for which a member has a root, so none is skipped.
  * 3. Chunks or batches that trickle in cannot prolong the attempt without bound while another donor exists.
+ * 4. No limit assumes a bandwidth. Each grows with the failed attempts, and with the time that this one has invested.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import { HISTORY_BYTES_MAX } from "../../protocol/base/limits.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
-import { allowedUs } from "./answer-timeout.ts";
 import { CheckpointFetch } from "./checkpoint-fetch.ts";
 import type { FetchFailure } from "./chunk-source.ts";
 import type { DonorChoice } from "./donor-choice.ts";
@@ -27,9 +26,12 @@ import type { StagingReport, TransferEffect, TransferPort } from "./transfer-con
 import { Trial } from "./trial.ts";
 import { Witnesses } from "./witnesses.ts";
 
-/** After this long without batches to execute, another donor is tried, if there is one. */
-const LOG_STALL_US = 10_000_000;
-/** The corresponding timeout while waiting for a state root. */
+/** Another donor is tried after this multiple of `#silenceUs` without log, or after this many periods in which the log trickles in. */
+const LOG_SILENCE_TIMES = 2;
+const LOG_TRICKLE_PERIODS = 12;
+/** Another donor may make the fetched data useless, so these limits are at least this fraction of the time that it took. */
+const INVESTED_SHARE = 1 / 4;
+/** The timeout while waiting for a state root. */
 const ROOT_STALL_US = 60_000_000;
 const STARVED_US = 1_000_000;
 const REPLAY_BYTES = 4 * 1024 * 1024;
@@ -45,7 +47,7 @@ export interface AttemptOptions {
   readonly donors: DonorSearch;
   readonly log: ProvenLog;
   readonly held: ReadonlyMap<Digest, number>;
-  readonly logFetch: Pick<LogFetch, "receivedBytes" | "plentiful">;
+  readonly logFetch: Pick<LogFetch, "arriving" | "plentiful">;
   readonly emit: (effect: TransferEffect) => void;
 }
 
@@ -75,10 +77,10 @@ export class Attempt {
   #believed = false;
   readonly #startedUs: number;
   #progressUs: number;
-  /** Bytes of log received at `#progressUs`. */
-  #progressBytes = 0;
-  /** How much of `#logWaitUs` a slow link explains. */
-  #logAllowedUs = 0;
+  /** How long the chunks have taken, up to the last one that was written. */
+  #investedUs = 0;
+  /** The part of `#logWaitUs` that is not held against the donor. */
+  #logExcusedUs = 0;
   /** The total time spent waiting only for log batches. Unlike `#progressUs`, it is not reset by a batch. */
   #logWaitUs = 0;
   #logWaitSinceUs: number | null = null;
@@ -104,6 +106,8 @@ export class Attempt {
       others: () => donors.closestTo(header),
       secondariesMax: Math.max(1, view.weakQuorum - 1),
       held,
+      periodUs: () => this.#periodUs,
+      silenceUs: (member) => this.#silenceUs(member),
       lied: (member, code) => {
         donors.lied(member);
         port.blame(member, code, true);
@@ -155,14 +159,25 @@ export class Attempt {
 
   progressed(): void {
     this.#progressUs = this.#options.port.nowUs();
-    this.#progressBytes = this.#options.logFetch.receivedBytes;
   }
 
-  /** Extends the timeout when log data arrives, unless only faulty members may have the log: they could then stall the transfer. */
-  onLog(bytes: number): void {
-    const { logFetch, port } = this.#options;
+  onStaged(digests: readonly Digest[]): void {
+    this.#investedUs = this.#options.port.nowUs() - this.#startedUs;
+    this.fetch.onStaged(digests);
+  }
+
+  get #periodUs(): number {
+    return Math.max(this.#options.donors.periodUs, INVESTED_SHARE * this.#investedUs);
+  }
+
+  #silenceUs(member: ReplicaId): number {
+    return Math.max(this.#options.donors.silenceUs(member), INVESTED_SHARE * this.#investedUs);
+  }
+
+  /** Restarts the timeout when proven log arrives, unless only faulty members may have the log: they could then stall the transfer. */
+  onLog(): void {
     this.progressed();
-    if (logFetch.plentiful) this.#logAllowedUs += allowedUs(port, bytes);
+    if (this.#options.logFetch.plentiful) this.#logExcusedUs = this.#logWaitUs;
   }
 
   onReport(report: Extract<StagingReport, { type: "completed" | "replayed" | "root" | "tried" }>): void {
@@ -189,9 +204,20 @@ export class Attempt {
     const { port, donors } = this.#options;
     const nowUs = port.nowUs();
     this.#logWaitUs += nowUs - (this.#logWaitSinceUs ?? nowUs);
-    const waits = this.#stage === "ready" && this.#witnesses.next(this.#place.instance, this.#reachable) !== null;
+    const waits = this.#stage === "ready" && this.#needsLog;
     this.#logWaitSinceUs = waits ? nowUs : null;
-    return waits && donors.outwaited(this.donor, this.#logWaitUs - this.#logAllowedUs);
+    return waits && this.#logIsOverdue && donors.canReplace(this.donor);
+  }
+
+  /** True if the next root is higher up. Where no roots are needed, only the log can confirm the state. */
+  get #needsLog(): boolean {
+    return (
+      this.#options.view.rootWitnesses === 0 || this.#witnesses.next(this.#place.instance, this.#reachable) !== null
+    );
+  }
+
+  get #logIsOverdue(): boolean {
+    return this.#logWaitUs - this.#logExcusedUs >= LOG_TRICKLE_PERIODS * this.#periodUs;
   }
 
   /** A fault code if the proven log contradicts the checkpoint below it. */
@@ -216,9 +242,7 @@ export class Attempt {
     fetch.ask();
     // Give up even if there is no other donor, because this one is probably down.
     if (fetch.stalled) return { type: "gone", code: "STALLED" };
-    if (!fetch.slow) return null;
-    const { donors, port } = this.#options;
-    return donors.other(donor) || donors.outwaited(donor, port.nowUs() - this.#startedUs) ? { type: "slow" } : null;
+    return fetch.outpaced && this.#options.donors.canReplace(donor) ? { type: "slow" } : null;
   }
 
   #judgeRoots(): void {
@@ -272,12 +296,12 @@ export class Attempt {
   /** Handles a stall: after a timeout, tries another donor, whether or not this one is at fault. */
   #stalled(): AttemptOutcome | null {
     const { view, donors, port, logFetch } = this.#options;
-    const arriving = Math.min(logFetch.receivedBytes - this.#progressBytes, HISTORY_BYTES_MAX);
-    const stalledUs = port.nowUs() - this.#progressUs - allowedUs(port, arriving);
-    if (stalledUs < LOG_STALL_US) return null;
+    const stalledUs = port.nowUs() - this.#progressUs;
+    if (stalledUs < LOG_SILENCE_TIMES * this.#silenceUs(this.donor)) return null;
     const { instance } = this.#place;
     const needsRoots = view.rootWitnesses > 0;
     const forLog = this.#witnesses.next(instance, this.#reachable) !== null;
+    if (this.#needsLog && logFetch.arriving && !this.#logIsOverdue) return null;
     const other = donors.other(this.donor);
     // Do not wait for state roots if the log alone would suffice: the members without a root may be fetching state too, causing a deadlock.
     if (!forLog && !other && donors.logMayDo) return { type: "needless" };

@@ -231,7 +231,7 @@ export class CatchUp {
       this.#others.movedTo(instance);
     }
     this.#requests.expire();
-    this.#requests.replaceSlow(this.#context.view);
+    this.#requests.review(this.#context.view, instance + 1);
     this.#others.compareBehind(this.#claims.statuses, instance, nowUs);
     this.#follow();
     this.#advance();

@@ -6,12 +6,14 @@
  * 1. Only verified chunks of the donor's manifest are staged.
  * 2. The chunks that are requested, have arrived, or are being written are bounded.
  * 3. Chunks are identified by digest. A staged chunk is not fetched again, even from another donor or after a restart.
- * 4. A chunk is requested from a second source only if that source is idle and much faster.
+ * 4. A chunk is requested from a second source only if that source is idle and much faster, or once to measure it.
+ * 5. The donor counts as slow only in comparison with a secondary source, so a slow link is not held against it.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
+import { OUTPACED_TIMES } from "./answer-timeout.ts";
 import { ChunkSource, type FetchFailure, type OfferedCheckpoint, type SourceContext } from "./chunk-source.ts";
 import type { VerifiedChunk } from "./transfer-contract.ts";
 
@@ -23,9 +25,10 @@ const STAGE_BYTES = 4 * MIB;
 /** Secondary sources are added if a review period brings fewer bytes than this. Faster transfers are usually CPU-bound. */
 const REVIEW_US = 5_000_000;
 const REVIEW_BYTES = 40 * MIB;
-const SLOW_WINDOW_US = 60_000_000;
-/** A donor that delivers fewer bytes per window on its own is slow, and is replaced if there is another. */
-const SLOW_WINDOW_BYTES = 32 * MIB;
+/** A member becomes a secondary source at most once in this time. */
+const REST_US = 60_000_000;
+/** The donor is compared with other members only if it would need longer than this for the checkpoint. */
+const LONG_US = 60_000_000;
 
 export interface CheckpointFetchOptions extends SourceContext {
   readonly donor: OfferedCheckpoint;
@@ -33,6 +36,8 @@ export interface CheckpointFetchOptions extends SourceContext {
   readonly others: () => readonly OfferedCheckpoint[];
   /** Maximum number of secondary sources: enough that they and the donor include a correct member. */
   readonly secondariesMax: number;
+  /** The period over which the donor's rate is judged. */
+  readonly periodUs: () => number;
   /** The staged chunks by digest. */
   readonly held: ReadonlyMap<Digest, number>;
   readonly retain: (digests: ReadonlySet<Digest>) => void;
@@ -60,14 +65,22 @@ export class CheckpointFetch {
   #stagingBytes = 0;
   #receivedBytes = 0;
   #review: Period;
-  #window: Period;
+  readonly #startedUs: number;
+  /** The current period of the donor's deliveries. */
+  #period: Period;
+  /** True if the checkpoint would take long at the donor's rate in the last period. */
+  #donorIsSlow = false;
+  /** The rates of the members that have delivered as secondary sources. */
+  readonly #bytesPerUs = new Map<ReplicaId, number>();
+  #outpaced = false;
 
   constructor(options: CheckpointFetchOptions) {
     this.#options = options;
     this.#donor = new ChunkSource(options, options.donor);
     this.#sources.set(options.donor.member, this.#donor);
-    this.#window = { sinceUs: options.port.nowUs(), bytes: 0 };
-    this.#review = this.#window;
+    this.#startedUs = options.port.nowUs();
+    this.#period = { sinceUs: this.#startedUs, bytes: 0 };
+    this.#review = this.#period;
   }
 
   get complete(): boolean {
@@ -83,19 +96,9 @@ export class CheckpointFetch {
     return [...this.#sources.values()].reduce((sum, source) => sum + source.partialBytes, 0);
   }
 
-  /**
-   * Whether the donor is slow. False if all secondary sources are delivering too, because the local link is then the bottleneck. May start
-   * a new measurement window.
-   */
-  get slow(): boolean {
-    const { sinceUs, bytes } = this.#window;
-    const nowUs = this.#options.port.nowUs();
-    if (nowUs - sinceUs < SLOW_WINDOW_US) return false;
-    this.#window = { sinceUs: nowUs, bytes: this.bytes };
-    const delivering = [...this.#sources.values()].filter((source) => source.receivedBytes > 0).length;
-    const gained = this.bytes - bytes;
-    const endsSoon = this.#options.donor.header.bytes - this.bytes < gained;
-    return gained < SLOW_WINDOW_BYTES && !endsSoon && delivering <= this.#options.secondariesMax;
+  /** True if the donor is slow, and a member that has proved far faster has no more of its chunks. */
+  get outpaced(): boolean {
+    return this.#outpaced;
   }
 
   get stalled(): boolean {
@@ -111,7 +114,41 @@ export class CheckpointFetch {
         if (hasRoom) this.#askFrom(source);
       }
     }
-    if (hasRoom) this.#reviewSources();
+    if (!hasRoom) return;
+    this.#judgeDonor();
+    this.#reviewSources();
+  }
+
+  #judgeDonor(): void {
+    const { port, donor, periodUs } = this.#options;
+    const nowUs = port.nowUs();
+    const { sinceUs, bytes } = this.#period;
+    const { deliveredBytes, idle } = this.#donor;
+    if (!idle && nowUs - sinceUs < periodUs()) return;
+    this.#period = { sinceUs: nowUs, bytes: deliveredBytes };
+    const rate = Math.max(0, deliveredBytes - bytes) / (nowUs - sinceUs);
+    const leftUs = Math.max(1, donor.header.bytes - this.bytes - this.#donor.partialBytes) / rate;
+    const slow = !idle && leftUs > Math.max(REVIEW_US, this.#startedUs + LONG_US - nowUs);
+    this.#donorIsSlow = slow;
+    // A faster member that is still sending has chunks in common with the donor, and replacing the donor would gain nothing yet.
+    const isFree = (member: ReplicaId): boolean => this.#sources.get(member)?.idle ?? true;
+    this.#outpaced =
+      slow && [...this.#bytesPerUs].some(([member, other]) => other > OUTPACED_TIMES * rate && isFree(member));
+  }
+
+  get #lacksComparison(): boolean {
+    return this.#donorIsSlow && this.#bytesPerUs.size < this.#options.secondariesMax;
+  }
+
+  /** Asks an idle source for one chunk to learn its rate: a missing one, or else any of its own. */
+  #measure(source: ChunkSource): void {
+    const compares = this.#lacksComparison && !this.#bytesPerUs.has(source.checkpoint.member);
+    // Without a rate of its own, the donor could never take a chunk over from a secondary source that trickles.
+    if (!(source === this.#donor ? source.bytesPerUs === 0 && this.#missing.size > 0 : compares)) return;
+    const chunks = source.manifest ?? [];
+    const chosen = chunks.findLast(({ digest }) => this.#missing.has(digest)) ?? chunks[0];
+    source.rewind();
+    source.ask((digest) => digest === chosen?.digest);
   }
 
   #askFrom(source: ChunkSource): void {
@@ -121,7 +158,10 @@ export class CheckpointFetch {
     const late = new Set(
       all.flatMap((other) => other.outpacedBy(source)).filter((digest) => this.#missing.has(digest)),
     );
-    if (late.size === 0) return;
+    if (late.size === 0) {
+      this.#measure(source);
+      return;
+    }
     source.rewind();
     source.ask((digest) => late.has(digest));
   }
@@ -133,12 +173,17 @@ export class CheckpointFetch {
     if (nowUs - this.#review.sinceUs < REVIEW_US) return;
     const gained = this.#receivedBytes - this.#review.bytes;
     this.#review = { sinceUs: nowUs, bytes: this.#receivedBytes };
-    if (this.#missing.size === 0 || gained >= Math.min(REVIEW_BYTES, donor.header.bytes - this.bytes)) return;
+    // On a slow link, a full group would take long, and be lost in a restart.
+    if (gained < STAGE_BYTES) this.flush();
+    const fetched = this.#donor.manifest !== null && this.#missing.size === 0;
+    if (fetched || gained >= Math.min(REVIEW_BYTES, donor.header.bytes - this.bytes)) return;
+    // A slow donor is compared at once, even with a member that was idle before.
+    const restUs = this.#lacksComparison ? 0 : REST_US;
     for (const source of this.#sources.values()) if (source !== this.#donor && source.idle) this.#remove(source);
-    const addedUs = ({ member }: OfferedCheckpoint): number => this.#addedUs.get(member) ?? nowUs - SLOW_WINDOW_US;
-    const rested = others().filter(
-      (other) => !this.#sources.has(other.member) && nowUs - addedUs(other) >= SLOW_WINDOW_US,
-    );
+    const addedUs = ({ member }: OfferedCheckpoint): number => this.#addedUs.get(member) ?? this.#startedUs - REST_US;
+    const rested = others()
+      .filter((other) => !this.#sources.has(other.member) && nowUs - addedUs(other) >= restUs)
+      .sort((a, b) => addedUs(a) - addedUs(b));
     for (const other of rested.slice(0, secondariesMax + 1 - this.#sources.size)) {
       this.#addedUs.set(other.member, nowUs);
       this.#sources.set(other.member, new ChunkSource(this.#options, other));
@@ -166,7 +211,10 @@ export class CheckpointFetch {
     const result = message.type === "CHUNK" ? source.onChunk(message) : source.onManifest(message);
     if (this.#donor.manifest !== known) this.#plan();
     if (result === null) return null;
-    if ("entries" in result) return this.#take(result);
+    if ("entries" in result) {
+      if (source !== this.#donor) this.#bytesPerUs.set(from, source.bytesPerUs);
+      return this.#take(result);
+    }
     if (source === this.#donor) return result;
     if (result.type === "lied") this.#options.lied(from, result.code);
     this.#remove(source);
@@ -180,6 +228,7 @@ export class CheckpointFetch {
       if (held.has(digest)) this.bytes += bytes;
       else this.#missing.set(digest, bytes);
     }
+    for (const source of this.#sources.values()) source.rewind();
     retain(new Set(chunks.map(({ digest }) => digest)));
   }
 

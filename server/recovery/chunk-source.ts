@@ -2,7 +2,7 @@
  * Requests the manifest and chunks of one member's checkpoint, and verifies them (protocol section 6).
  *
  * Invariants
- * 1. A request is repeated only on a new connection, or while nothing arrives.
+ * 1. A request is repeated only on a new connection, or while no byte of the answer has arrived.
  * 2. Two chunks are requested at a time, plus those that the link carries in `WINDOW_US`. So an abandoned source
  *    has little left to send.
  */
@@ -14,16 +14,13 @@ import { type ChunkSummary, decodeChunk, decodeManifest, type ImageHeader } from
 import type { MessageOf } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import { AnswerTimeout } from "./answer-timeout.ts";
+import { AnswerTimeout, OUTPACED_TIMES, TICK_US } from "./answer-timeout.ts";
 import type { TransferPort, VerifiedChunk } from "./transfer-contract.ts";
 
 const ASKED_MIN = 2;
 const ASKED_MAX = 8;
 const WINDOW_US = 500_000;
 const REPEAT_US = 2_000_000;
-const STALL_US = 5_000_000;
-/** A source counts as slow if a chunk takes this many times as long as from another source. */
-const OUTPACED_TIMES = 4;
 
 export interface OfferedCheckpoint {
   readonly member: ReplicaId;
@@ -35,6 +32,7 @@ export interface SourceContext {
   readonly crypto: Crypto;
   readonly view: number;
   readonly port: TransferPort;
+  readonly silenceUs: (member: ReplicaId) => number;
 }
 
 /** "gone": the member has dropped the checkpoint or does not answer. "lied": its data is provably false. */
@@ -49,9 +47,11 @@ function lie(code: string): FetchFailure {
 export class ChunkSource {
   readonly checkpoint: OfferedCheckpoint;
   manifest: readonly ChunkSummary[] | null = null;
-  receivedBytes = 0;
+  #receivedBytes = 0;
+  /** The time that `#receivedBytes` took. */
+  #busyUs = 0;
   readonly #context: SourceContext;
-  readonly #asked = new Map<Digest, { readonly index: number; readonly atUs: number }>();
+  readonly #asked = new Map<Digest, { readonly index: number; readonly bytes: number; readonly atUs: number }>();
   #next = 0;
   #recentUs: number[] = [];
   /** The last chunk's time from request to arrival. */
@@ -66,7 +66,6 @@ export class ChunkSource {
     this.#timeout = new AnswerTimeout(context.port, {
       type: "MANIFEST",
       bytesMax: MANIFEST_BYTES_MAX,
-      silenceUs: STALL_US,
     });
   }
 
@@ -75,12 +74,22 @@ export class ChunkSource {
   }
 
   get stalled(): boolean {
-    return !this.idle && this.#timeout.expired;
+    return !this.idle && this.#timeout.silentUs >= this.#context.silenceUs(this.checkpoint.member);
   }
 
   /** Unverified bytes of the chunk that is arriving. */
   get partialBytes(): number {
-    return this.#asked.size > 0 ? this.#timeout.bytes : 0;
+    return Math.min(this.#timeout.bytes, Math.max(0, ...[...this.#asked.values()].map(({ bytes }) => bytes)));
+  }
+
+  /** Bytes of chunks, including the one that is arriving. */
+  get deliveredBytes(): number {
+    return this.#receivedBytes + this.partialBytes;
+  }
+
+  /** The rate at which it has delivered verified chunks; 0 before the first. */
+  get bytesPerUs(): number {
+    return this.#receivedBytes / (this.#busyUs + TICK_US);
   }
 
   owes(digest: Digest): boolean {
@@ -97,12 +106,13 @@ export class ChunkSource {
     const nowUs = this.#context.port.nowUs();
     this.#recentUs = this.#recentUs.filter((atUs) => nowUs - atUs < WINDOW_US);
     while (this.#asked.size < Math.min(ASKED_MAX, ASKED_MIN + this.#recentUs.length)) {
-      const digest = this.manifest?.[this.#next]?.digest;
-      if (digest === undefined) return;
+      const chunk = this.manifest?.[this.#next];
+      if (!chunk) return;
+      const { digest, bytes } = chunk;
       const index = this.#next++;
       if (!wanted(digest)) continue;
       if (this.idle) this.#awaitChunk();
-      this.#asked.set(digest, { index, atUs: nowUs });
+      this.#asked.set(digest, { index, bytes, atUs: nowUs });
       this.#request(index);
     }
   }
@@ -116,7 +126,8 @@ export class ChunkSource {
   /** Resends open requests when they are due. Also sends the first request for the manifest. */
   repeat(): void {
     const nowUs = this.#context.port.nowUs();
-    if (this.#repeatedUs !== null && Math.min(nowUs - this.#repeatedUs, this.#timeout.silentUs) < REPEAT_US) return;
+    const { bytes, silentUs } = this.#timeout;
+    if (this.#repeatedUs !== null && (bytes > 0 || Math.min(nowUs - this.#repeatedUs, silentUs) < REPEAT_US)) return;
     this.#repeatedUs = nowUs;
     if (this.manifest === null) this.#request(null);
     for (const { index } of this.#asked.values()) this.#request(index);
@@ -124,6 +135,7 @@ export class ChunkSource {
 
   reconnected(): void {
     this.#repeatedUs = null;
+    this.#timeout.forgetBytes();
   }
 
   onProgress(progress: Progress): void {
@@ -161,7 +173,8 @@ export class ChunkSource {
     this.#asked.delete(digest);
     this.#tookUs = port.nowUs() - request.atUs;
     this.#recentUs.push(port.nowUs());
-    this.receivedBytes += bytes;
+    this.#receivedBytes += bytes;
+    this.#busyUs += this.#timeout.waitedUs;
     this.#awaitChunk();
     return { digest, bytes, entries };
   }
@@ -170,7 +183,6 @@ export class ChunkSource {
     this.#timeout = new AnswerTimeout(this.#context.port, {
       type: "CHUNK",
       bytesMax: CHUNK_BYTES_MAX,
-      silenceUs: STALL_US,
     });
   }
 

@@ -6,6 +6,7 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { type ImageHeader, rootOf } from "../../protocol/ordering/image.ts";
 import { leaderOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
+import { SILENCE_US } from "./answer-timeout.ts";
 import type { OfferedCheckpoint } from "./chunk-source.ts";
 import { chooseDonor, type DonorChoice, isStale } from "./donor-choice.ts";
 import type { Offer, Offers } from "./offers.ts";
@@ -19,8 +20,6 @@ const OPTIONAL_US = 20_000_000;
 /** How long to wait for a newer checkpoint before using a stale one. The time to compute it at `IMAGE_BYTES_PER_US` is added. */
 const YOUNGER_WAIT_US = 10_000_000;
 const IMAGE_BYTES_PER_US = 20;
-/** How long a slow donor is tolerated. It doubles with each slow attempt, so a transfer over a slow link still finishes. */
-const SLOW_TIMEOUT_US = 60_000_000;
 
 export interface DonorSearchOptions {
   readonly view: View;
@@ -43,7 +42,8 @@ export class DonorSearch {
   #sinceUs = 0;
   /** While the offered checkpoints are stale, the instance from which new ones are requested. Otherwise 0. */
   #youngerFrom = 0;
-  #slowTimeoutUs = SLOW_TIMEOUT_US;
+  #periodUs = SILENCE_US;
+  readonly #silenceUs = new Map<ReplicaId, number>();
   readonly #liars = new Set<ReplicaId>();
   readonly #tried = new Set<ReplicaId>();
   /** Roots of checkpoints that a member failed to deliver. They are skipped until its next offer. */
@@ -141,20 +141,31 @@ export class DonorSearch {
     return other !== null && !this.#tried.has(other.donor) ? other : null;
   }
 
-  /** Whether to abandon a slow attempt for another donor, even one that has failed before. */
-  outwaited(donor: ReplicaId, waitedUs: number): boolean {
-    return waitedUs >= this.#slowTimeoutUs && this.#choose(donor) !== null;
+  /** True if there is another donor, even one that has failed before. */
+  canReplace(donor: ReplicaId): boolean {
+    return this.#choose(donor) !== null;
+  }
+
+  /** The period over which a donor's speed is judged. It doubles with each slow donor, so that a transfer finishes on any link. */
+  get periodUs(): number {
+    return this.#periodUs;
+  }
+
+  /** How long this member may be silent. It doubles each time that the member is dropped. */
+  silenceUs(member: ReplicaId): number {
+    return this.#silenceUs.get(member) ?? SILENCE_US;
   }
 
   /** Ensures that the next donor is a different one, even if all have been tried. */
   wasSlow(donor: ReplicaId): void {
-    this.#slowTimeoutUs *= 2;
+    this.#periodUs *= 2;
     if (!this.other(donor)) this.#tried.clear();
   }
 
   /** Moves the donor behind all untried ones. */
   dropped(donor: ReplicaId): void {
     this.#tried.add(donor);
+    this.#silenceUs.set(donor, 2 * this.silenceUs(donor));
     this.#sinceUs = this.#options.nowUs();
   }
 

@@ -39,7 +39,7 @@ export interface LogFetchOptions {
   readonly offers: Offers;
   readonly log: ProvenLog;
   /** Called when an answer proves something new: missing batches, or the history digest of the state's last instance. */
-  readonly proven: (from: ReplicaId, bytes: number) => void;
+  readonly proven: (from: ReplicaId) => void;
 }
 
 export class LogFetch {
@@ -65,6 +65,10 @@ export class LogFetch {
 
   get receivedBytes(): number {
     return this.#requests.receivedBytes;
+  }
+
+  get arriving(): boolean {
+    return this.#requests.arriving;
   }
 
   /** Estimated bytes of log still to fetch. */
@@ -99,7 +103,7 @@ export class LogFetch {
   ask(target: number, donor: ReplicaId | null): void {
     const { view, log } = this.#options;
     this.#requests.expire();
-    if (donor === null) this.#requests.replaceSlow(view);
+    if (donor === null) this.#requests.review(view, log.through + 1);
     const { open } = this.#requests;
     for (;;) {
       const range = log.gap(target, RANGE_INSTANCES, [...open.values(), ...this.#checking.values()]);
@@ -181,7 +185,6 @@ export class LogFetch {
 
   #add(from: ReplicaId, segment: Segment): void {
     const { log, proven } = this.#options;
-    const before = log.bytes;
     if (!log.add(segment)) {
       this.#requests.avoid(from, NOTHING_NEW_US);
       return;
@@ -189,7 +192,7 @@ export class LogFetch {
     const { batches } = segment;
     if (batches.length > 0)
       this.#batchBytes = batches.reduce((sum, { bytes }) => sum + bytes.length, 0) / batches.length;
-    proven(from, log.bytes - before);
+    proven(from);
   }
 
   #lied(from: ReplicaId, code: string): void {

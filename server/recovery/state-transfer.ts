@@ -99,9 +99,9 @@ export class StateTransfer {
       port: this.#port,
       offers: this.#offers,
       log: this.#log,
-      proven: (from, bytes) => {
+      proven: (from) => {
         this.#sources.add(from);
-        this.#attempt?.onLog(bytes);
+        this.#attempt?.onLog();
       },
     });
   }
@@ -185,7 +185,7 @@ export class StateTransfer {
     attempt.progressed();
     switch (input.type) {
       case "staged":
-        attempt.fetch.onStaged(input.digests);
+        attempt.onStaged(input.digests);
         return;
       case "completed":
       case "replayed":

@@ -11,7 +11,7 @@ import type { Certificate, Message } from "../../protocol/ordering/messages.ts";
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { TransferPhase } from "../../protocol/status.ts";
-import type { AnswerClock } from "./answer-timeout.ts";
+import type { LogRequestsPort } from "./log-requests.ts";
 import type { ProvenBatch } from "./segments.ts";
 
 export type { ProvenBatch } from "./segments.ts";
@@ -126,8 +126,7 @@ export interface TransferState {
   readonly fetched: boolean;
 }
 
-export interface TransferPort extends AnswerClock {
-  send(to: ReplicaId, message: Message): void;
+export interface TransferPort extends LogRequestsPort {
   verify(checks: readonly SignatureCheck[], then: (valid: readonly boolean[]) => void): void;
   blame(replica: ReplicaId, code: string, final: boolean): void;
 }

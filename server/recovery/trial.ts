@@ -25,6 +25,9 @@ import type { Witnesses } from "./witnesses.ts";
 
 /** Time without progress before the first trial. */
 const FIRST_WAIT_US = 3_000_000;
+/** The first limit on a member's silence. An answer that is arriving may take `ARRIVING_TIMES` as long. */
+const FIRST_SILENCE_US = 1_000_000;
+const ARRIVING_TIMES = 10;
 
 export interface TrialOptions {
   readonly view: View;
@@ -42,6 +45,8 @@ export class Trial {
   #asked: { readonly member: ReplicaId; readonly instance: number; readonly timeout: AnswerTimeout } | null = null;
   /** Members that did not answer. They are retried after all others have failed too. */
   readonly #silent = new Set<ReplicaId>();
+  /** Doubles whenever all members have failed, so that any link suffices in the end. */
+  #silenceUs = FIRST_SILENCE_US;
   /** The member whose batch is being executed. */
   #trying: ReplicaId | null = null;
   /** The instance of a trial whose root matched, or 0. The state is known to be correct once that instance is decided and executed. */
@@ -69,14 +74,21 @@ export class Trial {
 
   #ask(members: readonly ReplicaId[], instance: number): void {
     const { port, view } = this.#options;
-    if (this.#asked && this.#asked.instance === instance && !this.#asked.timeout.expired) return;
+    if (this.#asked && this.#asked.instance === instance && this.#inTime(this.#asked.timeout)) return;
     if (this.#asked) this.#silent.add(this.#asked.member);
-    if (members.every((id) => this.#silent.has(id))) this.#silent.clear();
+    if (members.every((id) => this.#silent.has(id))) {
+      this.#silent.clear();
+      this.#silenceUs *= 2;
+    }
     const member = members.find((id) => !this.#silent.has(id));
     this.#asked = null;
     if (member === undefined) return;
     this.#asked = { member, instance, timeout: new AnswerTimeout(port, HISTORY_ANSWER) };
     port.send(member, { type: "FETCH_HISTORY", view: view.id, regency: 0, from: instance, to: instance });
+  }
+
+  #inTime({ silentUs, waitedUs }: AnswerTimeout): boolean {
+    return silentUs < this.#silenceUs && waitedUs < ARRIVING_TIMES * this.#silenceUs;
   }
 
   onProgress(from: ReplicaId, progress: Progress): void {

@@ -402,6 +402,7 @@ export class Driver {
         this.archive.log.batch(effect.to, effect.instance, effect.digest);
         return;
       case "offer":
+        this.archive.stillFetches(effect.to);
         this.audience.send(effect.to, this.archive.offer(effect.facts, effect.rootsFrom));
         return;
       case "serveImage":

@@ -299,8 +299,8 @@ export class Transfer {
 }
 
 const REASONS: Readonly<Record<string, string>> = {
-  STALLED: "it sent nothing for five seconds, or far less than bandwidthMbitMin",
-  SLOW: "it sent data too slowly",
+  STALLED: "it stopped sending",
+  SLOW: "another replica was far faster, or the log after its checkpoint arrived too slowly",
   LOG_MISSING: "no replica serves the log after its checkpoint",
   ROOTS_MISSING: "no other replica has a state root to verify its checkpoint against",
   CHECKPOINT_GONE: "it no longer offers that checkpoint",

@@ -9,6 +9,7 @@ const DEFAULTS = {
   replicas: 4,
   mbit: 5,
   rttMs: 0,
+  lossRate: 0,
   megabytes: 10,
   valueBytes: 100_000,
   writeBytes: 1,
@@ -42,7 +43,7 @@ export function limitedRecovery(options: LimitedRecovery): Promise<RecoveryOutco
   const f = Math.floor((n - 1) / (mode === "bft" ? 3 : 2));
   const world = new CalmWorld({ seed, n, f, mode, ...(listener ? { listener } : {}) });
   const mbitOf = ({ number }: Machine): number => plan.siteMbit?.[number] ?? plan.mbit;
-  return world.play(300, async () => {
+  return world.play(3_000, async () => {
     const late = world.machines.at(-1) as Machine;
     const kv = await world.connect("writer", 0);
     // Until all have taken their first checkpoint.
@@ -55,6 +56,7 @@ export function limitedRecovery(options: LimitedRecovery): Promise<RecoveryOutco
       await kv.put(`k/${bytes}`, "v".repeat(plan.valueBytes));
     for (const machine of world.machines) world.network.bandwidth.limit(machine.number, mbitOf(machine));
     world.network.distanceUs = () => plan.rttMs * 500;
+    world.network.lossRate = plan.lossRate;
     let sent = 0;
     world.links.onSent = (_machine, peer, payload) => {
       if (peer === late.self) sent += payload.length;

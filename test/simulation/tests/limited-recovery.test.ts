@@ -1,6 +1,7 @@
 /** Recovery uses a slow link fully, and fetches each byte once (protocol section 6, "Slow links"). */
 import { expect, test } from "vitest";
 import { type LimitedRecovery, limitedRecovery } from "../service/limited-recovery.ts";
+import { rateUnderLoss } from "../tcp-loss.ts";
 
 test.each<[string, LimitedRecovery]>([
   ["by checkpoint, with large values", { mbit: 4, valueBytes: 1_400_000, megabytes: 8 }],
@@ -18,4 +19,25 @@ test.each([false, true])("writes during the recovery cross the link once (disk k
   const outcome = await limitedRecovery({ keepsDisk, mbit: 100, siteMbit: { 3: 5 }, megabytes: 6, writeBytes: 30_000 });
   // The writes take a quarter of the link.
   expect(outcome.seconds).toBeLessThan(outcome.linkSeconds / 0.75 + 3.5);
+});
+
+test.each([false, true])(
+  "recovery with packet loss at 300 ms keeps up with one TCP connection (disk kept: %s)",
+  async (keepsDisk) => {
+    const path = { lossRate: 0.02, roundTripUs: 300_000 };
+    const outcome = await limitedRecovery({ keepsDisk, mbit: 20, rttMs: 300, lossRate: path.lossRate, megabytes: 3 });
+    expect(outcome.seconds).toBeLessThan((1.3 * 3) / rateUnderLoss(path));
+    expect(outcome.amplification).toBeLessThan(1.3);
+  },
+);
+
+test.each<[string, LimitedRecovery, number]>([
+  ["by checkpoint", { megabytes: 3 }, 1.5],
+  ["by the log", { keepsDisk: true }, 1.5],
+  // Large batches that follow many small ones are requested from two members.
+  ["by an old checkpoint and its log, in crash mode", { mode: "cft", replicas: 3 }, 2.5],
+])("a replica recovers at a tenth of the minimum bandwidth: %s", async (_, options, times) => {
+  const siteMbit = { [(options.replicas ?? 4) - 1]: 0.4 };
+  const { seconds, linkSeconds } = await limitedRecovery({ mbit: 100, siteMbit, megabytes: 2, ...options });
+  expect(seconds).toBeLessThan(times * linkSeconds);
 });

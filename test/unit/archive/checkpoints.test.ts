@@ -388,6 +388,22 @@ describe("pins", () => {
     expect(indexes(world)).toEqual([99]);
   });
 
+  it("last while a receiver asks for offers, and twice as long after it has run out of time", async () => {
+    const world = new World();
+    const minutesKept = async (instance: number): Promise<number> => {
+      await world.to(instance);
+      use(world, instance, 2, 0);
+      await world.to(instance + 40);
+      let minutes = 0;
+      for (; minutes < 60 && indexes(world).includes(instance); minutes += 0.5) {
+        world.checkpoints.images.stillFetches(2);
+        await world.clock.run(MINUTE_US / 2);
+      }
+      return Math.floor(minutes);
+    };
+    expect([await minutesKept(59), await minutesKept(139)]).toEqual([10, 20]);
+  });
+
   it("an image dropped while it is read stays open until that ends", async () => {
     const world = new World();
     await world.to(59);

@@ -1,73 +1,44 @@
 /** Timeouts tell a slow link from a silent or trickling member (protocol section 6, "Slow links"). */
 import { describe, expect, it } from "vitest";
 import type { Message, MessageOf } from "../../../protocol/ordering/messages.ts";
-import { AnswerTimeout } from "../../../server/recovery/answer-timeout.ts";
-import { LogRequests } from "../../../server/recovery/log-requests.ts";
+import { AnswerTimeout, SILENCE_US } from "../../../server/recovery/answer-timeout.ts";
 import { cluster, flipped, lying } from "./cluster.ts";
-import { GENESIS } from "./history.ts";
 import type { Peer } from "./peer.ts";
 import type { Run } from "./run.ts";
 
 const TICK_US = 100_000;
-const PLACE = { view: 0, regency: 0 };
 
 it.each([
-  { sends: "nothing", type: "CHUNK", bytes: 0, seconds: 1 },
-  { sends: "other messages", type: "PROPOSE", bytes: 10_000, seconds: 1 },
-  { sends: "single bytes", type: "CHUNK", bytes: 1, seconds: 1.1 },
-  { sends: "an endless answer", type: "CHUNK", bytes: 10_000, seconds: 11 },
-  { sends: "endless frames", type: null, bytes: 10_000, seconds: 11 },
-] as const)("a member that sends $sends is given up after $seconds s", ({ type, bytes, seconds }) => {
+  { sends: "nothing", type: "CHUNK", bytes: 0, seconds: 5 },
+  { sends: "proposals", type: "PROPOSE", bytes: 10_000, seconds: 5 },
+  { sends: "an endless answer", type: "CHUNK", bytes: 10_000, seconds: 15 },
+  { sends: "endless frames", type: null, bytes: 10_000, seconds: 15 },
+  { sends: "single bytes", type: "CHUNK", bytes: 1, seconds: null },
+  { sends: "an earlier answer", type: "HISTORY", bytes: 10_000, seconds: null },
+] as const)("a member that sends $sends counts as silent after $seconds s", ({ type, bytes, seconds }) => {
   let nowUs = 0;
-  const clock = { nowUs: () => nowUs, linkBytesPerSMin: 100_000 };
-  const timeout = new AnswerTimeout(clock, { type: "CHUNK", bytesMax: 1_000_000, silenceUs: 1_000_000 });
-  while (!timeout.expired && nowUs < 60_000_000) {
+  const timeout = new AnswerTimeout({ nowUs: () => nowUs }, { type: "CHUNK", bytesMax: 1_000_000 });
+  while (timeout.silentUs < SILENCE_US && nowUs < 60_000_000) {
     nowUs += TICK_US;
     timeout.onProgress({ type, bytes });
   }
-  expect(nowUs / 1_000_000).toBe(seconds);
+  expect(nowUs / 1_000_000).toBe(seconds ?? 60);
 });
 
-describe("a range of the log", () => {
-  const answer = (from: number): MessageOf<"HISTORY"> => {
-    return { type: "HISTORY", ...PLACE, from, previous: GENESIS, batches: [new Uint8Array(2_000_000)], proof: null };
-  };
-
-  it.each([
-    { name: "stays with a member at the least bandwidth", bytesPerS: 480_000, quicker: false, stays: true },
-    { name: "is taken from it if another was far quicker", bytesPerS: 480_000, quicker: true, stays: false },
-    { name: "is taken from a member that leaves the link idle", bytesPerS: 160_000, quicker: false, stays: false },
-  ])("$name", ({ bytesPerS, quicker, stays }) => {
-    let nowUs = 0;
-    const requests = new LogRequests({ nowUs: () => nowUs, linkBytesPerSMin: 160_000, send: () => undefined });
-    if (quicker) {
-      requests.ask(0, PLACE, { from: 1, to: 1 });
-      requests.answered(0, answer(1));
-    }
-    requests.ask(1, PLACE, { from: 2, to: 9 });
-    for (; nowUs < 6_000_000; nowUs += TICK_US) {
-      requests.onProgress(1, { type: "HISTORY", bytes: bytesPerS / 10 });
-      requests.expire();
-      requests.replaceSlow({ n: 4 });
-    }
-    expect([requests.open.has(1), requests.avoids(1)]).toEqual([stays, !stays]);
-    expect(requests.answered(1, answer(2)), "a late answer is used").toBe(true);
-  });
-});
-
-/** Limits the peer's chunks to 100 KB/s. Returns what `Run.until` must call to deliver them. */
-function throttle(peer: Peer): (run: Run) => void {
+/** Limits the peer's chunks to `bytesPerS`, which may depend on the time. Returns what `Run.until` must call to deliver them. */
+function throttle(peer: Peer, bytesPerS = (_seconds: number) => 100_000): (run: Run) => void {
   const queue: MessageOf<"CHUNK">[] = [];
   let sent = 0;
   peer.options.lie = lying("CHUNK", (message): Message | null => {
-    queue.push(message);
+    if (!queue.some(({ index }) => index === message.index)) queue.push(message);
     return null;
   });
   return (run) => {
     const [first] = queue;
     if (!first) return;
-    run.input({ type: "progress", from: peer.id, progress: { type: "CHUNK", bytes: 10_000 } });
-    sent += 10_000;
+    const bytes = (bytesPerS(run.nowUs / 1_000_000) * TICK_US) / 1_000_000;
+    run.input({ type: "progress", from: peer.id, progress: { type: "CHUNK", bytes } });
+    sent += bytes;
     if (sent < first.chunk.length) return;
     sent = 0;
     queue.shift();
@@ -93,5 +64,58 @@ describe("a slow donor", () => {
     expect(run.until(45, throttle(peers[0] as Peer)).right).toBe(true);
     expect(peers[0]?.count("FETCH_CHUNK")).toBe(history.image(400).chunks.length);
     expect([run.dropped, run.blamed]).toEqual([[], blamed]);
+  });
+});
+
+describe("a donor that trickles", () => {
+  const same = { checkpoints: [400] };
+  const unlike = { ...same, extra: Object.fromEntries(Array.from({ length: 12 }, (_, at) => [`k${at}.`, "x"])) };
+
+  it.each([
+    ["chunks that the others have too", same],
+    ["chunks that nobody else has", unlike],
+  ])("%s delays the transfer by seconds", (_, donor) => {
+    const { run, peers } = cluster(1, [donor, same, same]);
+    expect(
+      run.until(
+        11,
+        throttle(peers[0] as Peer, () => 10),
+      ).right,
+    ).toBe(true);
+  });
+
+  it.each([
+    ["its manifest", "MANIFEST", 1],
+    ["a chunk that never ends", "CHUNK", 10_000],
+  ] as const)("%s is replaced", (_, type, bytes) => {
+    const { run } = cluster(1, [{ ...unlike, lie: lying(type, () => null) }, same, same]);
+    run.until(21, () => run.input({ type: "progress", from: 0, progress: { type, bytes } }));
+    expect([run.right, run.dropped]).toEqual([true, ["0 SLOW"]]);
+  });
+});
+
+describe("where all members are equally slow", () => {
+  const transfer = (bytesPerS: (seconds: number) => number) => {
+    const { run, peers, history } = cluster(1, []);
+    const deliveries = peers.map((peer) => throttle(peer, bytesPerS));
+    run.until(1_000, () => {
+      for (const deliver of deliveries) deliver(run);
+    });
+    expect(run.right).toBe(true);
+    return { run, chunks: history.image(400).chunks.length };
+  };
+
+  it("the first donor stays, and hardly any chunk is requested twice", () => {
+    const { run, chunks } = transfer(() => 4_000);
+    expect(run.dropped).toEqual([]);
+    expect(run.sent("FETCH_CHUNK").length).toBeLessThanOrEqual(chunks + 1);
+  });
+
+  it("pauses beyond the first limit on silence do not prevent the transfer", () => {
+    const { run } = transfer((seconds) => (seconds % 10 < 2 ? 50_000 : 0));
+    expect(
+      run.dropped.filter((drop) => drop.endsWith("STALLED")).length,
+      "each member at most once",
+    ).toBeLessThanOrEqual(3);
   });
 });
