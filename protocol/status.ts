@@ -240,7 +240,7 @@ export interface ReplicaStatus {
   readonly commit: string | null;
   /**
    * "voting" in normal operation. Otherwise "recovering", "transferring", "catching up", "following", "recalling",
-   * "forgotten", "synchronizing", "abstaining", "draining", "disk full", "disk stalled" or "halted".
+   * "forgotten", "synchronizing", "abstaining", "cut off", "draining", "disk full", "disk stalled" or "halted".
    */
   readonly state: string;
   readonly n: number;

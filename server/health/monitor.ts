@@ -7,6 +7,7 @@ import type { Alarm } from "../../protocol/status.ts";
 import type { ServerConfig } from "../config.ts";
 import type { DriverLogger } from "../ports/logger.ts";
 import { ClockAlarms } from "./clock-alarms.ts";
+import { type Contact, surroundingsIn } from "./contact.ts";
 import type { DiskLatency } from "./disk-latency.ts";
 import { DiskReserve } from "./disk-reserve.ts";
 import type { EvidenceFiles } from "./evidence-files.ts";
@@ -27,8 +28,9 @@ export interface MonitorParts {
   readonly host: HostView;
   readonly founding: FoundingWatch;
   readonly voters: Voters;
+  readonly contact: Contact;
   readonly evidence: Pick<EvidenceFiles, "look" | "alarm">;
-  readonly config: Pick<ServerConfig, "dataDir" | "diskReserveBytes">;
+  readonly config: Pick<ServerConfig, "replica" | "dataDir" | "diskReserveBytes">;
   readonly heapBytes: number;
   readonly disk: Pick<DiskLatency, "stalled" | "during">;
   readonly settings: Pick<Settings, "look">;
@@ -39,6 +41,8 @@ export class Monitor {
   readonly #host: HostView;
   readonly #founding: FoundingWatch;
   readonly #voters: Voters;
+  readonly #contact: Contact;
+  readonly #self: number;
   readonly #evidence: MonitorParts["evidence"];
   readonly #disk: MonitorParts["disk"];
   readonly #settings: MonitorParts["settings"];
@@ -55,13 +59,15 @@ export class Monitor {
   #nearTimer: NodeJS.Timeout | null = null;
   #closed = false;
 
-  constructor({ host, founding, voters, evidence, config, heapBytes, disk, settings, logger }: MonitorParts) {
+  constructor({ host, founding, voters, contact, evidence, config, heapBytes, disk, settings, logger }: MonitorParts) {
     this.#disk = disk;
     this.#settings = settings;
     this.#host = host;
     this.#heapBytes = heapBytes;
     this.#founding = founding;
     this.#voters = voters;
+    this.#contact = contact;
+    this.#self = config.replica;
     this.#evidence = evidence;
     this.#reserve = new DiskReserve(config.dataDir, config.diskReserveBytes);
     this.#clocks = new ClockAlarms(logger);
@@ -70,7 +76,12 @@ export class Monitor {
   }
 
   get alarms(): readonly Alarm[] {
-    return [...this.#clocks.list, this.#voting.alarm, this.#quotas].filter((alarm) => alarm !== null);
+    const alarms = [...this.#clocks.list, this.#voting.alarm, this.#contact.alarm, this.#quotas];
+    return alarms.filter((alarm) => alarm !== null);
+  }
+
+  get cutOff(): boolean {
+    return this.#contact.alarm !== null;
   }
 
   /** Resolves after the first disk check and the first check that the cluster can start. */
@@ -94,6 +105,7 @@ export class Monitor {
     this.#host.lookAtHeap();
     this.#host.lookAtInvitations();
     this.#founding.check(this.#host);
+    this.#contact.look(surroundingsIn(stage, this.#self), Date.now());
     this.#voters.look(this.#host, performance.now());
     if (this.#looks % 2 === 0) this.#lookEverySecond();
     void this.#lookAtDisk();

@@ -282,7 +282,7 @@ export class Health implements AdminRoutes {
       view,
       ...(running ? runningStatus(running) : IDLE),
       levelNewest: LEVEL_NEWEST,
-      state: stateOf(host.stage),
+      state: running && this.#parts.monitor.cutOff ? "cut off" : stateOf(host.stage),
       votes: this.#parts.voters.hindrance(host.stage) === null,
       peers: this.#peers(),
       faults: this.#parts.metrics.faultsOfReplicas(FAULT_KINDS_MAX),

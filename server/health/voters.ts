@@ -12,6 +12,7 @@ import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import type { Alarm } from "../../protocol/status.ts";
 import type { Links } from "../network/base/contract.ts";
 import type { CoreState } from "../replica/core.ts";
+import type { Contact } from "./contact.ts";
 import type { HostView, Stage } from "./host-view.ts";
 import { stateOf } from "./replica-state.ts";
 import { RoundTrips } from "./round-trips.ts";
@@ -26,6 +27,7 @@ const OTHER_FILE =
 
 export class Voters {
   readonly roundTrips = new RoundTrips(() => performance.now());
+  readonly #contact: Pick<Contact, "alarm">;
   readonly #stuckMs: number;
   readonly #genesis: number;
   /** `differs`: the member was started with another cluster file, so its votes are for another history. */
@@ -38,7 +40,11 @@ export class Voters {
   #waiting: { readonly sinceMs: number; readonly decided: number; readonly regency: number } | null = null;
   #stuck = false;
 
-  constructor({ requestTimeoutMs, cluster }: { requestTimeoutMs: number; cluster: { readonly genesis: string } }) {
+  constructor(
+    { requestTimeoutMs, cluster }: { requestTimeoutMs: number; cluster: { readonly genesis: string } },
+    contact: Pick<Contact, "alarm">,
+  ) {
+    this.#contact = contact;
     this.#genesis = new Reader(bytesOf(cluster.genesis)).u32();
     this.#stuckMs = Math.max(STUCK_MS, STUCK_TIMEOUTS * requestTimeoutMs);
   }
@@ -119,6 +125,7 @@ export class Voters {
       const { heard, forgotten } = core.state;
       if (space.diskStalled) return "its disk is not responding";
       if (forgotten) return "it has lost its journal";
+      if (this.#contact.alarm) return "it is cut off from other members";
       if (this.#stuck) return "no leader has been able to commit a batch";
       if (heard && !halted && !draining && !space.diskFull) return null;
     }

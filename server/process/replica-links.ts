@@ -7,6 +7,7 @@ import { isFor } from "../../protocol/ordering/message-routes.ts";
 import { decodeMessage, type Message } from "../../protocol/ordering/messages.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
 import type { ListenAddresses, ServerConfig } from "../config.ts";
+import type { Contact } from "../health/contact.ts";
 import type { DuplicateReplicas } from "../health/duplicate-replicas.ts";
 import type { FoundingWatch } from "../health/founding-watch.ts";
 import type { Reachability } from "../health/reachability.ts";
@@ -34,6 +35,7 @@ export interface AtView {
 interface LinkWatchers {
   readonly founding: FoundingWatch;
   readonly voters: Voters;
+  readonly contact: Contact;
   readonly duplicates: DuplicateReplicas;
   readonly reachability: Reachability;
 }
@@ -58,7 +60,7 @@ export function linksOptions(
   listener: LinkListener,
   at: Reporting & AtView & Peers & LinkWatchers,
 ): TcpLinksOptions {
-  const { faults, logger, view, others, views, listen, keys, founding, voters, duplicates, reachability } = at;
+  const { faults, logger, view, others, views, listen, keys, founding, voters, contact, duplicates, reachability } = at;
   const { cluster, replica: self, addresses } = config;
   const replicas = overruled({ chain: views.chain, list: addresses?.list ?? null }, view);
   if (replicas.length > 0) logger.warn({ replicas }, OVERRULED);
@@ -77,13 +79,17 @@ export function linksOptions(
       onMessage: (from, payload) => {
         const message = decodeMessage(keepable(payload));
         voters.heard(from);
+        contact.heard(from);
         if (!isRejection(message)) {
           if (isFor("health", message)) return voters.receive(from, message);
           if (message.type === "OFFER") founding.onOffer(from);
         }
         listener.onMessage(from, message, payload.length);
       },
-      onProgress: (from, progress) => listener.onProgress?.(from, progress),
+      onProgress: (from, progress) => {
+        contact.heard(from);
+        listener.onProgress?.(from, progress);
+      },
       onConnected: (peer) => {
         connected(peer, true);
         if (peer < self) reachability.reached();

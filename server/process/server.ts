@@ -17,6 +17,7 @@ import { BallotStore } from "../governance/ballot-store.ts";
 import { proposalCounter } from "../governance/pending-proposals.ts";
 import { governanceRoutes } from "../governance/routes.ts";
 import { ConnectionAlarm } from "../health/connection-alarm.ts";
+import { Contact } from "../health/contact.ts";
 import { DiskLatency } from "../health/disk-latency.ts";
 import { DuplicateReplicas } from "../health/duplicate-replicas.ts";
 import { EvidenceFiles } from "../health/evidence-files.ts";
@@ -152,7 +153,8 @@ export async function startServer(
   const duplicates = new DuplicateReplicas(self, logger);
   const reachability = new Reachability(logger);
   const founding = new FoundingWatch(self, fail);
-  const voters = new Voters(config);
+  const contact = new Contact(logger);
+  const voters = new Voters(config, contact);
   const connections = new ConnectionAlarm(logger, socketBudget(), () => Date.now());
   const plainClients = new PlainClients(() => Date.now());
   const evidence = new EvidenceFiles({ dataDir, logger, wallMs: () => Date.now() });
@@ -180,6 +182,7 @@ export async function startServer(
         keys,
         founding,
         voters,
+        contact,
         duplicates,
         reachability,
       });
@@ -218,6 +221,7 @@ export async function startServer(
     host,
     founding,
     voters,
+    contact,
     evidence,
     config,
     heapBytes: heap.bytesMax,

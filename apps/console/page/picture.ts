@@ -133,6 +133,7 @@ const STATES: Readonly<Record<string, string>> = {
   transferring: "fetching a checkpoint",
   forgotten: "lost its journal; not voting",
   following: "following, but not a member",
+  "cut off": "cut off from the others",
   "disk full": "out of disk space",
   "disk stalled": "disk not responding",
   draining: "is stopping",

@@ -1,6 +1,7 @@
 /** How often the regular checks of a replica's process are made (protocol sections 4, 6 and 8). */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import type { Alarm } from "../../../protocol/status.ts";
+import { Contact } from "../../../server/health/contact.ts";
 import { FoundingWatch } from "../../../server/health/founding-watch.ts";
 import type { HostView } from "../../../server/health/host-view.ts";
 import { Monitor } from "../../../server/health/monitor.ts";
@@ -24,7 +25,8 @@ function monitored() {
   const logger = { info: () => undefined, warn: () => undefined, error: () => undefined };
   const founding = new FoundingWatch(0, () => undefined);
   const evidence = { alarm: null as Alarm | null, look: vi.fn(async () => undefined) };
-  const config = { dataDir: "/", diskReserveBytes: 0 };
+  const contact = new Contact(logger);
+  const config = { replica: 0, dataDir: "/", diskReserveBytes: 0 };
   return {
     seen,
     founding,
@@ -32,7 +34,8 @@ function monitored() {
     monitor: new Monitor({
       host,
       founding,
-      voters: new Voters({ requestTimeoutMs: 1_000, cluster: { genesis: "0000" } }),
+      voters: new Voters({ requestTimeoutMs: 1_000, cluster: { genesis: "0000" } }, contact),
+      contact,
       evidence,
       config,
       heapBytes: 2 ** 30,

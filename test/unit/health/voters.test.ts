@@ -1,6 +1,7 @@
 /** Who counts as a voter for /readyz. */
 import { expect, test, vi } from "vitest";
 import { decodeMessage } from "../../../protocol/ordering/messages.ts";
+import type { Alarm } from "../../../protocol/status.ts";
 import type { HostView } from "../../../server/health/host-view.ts";
 import { Voters } from "../../../server/health/voters.ts";
 import type { Links } from "../../../server/network/base/contract.ts";
@@ -34,7 +35,8 @@ function watched() {
     stage: { type: "replica", replica, links },
     views: { chain: { newest: { weakQuorum: 2 } } },
   } as unknown as HostView;
-  const voters = new Voters({ requestTimeoutMs: 1_000, cluster: { genesis: "\0\0\0\x07" } });
+  const contact = { alarm: null as Alarm | null };
+  const voters = new Voters({ requestTimeoutMs: 1_000, cluster: { genesis: "\0\0\0\x07" } }, contact);
   let nowMs = 0;
   const pass = (seconds: number): string | null => {
     for (let look = 0; look < 2 * seconds; look++, nowMs += 500) voters.look(host, nowMs);
@@ -43,7 +45,7 @@ function watched() {
   const hear = (from: number, votes: boolean, genesis = GENESIS): void =>
     voters.receive(from, { type: "HEALTH", view: 2 ** 32 - 1, regency: 2 ** 32 - 1, votes, genesis });
   const voting = (): number[] => [1, 2, OLD, 4].filter((peer) => voters.votes(peer, links));
-  return { voters, links, state, replica, sent, pass, hear, voting };
+  return { voters, contact, links, state, replica, sent, pass, hear, voting };
 }
 
 test("a replica votes once it has told the others, and tells them when it cannot", () => {
@@ -133,5 +135,12 @@ test("a replica whose disk hangs does not count as voting, and tells the others"
   const { replica, sent, pass } = watched();
   replica.space.diskStalled = true;
   expect(pass(0.5)).toBe("its disk is not responding");
+  expect(sent.at(-1)).toMatchObject([2, { votes: false }]);
+});
+
+test("a replica that is cut off does not count as voting, and tells the others", () => {
+  const { contact, sent, pass } = watched();
+  contact.alarm = { code: "CUT_OFF", detail: "", sinceMs: 0 };
+  expect(pass(0.5)).toBe("it is cut off from other members");
   expect(sent.at(-1)).toMatchObject([2, { votes: false }]);
 });
