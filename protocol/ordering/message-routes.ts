@@ -23,6 +23,7 @@ export const ROUTES = {
   CLOCK: { owner: "core", senders: "view" },
   ASK: { owner: "core", senders: "view" },
   HAVE: { owner: "core", senders: "view" },
+  SUSPECT: { owner: "core", senders: "view" },
   STOP: { owner: "core", senders: "view" },
   STOPDATA: { owner: "core", senders: "view" },
   SYNC: { owner: "core", senders: "view" },

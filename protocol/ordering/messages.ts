@@ -209,6 +209,8 @@ const message = union({
   ANNOUNCE: [31, { ...place, decided: u53, echo: bool, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
   /** Fetches announced requests, which are returned as FORWARD messages. */
   FETCH_REQUESTS: [32, { ...place, digests: list(digest, { max: HAVE_DIGESTS_MAX }) }],
+  /** The pre-vote of cft mode: the sender would leave `regency`, if enough members agree. */
+  SUSPECT: [33, { ...place }],
 });
 
 export type Message = Infer<typeof message>;

@@ -85,7 +85,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
           replica.input({ type: "progress", from, progress });
         },
         onConnected: (peer) => replica.onConnected(peer),
-        onDisconnected: () => undefined,
+        onDisconnected: (peer) => replica.input({ type: "disconnected", peer }),
       },
       options.peersOf(view),
     );

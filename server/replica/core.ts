@@ -15,8 +15,10 @@ import { Caution } from "../consensus/forwarding/caution.ts";
 import { Forwarding } from "../consensus/forwarding/forwarding.ts";
 import { Relay } from "../consensus/forwarding/relay.ts";
 import { Vouching } from "../consensus/forwarding/vouching.ts";
+import { LeaderCrash } from "../consensus/leader-change/leader-crash.ts";
 import { LeaderMove } from "../consensus/leader-change/leader-move.ts";
 import { LeaderWatch } from "../consensus/leader-change/leader-watch.ts";
+import { PreVote } from "../consensus/leader-change/pre-vote.ts";
 import { Synchronization } from "../consensus/leader-change/synchronization.ts";
 import type { AgreedTime } from "../consensus/ordering/agreed-time.ts";
 import type { ElapsedTime } from "../consensus/ordering/elapsed-time.ts";
@@ -73,6 +75,8 @@ export class Core {
   readonly #suspicion: Suspicion;
   readonly #leaderWatch: LeaderWatch;
   readonly #leaderMove: LeaderMove;
+  readonly #leaderCrash: LeaderCrash;
+  readonly #preVote: PreVote;
   readonly #catchUp: CatchUp;
   readonly #forwarding: Forwarding;
   readonly #relay: Relay;
@@ -112,11 +116,14 @@ export class Core {
     const wakeTime = new WakeTime(context, ordering, catchUp);
     const synchronization = new Synchronization(context, queue, regency, ordering, caution, catchUp, suspicion, start);
     this.#forwarding = new Forwarding(context, queue, regency, holders, ordering, vouching, suspicion);
+    this.#preVote = new PreVote(context, { regency, ordering, synchronization });
+    this.#leaderCrash = new LeaderCrash(context, ordering);
     this.#leaderWatch = new LeaderWatch(context, suspicion, {
       queue,
       regency,
       ordering,
       synchronization,
+      preVote: this.#preVote,
       vouching,
       missing: this.#forwarding.missing,
       caution,
@@ -148,6 +155,8 @@ export class Core {
       vouching,
       caution,
       this.#leaderWatch,
+      this.#preVote,
+      this.#leaderCrash,
       this.#leaderMove,
       synchronization,
       this.#provenEnd,
@@ -268,6 +277,7 @@ export class Core {
       case "progress":
         if (!memberOf(this.#context.view, input.from)) return;
         this.#suspicion.heard(input.from, this.#context.nowUs);
+        this.#preVote.heard(input.from);
         this.#context.arrivals.progressed(input.from, input.progress);
         this.#context.tell((part) => part.onProgress?.(input.from, input.progress));
         return;
@@ -308,6 +318,13 @@ export class Core {
         this.#synchronization.resend(input.peer);
         this.#ordering.resend(input.peer);
         this.#voteRecovery.connected(input.peer);
+        this.#leaderCrash.connected(input.peer);
+        return;
+      case "disconnected":
+        this.#leaderCrash.disconnected(input.peer);
+        return;
+      case "refused":
+        this.#leaderCrash.refused(input.peer);
         return;
       case "viewLink":
         this.#voteRecovery.viewOver();
@@ -358,6 +375,7 @@ export class Core {
       case "SIGNED_ACCEPT":
         return this.#ordering.receive(from, message);
       case "STATUS":
+        this.#preVote.heard(from);
         this.#ordering.onStatus(from, message);
         this.#catchUp.onStatus(from, message);
         this.#synchronization.onStatuses(this.#catchUp.statuses);
@@ -384,6 +402,9 @@ export class Core {
       case "HISTORY":
         this.#ordering.chain.onHistory(message);
         return this.#catchUp.onHistory(from, message);
+      case "SUSPECT":
+        this.#preVote.onSuspect(from, message);
+        return null;
       case "STOP":
         this.#synchronization.onStop(from, message);
         return null;

@@ -31,12 +31,14 @@ import { Space } from "../requests/space.ts";
 import type { SnapshotSource } from "../snapshot/access.ts";
 import type { Ending, ReplicaParts } from "./contract.ts";
 import { Core } from "./core.ts";
+import { CrashProbe } from "./crash-probe.ts";
 import { type Executed, Execution } from "./execution.ts";
 import { possibleOnFullDisk } from "./full-disk.ts";
 import { StepRecorder } from "./instance-steps.ts";
 import { RecentInputs } from "./recent-inputs.ts";
 import { Shutdown } from "./shutdown.ts";
 import { SpaceReporter } from "./space-reporter.ts";
+import { advancesRound, isVote } from "./voting-round.ts";
 import { WakeUp } from "./wake-up.ts";
 
 /** Maximum age, in instances, of the state root that a joining replica reports (READY). If it is older, a new one is computed first. */
@@ -58,6 +60,7 @@ export class Driver {
   readonly #viewTransition: ViewTransition;
   readonly #spaceReporter: SpaceReporter;
   readonly #shutdown: Shutdown;
+  readonly #crashProbe: CrashProbe;
   /**
    * Reads wait until this instance is executed: the newest journaled at startup, or the one after which a fetched state is known
    * to be correct.
@@ -96,6 +99,8 @@ export class Driver {
     );
     const signer = crypto.signer(identity.signSeed);
     this.audience = new Audience({ ...parts, signer }, () => this.#links);
+    const refused = (peer: ReplicaId): void => this.input({ type: "refused", peer });
+    this.#crashProbe = new CrashProbe({ view: cluster.view, clock: parts.clock, links: () => this.#links, refused });
     this.core = new Core(
       {
         view: cluster.view,
@@ -259,6 +264,7 @@ export class Driver {
     if (isFor("replies", message)) this.#collect(from, message);
     else if (isFor("core", message)) {
       this.steps.received(from, message);
+      this.#crashProbe.received(from, message);
       this.input({ type: "message", from, message });
     }
   }
@@ -283,6 +289,7 @@ export class Driver {
   onConnected(peer: ReplicaId): void {
     if (this.halted) return;
     this.audience.connected(peer);
+    this.#crashProbe.connected(peer);
     this.input({ type: "connected", peer });
     this.archive.connected(peer);
   }
@@ -436,6 +443,9 @@ export class Driver {
       case "viewLink":
         this.#viewTransition.adopt(effect.link);
         return;
+      case "probe":
+        this.#crashProbe.check(effect.peer);
+        return;
       case "suspect":
         this.#parts.observer.suspected(effect.leader, effect.reason);
         return;
@@ -582,16 +592,8 @@ export class Driver {
   close(): void {
     this.archive.close();
     this.wakeUp.cancel();
+    this.#crashProbe.close();
     this.trees.stop();
     this.#viewTransition.close();
   }
-}
-
-function advancesRound(input: Input): boolean {
-  if (input.type === "message") return input.message.type === "PROPOSE" || isVote(input);
-  return input.type === "verified" || input.type === "journaled";
-}
-
-function isVote(input: Input): boolean {
-  return input.type === "message" && (input.message.type === "WRITE" || input.message.type === "ACCEPT");
 }

@@ -27,6 +27,7 @@ const PARTS = [
   "bandwidth --cases one-20,many-100,recovery-20 --seconds 15",
   "modes --sizes 0/0,1024/1024 --seconds 3 --warmup 3 --rounds 1",
   "leader-kill --rounds 1",
+  "leader-kill --rounds 1 --mode cft",
   "transfer --records 100000",
   "power-cuts --rounds 8",
   "etcd-api --seconds 2 --warmup 2 --rounds 2",

@@ -73,6 +73,7 @@ export function messageBodies(view: number, situation: Situation): Bodies {
     ANNOUNCE: { decided, echo: false, digests: [digest] },
     FETCH_REQUESTS: { digests: [digest] },
     ASK: {},
+    SUSPECT: {},
     HAVE: { digests: [digest] },
     REPLY_MACS: { instance, macs: new Uint8Array(AUTHENTICATOR_BYTES) },
     CLOCK: { wallMs },

@@ -42,6 +42,7 @@ export function messageWords(names: Names, message: Message): string {
     case "FORWARD":
       return `${type} ${names.request(decodeRequest(fastCrypto, message.request).digest)}`;
     case "ASK":
+    case "SUSPECT":
       return `${type} r${regency}`;
     case "ANNOUNCE":
     case "FETCH_REQUESTS":
@@ -162,6 +163,7 @@ export function effectWords(names: Names, effect: Effect): string | null {
     case "journal":
     case "verify":
     case "durable":
+    case "probe":
     case "throttle":
     case "wake":
     case "offer":

@@ -97,6 +97,10 @@ export class GatewayHub {
     return gateway;
   }
 
+  listens(machine: number): boolean {
+    return this.#listening.has(machine);
+  }
+
   /** The process is gone: connections end without a goodbye. */
   kill(machine: number, options: { linger: boolean }): void {
     this.#listening.get(machine)?.kill(options);

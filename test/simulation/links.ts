@@ -6,7 +6,7 @@
 
 import type { Progress } from "../../protocol/ordering/progress.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
-import type { LinkFeature, Traffic } from "../../server/network/base/contract.ts";
+import type { LinkFeature, ProbeResult, Traffic } from "../../server/network/base/contract.ts";
 import type { PacedLinks } from "../../server/network/links/paced-links.ts";
 import { bulkTypeOf } from "../../server/network/links/pieces.ts";
 import type { Vocabulary } from "../../server/network/links/vocabulary.ts";
@@ -46,10 +46,20 @@ const SIDES = [0, 1] as const;
 const REDIAL_US = { min: 5_000, max: 300_000 };
 /** The dialled side learns of a new link within this time. */
 const ACCEPT_US_MAX = 2_000;
+/** The client port of a killed process may accept connections for this long after its links have closed. */
+const DYING_US_MAX = 5_000;
 
 export class LinkHub {
   onSent: (machine: number, peer: ReplicaId, payload: Uint8Array) => void = () => undefined;
+  /** Whether a gateway listens on this machine. */
+  listens: (machine: number) => boolean = () => false;
+  /** Whether a firewall refuses connections from one machine to the client port of another. */
+  rejects: (from: number, to: number) => boolean = () => false;
   readonly #network: Network;
+  /** By machine: until when probes find its port open although its process is gone. */
+  readonly #dyingUntilUs = new Map<number, number>();
+  /** Machines that lost power, and answer no probe. */
+  readonly #dark = new Set<number>();
   /** By machine. */
   readonly #pairs: Pair[][];
   readonly #ports = new Map<number, LinkPort>();
@@ -83,12 +93,17 @@ export class LinkHub {
   /** A replica starts to listen and dial. */
   attach(port: LinkPort): void {
     this.#ports.set(port.machine, port);
+    this.#dark.delete(port.machine);
     for (const pair of this.#pairsOf(port.machine)) this.#dialSoon(pair);
   }
 
-  /** The replica on this machine is gone; what it sent last may arrive (`linger`) or not. */
+  /** The replica on this machine is gone. With `linger` its kernel lives on: what it sent last arrives, and its ports refuse connections. */
   detach(machine: number, options: { linger: boolean }): void {
+    const { scheduler } = this.#network;
     this.#ports.delete(machine);
+    if (!options.linger) this.#dark.add(machine);
+    else if (this.listens(machine))
+      this.#dyingUntilUs.set(machine, scheduler.nowUs + scheduler.between(0, DYING_US_MAX));
     for (const pair of this.#pairsOf(machine)) {
       const side = sideOf(pair, machine);
       pair.told[side] = null;
@@ -168,6 +183,26 @@ export class LinkHub {
       bytes += Math.max(pair.stream?.queuedBytes(side) ?? 0, pair.paced[side]?.queuedBytes(OTHER_END) ?? 0);
     }
     return bytes;
+  }
+
+  /** Connects to the client port of a machine that plays this peer. An address is a machine's number. */
+  probe(machine: number, peer: ReplicaId, address: string | null, then: (result: ProbeResult) => void): void {
+    const network = this.#network;
+    const pair = this.#pairsOf(machine).find((each) => each.identities[1 - sideOf(each, machine)] === peer);
+    if (!pair) return;
+    const target = address === null ? (pair.machines[1 - sideOf(pair, machine)] as number) : Number(address);
+    network.scheduler.at(network.arrivalUs(machine, target), () => {
+      const result = this.#answerTo(machine, target);
+      network.trace.count(`probes: ${result.type}`);
+      network.scheduler.at(network.arrivalUs(target, machine), () => then(result));
+    });
+  }
+
+  #answerTo(from: number, to: number): ProbeResult {
+    if (this.rejects(from, to)) return { type: "refused" };
+    if (!this.#network.open(from, to) || this.#dark.has(to)) return { type: "failed" };
+    const dying = this.#network.scheduler.nowUs < (this.#dyingUntilUs.get(to) ?? 0);
+    return dying || this.listens(to) ? { type: "accepted", address: String(to) } : { type: "refused" };
   }
 
   /** Ends the links of this machine that are not encrypted; `#dial` makes no new ones. */

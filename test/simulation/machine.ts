@@ -533,6 +533,7 @@ export class Machine {
       traffic: (peer) => links.traffic(this.number, peer),
       throttle: (peer, bytes) => alive() && links.throttle(this.number, peer, bytes),
       queuedBytes: (peer) => links.queuedBytes(this.number, peer),
+      probe: (peer, address, then) => links.probe(this.number, peer, address, (result) => enter(() => then(result))),
       close: async () => {
         if (alive()) links.detach(this.number, { linger: true });
         open = false;

@@ -162,6 +162,7 @@ export class World {
     });
     const watcher = this.#watcher();
     const { links, gateways } = this;
+    links.listens = (machine) => gateways.listens(machine);
     const { consensus, checkpointPeriod, mirrored } = options;
     const parts = { cluster, crypto, scheduler, trace, links, gateways, watcher };
     const { clientLimits, entryNames } = options;

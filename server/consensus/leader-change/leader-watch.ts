@@ -18,6 +18,7 @@ import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import { Backlog } from "../suspicion/backlog.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
+import type { PreVote } from "./pre-vote.ts";
 import type { Synchronization } from "./synchronization.ts";
 
 export interface Watched {
@@ -25,6 +26,7 @@ export interface Watched {
   readonly regency: Regency;
   readonly ordering: Ordering;
   readonly synchronization: Synchronization;
+  readonly preVote: PreVote;
   readonly vouching: Vouching;
   readonly missing: MissingRequests;
   readonly caution: Caution;
@@ -106,8 +108,7 @@ export class LeaderWatch implements Listener {
 
   onLeaderFailed(reason: string): void {
     if (this.#context.observes || this.#leaving) return;
-    this.#context.emit({ type: "suspect", leader: this.#parts.ordering.acting, reason });
-    this.#parts.synchronization.leaveRegency();
+    this.#parts.preVote.suspect(reason);
   }
 
   get #leaving(): boolean {

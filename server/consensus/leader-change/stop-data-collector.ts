@@ -122,6 +122,8 @@ export class StopDataCollector {
       this.#repeatSync(from, this.#ownSync);
       return null;
     }
+    // The SYNC was lost in a restart, and one follower cannot change the leader. A decision in this regency serves it instead.
+    if (view.mode === "cft" && this.#regency.isSynced) this.#ordering.wantEmptyBatch();
     const gathered = this.#gathered;
     if (!gathered || gathered.stopData.has(from) || gathered.verifying.has(from)) return null;
     const data: StopData = { replica: from, record, signature };

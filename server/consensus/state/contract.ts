@@ -78,6 +78,9 @@ export type Input =
     }
   /** A new connection: earlier messages to `peer` may have been lost. */
   | { readonly type: "connected"; readonly peer: ReplicaId }
+  | { readonly type: "disconnected"; readonly peer: ReplicaId }
+  /** The answer to a `probe`, if the member's client port refused the connection. */
+  | { readonly type: "refused"; readonly peer: ReplicaId }
   /** The verified link to the next view. */
   | { readonly type: "viewLink"; readonly link: Link }
   /** A clean stop is imminent, so a leader should hand over. */
@@ -133,6 +136,8 @@ export type Effect =
   | { readonly type: "levelUnknown"; readonly error: QuorateError }
   /** Nothing more is decided in this view. */
   | { readonly type: "viewLink"; readonly link: Link }
+  /** Check whether this member, which has no link, has crashed. Answered by `refused` if it has. */
+  | { readonly type: "probe"; readonly peer: ReplicaId }
   | { readonly type: "suspect"; readonly leader: ReplicaId; readonly reason: string }
   | { readonly type: "regency"; readonly regency: number; readonly leader: ReplicaId }
   /** Administrators just chose this leader. If `hindrance` is set, this replica does not request the leader change. */

@@ -46,6 +46,11 @@ export interface Traffic {
   readonly windowBytes: number | null;
 }
 
+/** What became of an attempt to connect. Only ECONNREFUSED is "refused". */
+export type ProbeResult =
+  | { readonly type: "accepted"; readonly address: string }
+  | { readonly type: "refused" | "failed" };
+
 /**
  * Authenticated links to every other member. Small messages may overtake large ones. Messages are lost only when a link
  * reconnects, apart from outdated proposals (links/bulk-queue.ts).
@@ -70,6 +75,11 @@ export interface Links {
   /** Allows this many more bytes of large batches to be sent to the peer. Null removes the limit. */
   throttle?(peer: ReplicaId, bytes: number | null): void;
   traffic?(peer: ReplicaId): Traffic;
+  /**
+   * Connects to the peer's client port, at `address` or else at its host, and hangs up. Abandons an unfinished probe of this peer, as
+   * `close` does.
+   */
+  probe?(peer: ReplicaId, address: string | null, then: (result: ProbeResult) => void): void;
   close(): Promise<void>;
 }
 

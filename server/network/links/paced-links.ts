@@ -6,7 +6,7 @@
 import { LINK_QUEUE_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { Clock } from "../../ports/clock.ts";
-import type { LinkEvents, LinkFeature, Links, Traffic } from "../base/contract.ts";
+import type { LinkEvents, LinkFeature, Links, ProbeResult, Traffic } from "../base/contract.ts";
 import { BulkQueue } from "./bulk-queue.ts";
 import type { LinkFaultCode } from "./frames.ts";
 import { Assembly, bulkTypeOf, decodeRecord, encodeRecord, isRecord, LANES, type PieceHeader } from "./pieces.ts";
@@ -168,6 +168,10 @@ export class PacedLinks implements Links {
 
   punish(peer: ReplicaId, code: string): void {
     this.#inner.punish(peer, code);
+  }
+
+  probe(peer: ReplicaId, address: string | null, then: (result: ProbeResult) => void): void {
+    this.#inner.probe?.(peer, address, then);
   }
 
   admit(member: Member): void {

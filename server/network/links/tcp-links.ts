@@ -12,13 +12,14 @@ import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import type { Identity } from "../../../protocol/crypto/identity.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
 import { realClock } from "../../ports/clock.ts";
-import type { LinkEvents, LinkFeature, Links } from "../base/contract.ts";
+import type { LinkEvents, LinkFeature, Links, ProbeResult } from "../base/contract.ts";
 import { withoutPort } from "../base/fault-log.ts";
 import { type ListenAddress, listening } from "../base/listening.ts";
 import { Strangers } from "../base/strangers.ts";
 import { type LinkFaultCode, MESSAGE_BYTES_MAX } from "./frames.ts";
 import { type HandshakeContext, type PeerSecret, peerSecret, roleTowards } from "./handshake.ts";
 import { PacedLinks } from "./paced-links.ts";
+import { probePort } from "./port-probe.ts";
 import { type ChainPort, present } from "./presentation.ts";
 import { TcpLink } from "./tcp-link.ts";
 import { nonceOf, VOCABULARY } from "./vocabulary.ts";
@@ -86,6 +87,7 @@ interface Slot {
   presenting: Socket | null;
   /** Attempts to send the chain. Selects the next of the member's addresses. */
   presentations: number;
+  probing: Socket | null;
 }
 
 class TcpLinks implements Links {
@@ -172,6 +174,7 @@ class TcpLinks implements Links {
       problem: "no answer",
       presenting: null,
       presentations: 0,
+      probing: null,
     };
     this.#slots.set(member.id, slot);
     return slot;
@@ -233,6 +236,14 @@ class TcpLinks implements Links {
   queuedBytes(peer: ReplicaId): number {
     const slot = this.#slots.get(peer);
     return slot ? slot.queueBytes + (slot.link?.unsentBytes ?? 0) : 0;
+  }
+
+  probe(peer: ReplicaId, address: string | null, then: (result: ProbeResult) => void): void {
+    const slot = this.#slots.get(peer);
+    if (!slot || this.#closed) return;
+    const { host, clientPort: port } = slot.member;
+    slot.probing?.destroy();
+    slot.probing = probePort({ host: address ?? host, port, timeoutMs: this.#limits.handshakeMs }, then);
   }
 
   async close(): Promise<void> {
@@ -366,10 +377,11 @@ class TcpLinks implements Links {
   }
 }
 
-function endConnections({ redial, dialling, presenting, link }: Slot): void {
+function endConnections({ redial, dialling, presenting, probing, link }: Slot): void {
   if (redial) clearTimeout(redial);
   dialling?.close(null);
   presenting?.destroy();
+  probing?.destroy();
   link?.close(null);
 }
 

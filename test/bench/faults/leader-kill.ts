@@ -1,10 +1,10 @@
 /**
- * The leader fails under load: four kv-server processes, `kv bench` on them, and each leader in turn ended with SIGKILL and
+ * The leader fails under load: kv-server processes, `kv bench` on them, and each leader in turn ended with SIGKILL and
  * started again, or frozen with SIGSTOP and thawed. Shows the benchmark's timeline before, during and after, and how long
  * no write was acknowledged, in request timeouts T. Then holds the cluster to its promises: every acknowledged write is
  * there, and what recording clients saw is linearizable.
  *
- *   npm run bench -- leader-kill --rounds 2 --clients 100 --request-timeout 1000
+ *   npm run bench -- leader-kill --rounds 2 --clients 100 --request-timeout 1000 --mode cft
  */
 import { existsSync } from "node:fs";
 import { pathToFileURL } from "node:url";
@@ -13,6 +13,7 @@ import { timelineText } from "../../../cli/bench/report.ts";
 import type { Interval } from "../../../cli/bench/timeline.ts";
 import { tableText } from "../../../cli/terminal/text.ts";
 import { connect } from "../../../client/index.ts";
+import type { Mode } from "../../../protocol/ordering/view.ts";
 import { RecordedLoad } from "../../support/recorded-load.ts";
 import { BenchCluster } from "../harness/bench-cluster.ts";
 import { evaluate } from "../harness/findings.ts";
@@ -23,7 +24,7 @@ import { KeptWrites } from "../load/kept-writes.ts";
 const MINUTES_MAX = 60;
 /** Service is to be back within so many T. */
 export const OUTAGE_TIMEOUTS_MAX = 3;
-const REPLICAS = 4;
+const REPLICAS = { bft: 4, cft: 3 } as const;
 const INTERVAL_MS = 250;
 /** Intervals of undisturbed load before, between and after. */
 const CALM_INTERVALS = 8;
@@ -38,6 +39,7 @@ export interface LeaderKillOptions {
   readonly clients: number;
   readonly connections: number;
   readonly requestTimeoutMs: number;
+  readonly mode?: Mode;
   readonly ways?: readonly Way[];
   readonly say?: (text: string) => void;
 }
@@ -62,15 +64,18 @@ export interface LeaderKillResult {
 
 /** @throws Error when a write is lost, the history is not linearizable, or service does not come back; nothing is left behind */
 export async function runLeaderKill(options: LeaderKillOptions): Promise<LeaderKillResult> {
-  const { requestTimeoutMs, clients, connections, ways = WAYS, say = () => {} } = options;
+  const { requestTimeoutMs, clients, connections, mode = "bft", ways = WAYS, say = () => {} } = options;
+  const replicas = REPLICAS[mode];
   const programs = programsIn("dist");
   if (!existsSync(programs.kv)) throw new Error("the compiled programs are missing; run: npm run build");
-  const cluster = await BenchCluster.start({ replicas: REPLICAS, requestTimeoutMs, server: programs.server });
+  const cluster = await BenchCluster.start({ replicas, mode, requestTimeoutMs, server: programs.server });
   const kv = await connect({ cluster: cluster.clusterPath, timeoutMs: CLIENT_TIMEOUT_MS });
   const load = { kv: programs.kv, cluster: cluster.clusterPath, clients, connections, intervalMs: INTERVAL_MS };
   const bench = new BenchRun(load);
   try {
-    say(`${REPLICAS} replicas, ${clients} clients on ${connections} connections, T = ${requestTimeoutMs} ms\n`);
+    say(
+      `${replicas} replicas (${mode}), ${clients} clients on ${connections} connections, T = ${requestTimeoutMs} ms\n`,
+    );
     const kept = new KeptWrites(kv, 5);
     const recorded = new RecordedLoad({ connections: [kv], clients: 5, keys: 3, timeoutMs: CLIENT_TIMEOUT_MS });
     await bench.passes(CALM_INTERVALS);
@@ -153,8 +158,11 @@ async function main(): Promise<void> {
       clients: { type: "string", default: "100" },
       connections: { type: "string", default: "4" },
       "request-timeout": { type: "string", default: "1000" },
+      mode: { type: "string", default: "bft" },
     },
   });
+  const { mode } = values;
+  if (mode !== "bft" && mode !== "cft") throw new Error("--mode is bft or cft");
   const requestTimeoutMs = Number(values["request-timeout"]);
   const say = (text: string): void => void process.stdout.write(text);
   const result = await runLeaderKill({
@@ -162,6 +170,7 @@ async function main(): Promise<void> {
     clients: Number(values.clients),
     connections: Number(values.connections),
     requestTimeoutMs,
+    mode,
     say,
   });
   process.stderr.write(`\n${timelineText(result.intervals)}`);

@@ -1,0 +1,111 @@
+/**
+ * Turns a suspicion into a STOP (protocol section 5, "Pre-vote"). In cft mode every member joins a single STOP, so a follower with a bad
+ * link could replace a leader that works for all others. There a follower first sends SUSPECT, and waits for others to agree.
+ *
+ * Invariants
+ * 1. A pre-vote only delays a STOP. It is not journaled and promises nothing, so agreement does not depend on it.
+ * 2. A follower's suspicion becomes a STOP once n-Q+1 members share it. Fewer cannot keep the leader from a quorum.
+ * 3. A SUSPECT counts only in its regency, and expires. So suspicions at different times do not add up.
+ * 4. A member that no longer hears the leader shares any suspicion, so a dead leader is replaced even if only one member waits for it.
+ */
+import type { MessageOf } from "../../../protocol/ordering/messages.ts";
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { ALIVE_HEARTBEATS } from "../ordering/elapsed-time.ts";
+import type { CoreContext } from "../state/context.ts";
+import type { Listener } from "../state/listener.ts";
+import type { Regency } from "../state/regency.ts";
+import type { Synchronization } from "./synchronization.ts";
+
+export interface PreVoteParts {
+  readonly regency: Pick<Regency, "number">;
+  readonly ordering: { readonly acting: ReplicaId };
+  readonly synchronization: Pick<Synchronization, "wanted" | "leaveRegency">;
+}
+
+export class PreVote implements Listener {
+  readonly #context: CoreContext;
+  readonly #parts: PreVoteParts;
+  /** When each other member's last SUSPECT of this regency arrived. */
+  readonly #suspectedUs = new Map<ReplicaId, number>();
+  readonly #heardUs = new Map<ReplicaId, number>();
+  #own: { readonly reason: string; readonly atUs: number } | null = null;
+  #sentUs = Number.NEGATIVE_INFINITY;
+  #startedUs: number | null = null;
+
+  constructor(context: CoreContext, parts: PreVoteParts) {
+    this.#context = context;
+    this.#parts = parts;
+  }
+
+  heard(from: ReplicaId): void {
+    this.#heardUs.set(from, this.#context.nowUs);
+  }
+
+  /** Call again for as long as the reason holds. A leader that suspects itself resigns. */
+  suspect(reason: string): void {
+    const { view, self, nowUs } = this.#context;
+    if (view.mode === "bft" || this.#parts.ordering.acting === self) {
+      this.#stop(reason);
+      return;
+    }
+    this.#own = { reason, atUs: nowUs };
+    this.#count();
+  }
+
+  onSuspect(from: ReplicaId, { regency }: MessageOf<"SUSPECT">): void {
+    const { view, nowUs } = this.#context;
+    if (view.mode === "bft" || regency !== this.#parts.regency.number) return;
+    this.#suspectedUs.set(from, nowUs);
+    this.#count();
+  }
+
+  onTimers(): void {
+    this.#startedUs ??= this.#context.nowUs;
+    if (this.#own || this.#suspectedUs.size > 0) this.#count();
+  }
+
+  onRegency(): void {
+    this.#suspectedUs.clear();
+    this.#own = null;
+    this.#sentUs = Number.NEGATIVE_INFINITY;
+  }
+
+  #count(): void {
+    const { view, self, nowUs, options, observes } = this.#context;
+    const { regency, ordering, synchronization } = this.#parts;
+    for (const [member, atUs] of this.#suspectedUs) if (nowUs - atUs >= this.#lifeUs) this.#suspectedUs.delete(member);
+    if (this.#own && nowUs - this.#own.atUs >= this.#lifeUs) this.#own = null;
+    if (observes || ordering.acting === self || synchronization.wanted > regency.number) return;
+    const reason = this.#own?.reason ?? (this.#suspectedUs.size > 0 && this.#leaderIsSilent ? "LEADER_SILENT" : null);
+    if (reason === null) return;
+    if (nowUs - this.#sentUs >= options.statusIntervalMs * 1_000) {
+      this.#sentUs = nowUs;
+      this.#context.broadcast({ type: "SUSPECT", view: view.id, regency: regency.number });
+    }
+    const agreeing = view.members.filter(({ id }) => id === self || this.#suspectedUs.has(id) || this.#cannotSay(id));
+    if (agreeing.length >= view.blocking) this.#stop(reason);
+  }
+
+  get #lifeUs(): number {
+    return ALIVE_HEARTBEATS * this.#context.options.statusIntervalMs * 1_000;
+  }
+
+  /** True if the leader has sent nothing for as long as it may take for a request. */
+  get #leaderIsSilent(): boolean {
+    const { nowUs, options } = this.#context;
+    const heardUs = this.#heardUs.get(this.#parts.ordering.acting) ?? this.#startedUs ?? nowUs;
+    return nowUs - heardUs >= Math.max(2 * options.requestTimeoutMs * 1_000, this.#lifeUs);
+  }
+
+  /** A connected follower of an earlier release cannot send SUSPECT, so it counts as agreeing. */
+  #cannotSay(member: ReplicaId): boolean {
+    const links = this.#context.links();
+    if (!links || member === this.#parts.ordering.acting) return false;
+    return links.knows(member, "STATUS") && !links.knows(member, "SUSPECT");
+  }
+
+  #stop(reason: string): void {
+    this.#context.emit({ type: "suspect", leader: this.#parts.ordering.acting, reason });
+    this.#parts.synchronization.leaveRegency();
+  }
+}

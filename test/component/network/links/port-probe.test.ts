@@ -1,0 +1,18 @@
+/** Probes of real ports. */
+import { once } from "node:events";
+import { type AddressInfo, createServer } from "node:net";
+import { expect, test } from "vitest";
+import type { ProbeResult } from "../../../../server/network/base/contract.ts";
+import { probePort } from "../../../../server/network/links/port-probe.ts";
+import { freeBasePort, HOST } from "../../../support/ports.ts";
+
+test("a probe names the address that accepts it, hangs up, and is refused once the port is closed", async () => {
+  const server = createServer((socket) => socket.resume()).listen(await freeBasePort(1), HOST);
+  await once(server, "listening");
+  const { port, address } = server.address() as AddressInfo;
+  const probe = () =>
+    new Promise<ProbeResult>((resolve) => probePort({ host: HOST, port, timeoutMs: 10_000 }, resolve));
+  const first = await probe();
+  await once(server.close(), "close");
+  expect([first, await probe()]).toEqual([{ type: "accepted", address }, { type: "refused" }]);
+});

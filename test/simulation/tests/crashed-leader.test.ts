@@ -1,0 +1,116 @@
+/** A leader whose process is gone is replaced without a timeout, and a running one never is (protocol section 5, "A crashed leader"). */
+import { expect, test } from "vitest";
+import type { Machine } from "../machine.ts";
+import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import type { WorldOptions } from "../world.ts";
+
+const KILLED = { keep: "all", linger: true } as const;
+const POWER_OFF = { keep: "none", linger: false } as const;
+const BFT = { n: 4, f: 1, mode: "bft" } as const;
+const CFT = { n: 3, f: 1, mode: "cft" } as const;
+const SEEDS = [1, 2, 3, 4];
+/** A fifth of T, and far below every timeout that could replace the leader. */
+const AT_ONCE_US = 200_000;
+
+const machineOf = (world: CalmWorld, id: number): Machine => world.machines[id] as Machine;
+const wanted = (world: CalmWorld): number[] =>
+  world.machines.flatMap(({ replica }) => replica?.core.state.wantedRegency ?? []);
+
+/** `put` resolves with the time that a put took. */
+function played(
+  options: Partial<WorldOptions>,
+  program: (world: CalmWorld, put: () => Promise<number>) => Promise<void>,
+  prepare: (world: CalmWorld) => void = () => undefined,
+) {
+  const world = new CalmWorld(options);
+  prepare(world);
+  return world.play(120, async () => {
+    const kv = await world.connect("writer", 0);
+    const put = async (): Promise<number> => {
+      const sinceUs = world.nowUs;
+      await kv.put("k", "v");
+      return world.nowUs - sinceUs;
+    };
+    await put();
+    await world.scheduler.sleep(SECOND_US);
+    await program(world, put);
+  });
+}
+
+test.each([BFT, CFT].flatMap((sizes) => SEEDS.map((seed) => ({ seed, ...sizes }))))(
+  "in mode $mode, each leader in turn is killed and replaced at once (seed $seed)",
+  (options) =>
+    played(options, async (world, put) => {
+      for (let leader = 0; leader < options.n; leader++) {
+        machineOf(world, leader).crash(KILLED);
+        expect(await put()).toBeLessThan(AT_ONCE_US);
+        machineOf(world, leader).start();
+        await world.scheduler.sleep(3 * SECOND_US);
+        expect(world.highestRegency).toBe(leader + 1);
+      }
+    }),
+);
+
+test.each([
+  { n: 7, f: 2, mode: "bft" },
+  { n: 5, f: 2, mode: "cft" },
+] as const)("in mode $mode, a next leader that was killed long before is skipped at once", (sizes) =>
+  played(sizes, async (world, put) => {
+    machineOf(world, 1).crash(KILLED);
+    await world.scheduler.sleep(10 * SECOND_US);
+    expect(world.highestRegency).toBe(0);
+    machineOf(world, 0).crash(KILLED);
+    expect(await put()).toBeLessThan(AT_ONCE_US);
+    expect(world.highestRegency).toBe(2);
+  }),
+);
+
+test("a killed member loses each of its turns at once, and keeps them after its restart", () =>
+  played({ rotation: 5 }, async (world, put) => {
+    machineOf(world, 2).crash(KILLED);
+    for (let puts = 0; puts < 60; puts++) expect(await put()).toBeLessThan(AT_ONCE_US / 2);
+    machineOf(world, 2).start();
+    await world.scheduler.sleep(3 * SECOND_US);
+    const regency = world.highestRegency;
+    for (let puts = 0; puts < 60; puts++) await put();
+    expect(world.highestRegency).toBe(regency);
+  }));
+
+test.each([BFT, CFT])("in mode $mode, a leader that lost power is replaced by the timeouts", (sizes) =>
+  played(sizes, async (world, put) => {
+    machineOf(world, 0).crash(POWER_OFF);
+    expect(await put()).toBeGreaterThan(SECOND_US);
+    expect(world.trace.counts.get("suspected: LEADER_DOWN")).toBeUndefined();
+  }),
+);
+
+test.each(
+  [BFT, CFT].flatMap((sizes) => [
+    { port: "accepts connections", rejects: false, ...sizes },
+    { port: "is behind a firewall that rejects them", rejects: true, ...sizes },
+  ]),
+)("in mode $mode, a leader whose links break stays if its client port $port", ({ rejects, n, f, mode }) =>
+  played(
+    { n, f, mode },
+    async (world, put) => {
+      for (let round = 0; round < 3; round++) {
+        for (let follower = 1; follower < n; follower++) world.network.breakBetween(0, follower);
+        await world.scheduler.sleep(SECOND_US);
+        await put();
+      }
+      expect(new Set(wanted(world))).toEqual(new Set([0]));
+    },
+    (world) => {
+      world.links.rejects = () => rejects;
+    },
+  ),
+);
+
+test.each([BFT, CFT])("in mode $mode, a clean stop of the leader causes one leader change", (sizes) =>
+  played(sizes, async (world, put) => {
+    machineOf(world, 0).stop(1_000);
+    await world.scheduler.sleep(3 * SECOND_US);
+    await put();
+    expect(new Set(wanted(world))).toEqual(new Set([1]));
+  }),
+);
