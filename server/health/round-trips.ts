@@ -1,5 +1,5 @@
 /**
- * Measures each link's round-trip time, including queueing and event loop delays, for reports only. A *probe* is a nonce that is sent with
+ * Measures each link's round-trip time, including queueing and event loop delays. A *probe* is a nonce that is sent with
  * a HEALTH and echoed immediately.
  * A faulty replica can make its own links look slower, but not faster, because it cannot echo a nonce before receiving it. It cannot affect other links.
  */

@@ -186,7 +186,8 @@ export async function startServer(
         duplicates,
         reachability,
       });
-      return await waiting.until(() => network.openLinks(options));
+      const links = await waiting.until(() => network.openLinks(options));
+      return Object.assign(links, { roundTripMs: (peer: number) => voters.roundTrips.leastMs(peer) });
     },
     openGateway: (replica, view) => {
       const reports = { faults, connections, plainClients };

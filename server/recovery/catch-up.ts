@@ -149,6 +149,16 @@ export class CatchUp {
     return this.#claims.credible > this.#chain.lastDecided.instance + SMALL_GAP;
   }
 
+  /** True if this replica has been behind for too long to know which of its requests are still pending. */
+  get lags(): boolean {
+    return this.behind || this.#isOverdue;
+  }
+
+  get #isOverdue(): boolean {
+    const heights = { decided: this.#chain.lastDecided.instance, credible: this.#claims.credible };
+    return this.#lag.isOverdue(heights, this.#context.nowUs);
+  }
+
   get progress(): LogProgress | null {
     if (!this.#course) return null;
     const sources = new Set([
@@ -278,7 +288,7 @@ export class CatchUp {
   #ask(): void {
     const { instance } = this.#chain.lastDecided;
     const { nowUs } = this.#context;
-    const overdue = this.#lag.isOverdue({ decided: instance, credible: this.#claims.credible }, nowUs);
+    const overdue = this.#isOverdue;
     const gap = this.highestClaim - instance;
     if (gap <= 0 || this.#chain.executionLags || this.#isBeyondReach(instance)) return;
     if (this.#awaitsClaims(instance, nowUs)) return;

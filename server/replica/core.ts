@@ -115,7 +115,7 @@ export class Core {
     ordering.chain.logSourceOf = (instance) => catchUp.sourceOf(instance);
     const wakeTime = new WakeTime(context, ordering, catchUp);
     const synchronization = new Synchronization(context, queue, regency, ordering, caution, catchUp, suspicion, start);
-    this.#forwarding = new Forwarding(context, queue, regency, holders, ordering, vouching, suspicion);
+    this.#forwarding = new Forwarding(context, queue, regency, holders, ordering, vouching, suspicion, catchUp);
     this.#preVote = new PreVote(context, { regency, ordering, synchronization });
     this.#leaderCrash = new LeaderCrash(context, ordering);
     this.#leaderWatch = new LeaderWatch(context, suspicion, {
@@ -125,7 +125,6 @@ export class Core {
       synchronization,
       preVote: this.#preVote,
       vouching,
-      missing: this.#forwarding.missing,
       caution,
       wakeTime,
       catchUp,
@@ -383,7 +382,7 @@ export class Core {
       case "FORWARD":
         return this.#forwarding.onForward(from, message);
       case "ANNOUNCE":
-        if (!this.behind) this.#forwarding.onAnnounce(from, message);
+        this.#forwarding.onAnnounce(from, message);
         return null;
       case "FETCH_REQUESTS":
         this.#forwarding.announcer.onFetch(from, message.digests);

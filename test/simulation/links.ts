@@ -164,6 +164,11 @@ export class LinkHub {
     return pair?.paced[sideOf(pair, machine)];
   }
 
+  /** What the health checks, which are not simulated, would measure. */
+  roundTripMs(machine: number, peer: ReplicaId): number {
+    return this.#network.roundTripUs(machine, peer) / 1_000;
+  }
+
   /** Counts only what travels in pieces. */
   traffic(machine: number, peer: ReplicaId): Traffic {
     return this.#pacedTo(machine, peer)?.traffic(OTHER_END) ?? { sentBytes: 0, receivedBytes: 0, windowBytes: null };

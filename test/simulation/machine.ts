@@ -534,6 +534,7 @@ export class Machine {
       throttle: (peer, bytes) => alive() && links.throttle(this.number, peer, bytes),
       queuedBytes: (peer) => links.queuedBytes(this.number, peer),
       probe: (peer, address, then) => links.probe(this.number, peer, address, (result) => enter(() => then(result))),
+      roundTripMs: (peer) => links.roundTripMs(this.number, peer),
       close: async () => {
         if (alive()) links.detach(this.number, { linger: true });
         open = false;

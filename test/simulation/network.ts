@@ -87,7 +87,7 @@ export class Network {
     this.bandwidth.pathRate = (from, to) =>
       Math.min(
         (this.pathMbit(from, to) * BYTES_PER_MBIT) / 1e6,
-        rateUnderLoss({ lossRate: this.lossRate, roundTripUs: this.#roundTripUs(from, to) }),
+        rateUnderLoss({ lossRate: this.lossRate, roundTripUs: this.roundTripUs(from, to) }),
       );
     this.#size = options.endpoints;
     this.#blocks = new Uint8Array(this.#size * this.#size);
@@ -149,11 +149,11 @@ export class Network {
   /** How much later these bytes arrive because some of their packets are lost. */
   lossPauseUs(from: Endpoint, to: Endpoint, bytes: number): number {
     if (this.lossRate === 0) return 0;
-    const path = { lossRate: this.lossRate, roundTripUs: this.#roundTripUs(from, to) };
+    const path = { lossRate: this.lossRate, roundTripUs: this.roundTripUs(from, to) };
     return lossPauseUs(path, bytes, this.scheduler.random);
   }
 
-  #roundTripUs(from: Endpoint, to: Endpoint): number {
+  roundTripUs(from: Endpoint, to: Endpoint): number {
     return this.distanceUs(from, to) + this.distanceUs(to, from) + 2 * (this.profile.minUs + this.profile.meanUs);
   }
 

@@ -11,17 +11,16 @@ import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { SMALL_BYTES } from "../deadlines/timing.ts";
 import type { Chain } from "../ordering/chain.ts";
-import { PUSHED_BYTES_MAX } from "../queue/lateness.ts";
+import { PUSHED_BYTES_MAX } from "../queue/confirmation.ts";
 import type { PendingRequest, RequestQueue } from "../queue/request-queue.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
 
 /** Smaller requests are sent whole, because announcing them would save no packets. */
-const ANNOUNCED_BYTES_MIN = 512;
-
 export function isAnnounced({ bytes }: Request): boolean {
-  return bytes.length >= ANNOUNCED_BYTES_MIN;
+  return bytes.length >= SMALL_BYTES;
 }
 
 export class Announcer {
@@ -73,13 +72,13 @@ export class Announcer {
   }
 
   onFetch(from: ReplicaId, digests: readonly Digest[]): void {
-    const { nowUs, options } = this.#context;
+    const { nowUs, timeoutUs } = this.#context;
     for (const digest of digests) {
       const entry = this.#queue.authentic(digest);
       const sentUs = entry && this.#sentUs.get(entry);
       if (!entry || !sentUs || entry.state === "decided") continue;
       const lastUs = sentUs.get(from) ?? Number.NEGATIVE_INFINITY;
-      if (nowUs - lastUs >= options.requestTimeoutMs * 1_000) this.#sendBody(from, entry);
+      if (nowUs - lastUs >= timeoutUs) this.#sendBody(from, entry);
     }
   }
 

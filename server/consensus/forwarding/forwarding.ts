@@ -1,5 +1,5 @@
 /**
- * Forwards overdue requests to all members (protocol sections 4.2 and 5, "Timer"). Every replica thus receives a request that its client
+ * Forwards overdue requests to all members (protocol sections 4.2 and 5, "Deadlines"). Every replica thus receives a request that its client
  * sent to only some, and knows which members have it.
  * Invariants
  * 1. A forwarded request is accepted if it is authenticated here, or if W members forward it.
@@ -18,6 +18,7 @@ import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import { decodeEnvelope, decodeRequest, type Request } from "../../../protocol/ordering/request.ts";
 import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest, Source } from "../queue/client-queue.ts";
 import type { Holders } from "../queue/holders.ts";
@@ -35,12 +36,8 @@ const DIGESTS_KEPT_MAX = 4_096;
 /** Signature checks in flight for one member. Further FORWARDs are dropped. */
 const VERIFYING_MAX = 256;
 const PER_TICK_MAX = 256;
-/** A request that too few members have is forwarded once, after this fraction of the request timeout. */
-const UNSEEN_SHARE = 1 / 8;
 /** How many times a member is notified that a request it forwards has already been executed. */
 const ANSWERS_MAX = 3;
-/** After this many request timeouts, a request that too few members have is dropped, because no leader could order it. */
-const HOPELESS_TIMEOUTS = 8;
 const SETTLED_CHECKS_MAX = 256;
 
 /** Whether the request could be ordered again, because executing it may not consume a sequence number. */
@@ -85,8 +82,6 @@ export class Forwarding implements Listener {
   readonly announcer: Announcer;
   readonly missing: MissingRequests;
   readonly #decided = new RecentlyDecided();
-  /** Missing requests that arrived in a decided batch. They stay in `missing` until all listeners have processed the decision. */
-  readonly #arrivedInBatch: Digest[] = [];
   readonly #context: CoreContext;
   readonly #queue: RequestQueue;
   readonly #regency: Regency;
@@ -104,6 +99,7 @@ export class Forwarding implements Listener {
     ordering: Ordering,
     vouching: Vouching,
     suspicion: Suspicion,
+    catchUp: { readonly behind: boolean },
   ) {
     this.#context = context;
     this.#queue = queue;
@@ -113,7 +109,7 @@ export class Forwarding implements Listener {
     this.#vouching = vouching;
     this.#suspicion = suspicion;
     this.announcer = new Announcer(context, queue, regency, ordering.chain);
-    this.missing = new MissingRequests(context, regency, ordering, vouching);
+    this.missing = new MissingRequests(context, regency, ordering, vouching, catchUp);
     this.#members = new Map(context.view.members.map(({ id }) => [id, new Correspondent()]));
   }
 
@@ -124,10 +120,7 @@ export class Forwarding implements Listener {
     const { digest } = request;
     this.#holders.take(digest, (replica, kind) => this.#queue.addHolder(digest, replica, kind, this.#context.nowUs));
     const entry = this.#queue.authentic(digest);
-    if (entry && this.missing.size > 0) {
-      entry.announcedBeforeUs = this.missing.urgentUs(digest);
-      this.missing.forget(digest);
-    }
+    if (this.missing.size > 0) this.missing.forget(digest);
     if (entry) this.#countForwards(entry);
     this.#vouching.proven(digest);
     this.#ordering.markProven(digest);
@@ -166,7 +159,7 @@ export class Forwarding implements Listener {
     this.#decided.add(batch);
     // These may leave no trace in the state. FORWARDs from before the decision must not add up with late ones.
     for (const { kind, digest } of batch.requests) if (kind !== "ordered") this.#holders.take(digest, () => undefined);
-    if (this.missing.size > 0) for (const { digest } of batch.requests) this.#arrivedInBatch.push(digest);
+    if (this.missing.size > 0) for (const { digest } of batch.requests) this.missing.forget(digest);
   }
 
   onForward(from: ReplicaId, message: MessageOf<"FORWARD">): Rejection | null {
@@ -257,11 +250,14 @@ export class Forwarding implements Listener {
     const leads = this.#ordering.acting === this.#context.self;
     const late = this.#queue.overdue(nowUs, forwardAfterUs, PER_TICK_MAX, leads);
     for (const entry of late) this.#countForwards(entry);
-    const unseen = this.#queue.unseenToForward(nowUs, nowUs - timeoutUs * UNSEEN_SHARE);
+    const unseen = this.#queue.unseenToForward(nowUs, nowUs - timeoutUs * TIMES_T.unseen);
     this.announcer.toAll([...late, ...unseen]);
-    for (const digest of this.#arrivedInBatch.splice(0)) this.missing.forget(digest);
     this.missing.fetch();
-    this.#queue.dropSettled(nowUs - 2 * timeoutUs, (request) => this.#isSettled(request), SETTLED_CHECKS_MAX);
-    this.#queue.dropHopeless(nowUs - HOPELESS_TIMEOUTS * timeoutUs, view.witnesses, leads);
+    this.#queue.dropSettled(
+      nowUs - TIMES_T.decision * timeoutUs,
+      (request) => this.#isSettled(request),
+      SETTLED_CHECKS_MAX,
+    );
+    this.#queue.dropHopeless(nowUs - TIMES_T.forwardExpiry * timeoutUs, view.witnesses, leads);
   }
 }

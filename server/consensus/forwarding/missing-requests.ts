@@ -9,12 +9,12 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { HAVE_DIGESTS_MAX } from "../../../protocol/base/limits.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Vouching } from "./vouching.ts";
 
-const ANSWER_SHARE = 1 / 4;
 /** How long an announcement is kept. A request that is still overdue by then is announced again. */
 const KEPT_US = 60_000_000;
 
@@ -25,8 +25,6 @@ interface Missing {
   /** Members that sent the request before this replica could accept it. */
   readonly answered: Set<ReplicaId>;
   askedUs: number;
-  /** When the W-th member announced the request. */
-  urgentUs: number | null;
 }
 
 export class MissingRequests {
@@ -34,12 +32,20 @@ export class MissingRequests {
   readonly #regency: Regency;
   readonly #ordering: Ordering;
   readonly #vouching: Vouching;
+  readonly #catchUp: { readonly behind: boolean };
   readonly #missing = new Map<Digest, Missing>();
   /** The digests that each member announced, oldest first. */
   readonly #announcedBy: ReadonlyMap<ReplicaId, Set<Digest>>;
   #proposed: { readonly batch?: Digest | undefined; readonly requests: ReadonlySet<Digest> } = { requests: new Set() };
 
-  constructor(context: CoreContext, regency: Regency, ordering: Ordering, vouching: Vouching) {
+  constructor(
+    context: CoreContext,
+    regency: Regency,
+    ordering: Ordering,
+    vouching: Vouching,
+    catchUp: { readonly behind: boolean },
+  ) {
+    this.#catchUp = catchUp;
     this.#context = context;
     this.#regency = regency;
     this.#ordering = ordering;
@@ -51,19 +57,14 @@ export class MissingRequests {
     return this.#missing.size;
   }
 
-  urgentUs(digest: Digest): number | null {
-    return this.#missing.get(digest)?.urgentUs ?? null;
-  }
-
   announced(from: ReplicaId, digests: readonly Digest[]): void {
-    const { nowUs, view } = this.#context;
+    const { nowUs } = this.#context;
     const own = this.#announcedBy.get(from);
     if (!own) return;
     for (const digest of digests) {
       const missing = this.#missing.get(digest) ?? heardAt(nowUs);
       this.#missing.set(digest, missing);
       missing.announcers.add(from);
-      if (missing.announcers.size >= view.weakQuorum) missing.urgentUs ??= nowUs;
       own.add(digest);
     }
     for (const oldest of own) {
@@ -115,10 +116,12 @@ export class MissingRequests {
 
   /** The members to ask now, or null if no member will send the request. */
   #nextSources({ heardUs, announcers, asked, answered, askedUs }: Missing): readonly ReplicaId[] | null {
-    const { nowUs, view, options, arrivals, self } = this.#context;
+    const { nowUs, view, timeoutUs, arrivals, self } = this.#context;
     const { leader } = this.#ordering.chain;
     if (nowUs - heardUs > KEPT_US) return null;
-    if (nowUs - askedUs < options.requestTimeoutMs * 1_000 * ANSWER_SHARE) return [];
+    if (nowUs - askedUs < timeoutUs * TIMES_T.fetchAnswer) return [];
+    // It will probably come with the log. But if the leader keeps this replica behind, the others need its FORWARD.
+    if (this.#catchUp.behind && nowUs - heardUs < timeoutUs * TIMES_T.forwardAgain) return [];
     // The request will probably arrive in a PROPOSE, unless the leader is in cautious mode and is waiting for more members to have it.
     const isNeeded = this.#vouching.listens(leader);
     if (!isNeeded && arrivals.delivers(leader, "PROPOSE", heardUs)) return [];
@@ -138,6 +141,5 @@ function heardAt(heardUs: number): Missing {
     asked: new Set(),
     answered: new Set(),
     askedUs: Number.NEGATIVE_INFINITY,
-    urgentUs: null,
   };
 }

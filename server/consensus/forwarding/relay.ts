@@ -6,6 +6,7 @@
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { PendingRequest } from "../queue/client-queue.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
@@ -14,8 +15,7 @@ import type { Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
 import type { Announcer } from "./announcer.ts";
 
-/** The leader is assumed to have missed a request after this fraction of the request timeout plus `MISSED_INSTANCES` instance durations. */
-const MISSED_SHARE = 1 / 20;
+/** The leader is assumed to have missed a request after `TIMES_T.relay` plus this many instance durations. */
 const MISSED_INSTANCES = 2;
 const RELAYED_US = 2_000_000;
 const SESSIONS_MAX = 256;
@@ -57,16 +57,16 @@ export class Relay implements Listener {
   }
 
   onTimers(): void {
-    const { nowUs, options } = this.#context;
+    const { nowUs, timeoutUs } = this.#context;
     for (const [session, untilUs] of this.#untilUs) if (untilUs <= nowUs) this.#untilUs.delete(session);
     const { arrival, proposal } = this.#ordering.chain.running.round;
     // A batch that is still arriving may contain any of the requests.
     if (!this.#follows || (arrival && !proposal)) return;
-    const missedUs = options.requestTimeoutMs * 1_000 * MISSED_SHARE + MISSED_INSTANCES * this.#instanceUs;
+    const missedUs = timeoutUs * TIMES_T.relay + MISSED_INSTANCES * this.#instanceUs;
     const clients = new Set<Digest>();
     let proposed: ReadonlySet<Digest> | null = null;
     let bytes = 0;
-    for (const entry of this.#queue.lateness.waitingDueBefore(nowUs - missedUs)) {
+    for (const entry of this.#queue.missedSince(nowUs - missedUs)) {
       const { session, digest } = entry.request;
       proposed ??= new Set(this.#ordering.proposal?.candidate.batch.requests.map((request) => request.digest));
       if (proposed.has(digest)) continue;

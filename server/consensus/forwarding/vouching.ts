@@ -6,7 +6,7 @@
  * 1. HAVE lists only requests that were verified here, or for which W other members vouch. So the first correct replica
  *    that lists a request has verified it itself.
  * 2. A replica votes for every request that it listed, even if it has dropped the request since.
- * 3. Only FORWARDs, never HAVEs, are a reason to blame a leader (lateness.ts).
+ * 3. Only FORWARDs, never HAVEs, are a reason to blame a leader (queue/confirmation.ts).
  * 4. While no proposal is held and no replica is cautious, vouching causes no messages.
  */
 

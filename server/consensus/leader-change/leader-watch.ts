@@ -1,22 +1,23 @@
 /**
  * Requests a leader change when the acting leader fails, or when this replica is the acting leader and is shutting down (protocol section
- * 5, "Timer" and "Rotating leaders"). It collects the observations, and suspicion.ts evaluates them.
+ * 5, "Deadlines" and "Rotating leaders"). It collects the observations, and suspicion.ts evaluates them.
  */
 
 import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { type Confirmed, Inclusion } from "../deadlines/inclusion.ts";
+import type { Period } from "../deadlines/period.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
-import type { MissingRequests } from "../forwarding/missing-requests.ts";
 import type { Vouching } from "../forwarding/vouching.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { WakeTime } from "../ordering/wake-time.ts";
-import { costOf } from "../queue/client-queue.ts";
+import { fetchTimeUs } from "../queue/confirmation.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { congestedTransferOf, diskAllowanceUs, type Period } from "../state/allowance.ts";
+import { diskAllowanceUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
-import { Backlog } from "../suspicion/backlog.ts";
 import type { Suspicion } from "../suspicion/suspicion.ts";
 import type { PreVote } from "./pre-vote.ts";
 import type { Synchronization } from "./synchronization.ts";
@@ -28,17 +29,16 @@ export interface Watched {
   readonly synchronization: Synchronization;
   readonly preVote: PreVote;
   readonly vouching: Vouching;
-  readonly missing: MissingRequests;
   readonly caution: Caution;
   readonly wakeTime: WakeTime;
-  readonly catchUp: { readonly behind: boolean };
+  readonly catchUp: { readonly behind: boolean; readonly lags: boolean };
 }
 
 export class LeaderWatch implements Listener {
   readonly #context: CoreContext;
   readonly #suspicion: Suspicion;
   readonly #parts: Watched;
-  readonly #backlog: Backlog;
+  readonly #inclusion: Inclusion;
   #regencySinceUs = 0;
   #draining = false;
   #handovers = 0;
@@ -47,7 +47,11 @@ export class LeaderWatch implements Listener {
     this.#context = context;
     this.#suspicion = suspicion;
     this.#parts = parts;
-    this.#backlog = new Backlog(context.options.requestTimeoutMs);
+    this.#inclusion = new Inclusion({
+      graceUs: context.timeoutUs * TIMES_T.grace[context.view.faultModel],
+      transferUsMax: context.arrivals.transferUsMax,
+      priorityBatch: { requestsMax: context.options.batchRequestsMax, bytesMax: context.priorityBytesMax },
+    });
   }
 
   get handovers(): number {
@@ -57,45 +61,68 @@ export class LeaderWatch implements Listener {
   // ---- requesting a leader change
 
   onTimers(): void {
-    const { nowUs, view, self } = this.#context;
+    const { nowUs, self, fetchUs } = this.#context;
     const { queue, ordering, synchronization, vouching, wakeTime, catchUp } = this.#parts;
     const { acting } = ordering;
     if (this.#context.observes) return;
     if (ordering.obstructs) synchronization.leaveRegency();
+    const confirmed = queue.confirmed();
+    const transfer = this.#transfer;
+    // The leader may have to fetch the other large requests first.
+    const largestUs = confirmed.reduce((us, each) => Math.max(us, fetchTimeUs(each, fetchUs)), 0);
+    const { missed, transferUntilUs } = this.#inclusion.judge(confirmed, transfer, largestUs);
     if (this.#leaving) return;
     const unproven = ordering.unprovenClients.length > 0;
-    const doubtUs = this.#context.options.requestTimeoutMs * 1_000;
-    // A leader that failed recently (on probation) is suspected without confirmation from others, so that it is replaced quickly.
-    const witnesses = this.#suspicion.isOnProbation(acting) ? 1 : view.witnesses;
-    const oldestDueUs = queue.lateness.oldestDueUs(witnesses, doubtUs);
-    const fetchedUs =
-      oldestDueUs === null ? null : queue.lateness.oldestDueUs(witnesses, doubtUs, this.#context.fetchUs);
-    this.#backlog.observe(fetchedUs);
-    // A replica that lags far behind cannot tell which of its requests are still pending.
-    const dueUs = catchUp.behind ? nowUs : Math.max(fetchedUs ?? 0, this.#backlog.heldUntilUs);
+    const requestSinceUs = this.#requestSinceUs(confirmed);
+    const { sinceUs: decidedUs } = ordering.chain.running;
+    const fetchedUs = confirmed.reduce(
+      (us, each) =>
+        Math.min(us, Math.max(this.#waitsSinceUs(each), decidedUs) + (fetchTimeUs(each, fetchUs) && largestUs)),
+      confirmed.length > 0 ? Number.POSITIVE_INFINITY : 0,
+    );
     const reason = this.#suspicion.verdict({
       nowUs,
       synced: synchronization.delivered,
       acting,
       leading: acting === self,
-      oldestDueUs,
-      neglectedSinceUs: view.faultModel === "malicious" ? queue.lateness.neglectedSinceUs(view.witnesses) : null,
+      requestSinceUs,
+      passedOver: missed && !catchUp.lags,
       behind: catchUp.behind,
       proposedSinceUs: ordering.proposedSinceUs,
       // Do not blame the leader for unauthenticated requests while too few members answer ASKs. The first release never answers.
       unprovenSinceUs: unproven && vouching.enoughAnswer ? ordering.proposedSinceUs : null,
       wantedSinceUs: wakeTime.lateSinceUs(),
       abstaining: ordering.permission.abstainingUntil > 0,
-      allowance: { transfer: this.#transfer, diskUs: diskAllowanceUs(this.#context), dueUs },
+      allowance: {
+        transfer:
+          transfer && !catchUp.lags
+            ? { fromUs: transfer.fromUs, untilUs: Math.min(transfer.untilUs, transferUntilUs) }
+            : transfer,
+        diskUs: diskAllowanceUs(this.#context),
+        requestsFromUs: catchUp.behind ? nowUs : fetchedUs,
+      },
     });
     if (reason) this.onLeaderFailed(reason);
+  }
+
+  /** The leader has at least T after a request's confirmation. */
+  #waitsSinceUs({ arrivedUs, sinceUs }: Confirmed): number {
+    return Math.max(arrivedUs, sinceUs - this.#context.timeoutUs * (TIMES_T.decision - TIMES_T.grace.plain));
+  }
+
+  #requestSinceUs(confirmed: readonly Confirmed[]): number | null {
+    const { queue, ordering } = this.#parts;
+    // A leader that failed recently is suspected without confirmation from others, so that it is replaced quickly.
+    if (this.#suspicion.isOnProbation(ordering.acting)) return queue.oldestReadyUs;
+    if (confirmed.length === 0) return null;
+    return confirmed.reduce((us, each) => Math.min(us, this.#waitsSinceUs(each)), Number.POSITIVE_INFINITY);
   }
 
   /** The time allowed for transferring a batch. After a leader change, this includes the synchronizer's fetch of the SYNC's batch. */
   get #transfer(): Period | null {
     const { ordering, regency } = this.#parts;
     const { running, previous } = ordering.chain;
-    const transfer = congestedTransferOf(this.#context, running);
+    const transfer = transferOf(this.#context, running);
     if (running.instance > (regency.syncInstance ?? running.instance) + 1 || regency.number === 0) return transfer;
     const batches = [...running.candidates.values(), ...(previous?.candidates.values() ?? [])];
     const bytes = Math.max(0, ...batches.map((candidate) => candidate.bytes.length));
@@ -127,33 +154,19 @@ export class LeaderWatch implements Listener {
   // ---- observing leaders
 
   /** Delays measured while catching up say nothing about the leader. */
-  onDecided(led: LedInstance | null, batch: Batch): void {
-    const excusedUs = this.#parts.ordering.chain.previous?.excusedUs ?? 0;
-    this.#backlog.decided(this.#context.nowUs, excusedUs, (urgentUs) => this.#shareUrgentBy(urgentUs, batch));
-    this.#suspicion.decided(this.#context.nowUs, this.#parts.catchUp.behind ? null : led);
-  }
-
-  /**
-   * The fraction of the batch, by cost, that was urgent or forwarded by time `us`. A forwarded request may already be urgent at the leader.
-   */
-  #shareUrgentBy(us: number, { requests }: Batch): number {
-    const { queue, missing } = this.#parts;
-    let all = 0;
-    let urgent = 0;
-    for (const request of requests) {
-      const entry = queue.find(request.key);
-      const timesUs = entry
-        ? [entry.urgentUs, entry.announcedBeforeUs, entry.announcedUs, entry.relayedUs]
-        : [missing.urgentUs(request.digest)];
-      const cost = costOf(request);
-      all += cost;
-      if (timesUs.some((atUs) => atUs !== null && atUs <= us)) urgent += cost;
+  onDecided(led: LedInstance | null, { requests }: Batch): void {
+    const { ordering, queue, catchUp } = this.#parts;
+    const { previous } = ordering.chain;
+    const { nowUs } = this.#context;
+    if (this.#inclusion.counts) {
+      const accounts = requests.map(({ client }) => queue.accounts.of(client));
+      this.#inclusion.passed(nowUs, previous && transferOf(this.#context, previous), accounts);
     }
-    return urgent / Math.max(1, all);
+    this.#suspicion.decided(nowUs, catchUp.behind ? null : led);
   }
 
   onHandedOver(): void {
-    this.#backlog.leaderChanged(this.#context.nowUs);
+    this.#inclusion.leaderChanged(this.#context.nowUs);
     this.#handovers++;
     this.#suspicion.handedOver(this.#context.nowUs);
     if (this.#draining) this.#resign();
@@ -163,7 +176,7 @@ export class LeaderWatch implements Listener {
   onRegency(failed: ReplicaId): void {
     const { catchUp, caution, regency, ordering } = this.#parts;
     this.#regencySinceUs = this.#context.nowUs;
-    this.#backlog.leaderChanged(this.#context.nowUs);
+    this.#inclusion.leaderChanged(this.#context.nowUs);
     const blamed = catchUp.behind || caution.begins ? null : failed;
     this.#suspicion.regencyInstalled(this.#context.nowUs, blamed);
     this.#context.emit({ type: "regency", regency: regency.number, leader: ordering.chain.leader });

@@ -10,6 +10,7 @@
  */
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import { ALIVE_HEARTBEATS } from "../ordering/elapsed-time.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { Listener } from "../state/listener.ts";
@@ -92,9 +93,9 @@ export class PreVote implements Listener {
 
   /** True if the leader has sent nothing for as long as it may take for a request. */
   get #leaderIsSilent(): boolean {
-    const { nowUs, options } = this.#context;
+    const { nowUs, timeoutUs } = this.#context;
     const heardUs = this.#heardUs.get(this.#parts.ordering.acting) ?? this.#startedUs ?? nowUs;
-    return nowUs - heardUs >= Math.max(2 * options.requestTimeoutMs * 1_000, this.#lifeUs);
+    return nowUs - heardUs >= Math.max(TIMES_T.decision * timeoutUs, this.#lifeUs);
   }
 
   /** A connected follower of an earlier release cannot send SUSPECT, so it counts as agreeing. */

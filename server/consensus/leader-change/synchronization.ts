@@ -17,6 +17,7 @@ import { STOP_CLIENTS_MAX } from "../../../protocol/base/limits.ts";
 import { batchDigestOf } from "../../../protocol/ordering/batch.ts";
 import { type Message, type MessageOf, statusStatement } from "../../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
 import type { Ordering } from "../ordering/ordering.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
@@ -388,7 +389,7 @@ export class Synchronization implements Listener {
     if (this.#wanted > this.#regency.number && nowUs - this.#stopSentUs >= timeoutUs) this.#sendStop();
     if (!this.#regency.journaled || this.#regency.isSynced) return;
     if (this.#synchronizer === this.#context.self) {
-      this.#collector.giveUpSelection(timeoutUs / 2);
+      this.#collector.giveUpSelection(timeoutUs * TIMES_T.selection);
       this.progress();
     } else if (nowUs - this.#stopDataSentUs >= timeoutUs && !this.#hasSync) this.#sendStopData();
   }

@@ -9,10 +9,11 @@ import { RESULTS_PACE } from "../../../protocol/base/limits.ts";
 import { attachesReady, reconfigures, upgradeIn } from "../../../protocol/ordering/administration.ts";
 import { BATCH_REQUEST_HEADER_BYTES, type Batch, encodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
-import type { Mode, View } from "../../../protocol/ordering/view.ts";
+import type { View } from "../../../protocol/ordering/view.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import { costOf } from "../queue/client-queue.ts";
-import { DOUBT_SHARE } from "../queue/lateness.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
+import type { CoreContext } from "../state/context.ts";
 import type { ConsensusOptions } from "../state/contract.ts";
 import { lowerMedian } from "../state/median.ts";
 import { type Capacity, UNLIMITED } from "./capacity.ts";
@@ -26,12 +27,6 @@ const WAIT_STEP = 0.25;
 /** The leader waits this fraction of an instance's duration for a single late client. */
 const LATE_SHARE = 1 / 4;
 const RETURNS_KEPT = 7;
-/** The longest wait for closed-loop clients, as a fraction of the request timeout. A longer wait could make the leader seem slow. */
-const LOOP_WAIT_SHARE = 1 / 4;
-const ROUND_TRIP_MARGIN = 5 / 4;
-/** After this fraction of the request timeout, an urgent request may exceed its client's share of a batch. */
-const URGENT_SHARE = 1 / 2;
-const URGENT_SHARE_IN_TURNS = 1 / 4;
 /** Maximum batch size in send windows, so that the links are idle only briefly during voting. */
 const BATCH_WINDOWS = 3;
 /** On distant or slow links, a batch may fill this many send windows regardless of per-client shares. */
@@ -47,11 +42,14 @@ const LINK_BOUND_WAIT_US = 2_000;
 
 type BatchPosition = Pick<Batch, "instance" | "timestampMs" | "elapsedMs">;
 
+interface BatchingContext extends Pick<CoreContext, "options" | "timeoutUs" | "priorityBytesMax"> {
+  readonly view: Pick<View, "rotation" | "faultModel">;
+}
+
 export class Batching {
   readonly distance: Distance;
   readonly #queue: RequestQueue;
   readonly #capacity: Capacity;
-  readonly #mode: Mode;
   /**
    * Limits on the closed loops worth waiting for. One that exceeds the send window is bandwidth-bound, so waiting would leave the
    * links idle.
@@ -60,7 +58,8 @@ export class Batching {
   readonly #founding: Founding;
   readonly #options: ConsensusOptions;
   readonly #waitInstancesMax: number;
-  readonly #urgentWaitUs: number;
+  readonly #timeoutUs: number;
+  readonly #priority: { readonly afterUs: number; readonly bytesMax: number };
   readonly #returning: Returning;
   readonly #closedLoop: ClosedLoop | null;
   /** Time from the last decision until all clients but one had sent again; null until then. */
@@ -77,12 +76,10 @@ export class Batching {
 
   constructor(
     queue: RequestQueue,
-    options: ConsensusOptions,
-    { rotation, mode }: Pick<View, "rotation" | "mode">,
+    { options, view: { rotation, faultModel }, timeoutUs, priorityBytesMax }: BatchingContext,
     founding = new Founding([], 0),
     capacity = UNLIMITED,
   ) {
-    this.#mode = mode;
     this.#capacity = capacity;
     this.distance = new Distance(options.farUs);
     this.#queue = queue;
@@ -91,7 +88,8 @@ export class Batching {
     this.#closedLoop = rotation > 0 ? null : new ClosedLoop(queue, this.#loopLimits);
     this.#founding = founding;
     this.#options = options;
-    this.#urgentWaitUs = options.requestTimeoutMs * 1_000 * (rotation > 0 ? URGENT_SHARE_IN_TURNS : URGENT_SHARE);
+    this.#timeoutUs = timeoutUs;
+    this.#priority = { afterUs: timeoutUs * TIMES_T.priority[faultModel], bytesMax: priorityBytesMax };
     this.#waitInstancesMax = rotation > 0 ? WAIT_INSTANCES_MIN : WAIT_INSTANCES_MAX;
   }
 
@@ -163,13 +161,11 @@ export class Batching {
    */
   #debtorWaitUs(level: number): number {
     if (!this.distance.far || level < SINCE.metering) return 0;
-    return Math.min(this.#instanceUs, this.#options.requestTimeoutMs * 1_000 * DOUBT_SHARE);
+    return Math.min(this.#instanceUs, this.#timeoutUs * TIMES_T.debtorWait);
   }
 
   #waitForLoopUs(waitedUs: number): number {
-    // In crash mode, followers decide before the leader, so the delay that they hold against it includes a round trip.
-    const roundTripUs = this.#mode === "cft" ? this.distance.quickestUs * ROUND_TRIP_MARGIN : 0;
-    const longestUs = Math.max(0, this.#options.requestTimeoutMs * 1_000 * LOOP_WAIT_SHARE - roundTripUs);
+    const longestUs = this.#timeoutUs * TIMES_T.loopWait;
     return Math.min(longestUs, this.#closedLoop?.waitUs({ waitedUs, instanceUs: this.#instanceUs }) ?? 0);
   }
 
@@ -228,7 +224,7 @@ export class Batching {
       overheadBytes: BATCH_REQUEST_HEADER_BYTES,
       nowUs,
       timestampMs: at.timestampMs,
-      exemptBeforeUs: nowUs - this.#urgentWaitUs,
+      priority: { beforeUs: nowUs - this.#priority.afterUs, bytesMax: this.#priority.bytesMax },
     });
     const requests = entries.map((entry) => entry.request);
     const batch = encodeBatch({

@@ -290,8 +290,7 @@ export class Chain {
     this.#milestones.decide({ instance, digest, timestampMs }, batch.requests);
     const leader = leaderOf(this.#context.view, this.#regency.number, instance);
     this.agreedTime.decided(timestampMs, this.#movesTime(leader) ? leader : null);
-    decided.excusedUs = excusedUs(this.#context, decided, candidate);
-    const excusedMs = decided.excusedUs / 1_000;
+    const excusedMs = excusedUs(this.#context, decided, candidate) / 1_000;
     this.elapsedTime.decided(elapsedMsOf(batch, lastMs), { own: leader === this.#context.self, excusedMs });
     this.#queue.decided(batch.requests, this.#context.nowUs);
     // The driver executes the batch only after the `durable` effect.

@@ -30,10 +30,6 @@ export class Distance {
     this.#farUs = farUs;
   }
 
-  get quickestUs(): number {
-    return this.#quickestUs;
-  }
-
   /** True if even the quickest recent instance was slow, so that message delays dominate. */
   get far(): boolean {
     return this.#far;

@@ -18,9 +18,10 @@ import { type Batch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
 import type { Certificate, MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Progress } from "../../../protocol/ordering/progress.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
-import { DOUBT_SHARE } from "../queue/lateness.ts";
+import { overlapUs } from "../deadlines/period.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { diskAllowanceUs, overlapUs, transferOf } from "../state/allowance.ts";
+import { diskAllowanceUs, roundTripUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Milestones } from "../state/milestones.ts";
@@ -78,6 +79,7 @@ export class Ordering implements Listener {
   readonly permission: Permission;
   /** True if the SYNC selected the last decided instance, which is therefore voted on again. */
   #revoting = false;
+  readonly #roundTripUs = (): number => roundTripUs(this.#context);
 
   constructor(
     context: CoreContext,
@@ -96,7 +98,7 @@ export class Ordering implements Listener {
     this.#equivocations = new Equivocations(context);
     const founding = new Founding(context.foundingUpgrades, context.view.n);
     this.#capacity = capacityOf(context);
-    this.#batching = new Batching(queue, context.options, context.view, founding, this.#capacity);
+    this.#batching = new Batching(queue, context, founding, this.#capacity);
     const progress = () => this.progress();
     this.#viewEnd = new ViewEnd(context, progress);
     this.chain = new Chain(context, queue, regency, milestones, this.#viewEnd, start, {
@@ -368,10 +370,15 @@ export class Ordering implements Listener {
       this.progress();
     });
     round.proposal = proposal;
-    if (waitingSinceUs !== null) {
+    // In crash mode no leader delays on purpose, and followers decide a round trip before it can propose again.
+    if (waitingSinceUs !== null && this.#context.view.mode === "bft") {
       const { nowUs } = this.#context;
       const sinceUs = Math.max(waitingSinceUs, this.#running.sinceUs) + round.executionUs;
-      const excusedUs = overlapUs(transferOf(this.#context, round), sinceUs, nowUs) + diskAllowanceUs(this.#context);
+      // The last instance's votes show how long messages take, the PROPOSE too.
+      const votingUs = this.#running.sinceUs - (this.chain.previous?.round.proposal?.sinceUs ?? this.#running.sinceUs);
+      const excusedUs =
+        overlapUs(transferOf(this.#context, this.#running), sinceUs, nowUs) +
+        Math.max(votingUs, diskAllowanceUs(this.#context));
       this.#suspicion.proposedAfter(Math.max(0, nowUs - sinceUs - excusedUs));
     }
     if (this.#context.view.faultModel === "malicious" && lacksSignature(proposal)) {
@@ -481,12 +488,13 @@ export class Ordering implements Listener {
   }
 
   #waitingSinceUs(requests: Batch["requests"], proposedUs: number, idleSinceUs: number): number | null {
-    const doubtUs = this.#context.options.requestTimeoutMs * 1_000 * DOUBT_SHARE;
+    const doubtUs = this.#context.timeoutUs * TIMES_T.doubt;
     const { fetchUs } = this.#context;
     return this.#queue.waitingSinceUs(requests, { nowUs: proposedUs, doubtUs, fetchUs }, idleSinceUs);
   }
 
-  #ledInstance({ round, sinceUs, instance }: RunningInstance, { requests }: Batch): LedInstance | null {
+  #ledInstance(decided: RunningInstance, { requests }: Batch): LedInstance | null {
+    const { round, sinceUs, instance } = decided;
     const { proposal, regency, executionUs } = round;
     if (!proposal?.message || proposal.candidate.batch.instance !== instance) return null;
     const waitingUs = this.#waitingSinceUs(requests, proposal.sinceUs, sinceUs);
@@ -495,8 +503,9 @@ export class Ordering implements Listener {
       startedUs: waitingUs === null ? null : Math.max(waitingUs, sinceUs) + executionUs,
       requests: requests.length,
       bytes: proposal.candidate.bytes.length,
-      transferUs: overlapUs(transferOf(this.#context, round), 0, this.#context.nowUs),
+      transferUs: overlapUs(transferOf(this.#context, decided), 0, this.#context.nowUs),
       diskUs: diskAllowanceUs(this.#context),
+      roundTripUs: this.#roundTripUs,
     };
   }
 

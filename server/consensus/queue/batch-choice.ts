@@ -1,16 +1,19 @@
 /**
- * Chooses the kind of the next batch (protocol section 8, "Fairness"). Usually it is a *fair* one, from all clients in
- * turn. If that leaves out overdue requests, the next one takes only these, in the order in which they became urgent.
+ * Chooses the kind of the next batch (protocol section 8, "Urgent requests"). Usually it is a *fair* one, from all clients by cost.
+ * Requests that have been urgent for a while get *priority* batches, in which the accounts take turns, one request each.
  *
- * Invariants
- * 1. While overdue requests wait, they get at least every second batch, apart from statements that stand alone. The
- *    followers' timers rely on it (suspicion/backlog.ts).
- * 2. After such a batch, or after a request above the batch limit, the requests within the limit go first.
+ * Invariants. The first two make a correct leader meet the inclusion deadline (deadlines/inclusion.ts).
+ * 1. While such small requests wait, every second batch is a priority batch of small requests.
+ * 2. While such large requests wait, they get every second one of the other batches, apart from requests that stand alone.
+ * 3. After a priority batch of large requests, or a request above the batch limit, the requests within the limit go first.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
+import { isSmall } from "../deadlines/inclusion.ts";
 import type { Admission } from "./admission.ts";
 import { type BatchLimits, fillBatch, type Shares } from "./batch-filling.ts";
 import type { ClientLane, ClientQueue, PendingRequest } from "./client-queue.ts";
+
+const TURNS = { small: "smallTurnUs", large: "largeTurnUs" } as const;
 
 export class BatchChoice {
   readonly #clients: Map<Digest, ClientQueue>;
@@ -18,7 +21,8 @@ export class BatchChoice {
   readonly #shares: Shares;
   /** A request that needs a batch of its own, and gets the next one. */
   #alone: PendingRequest | null = null;
-  #leftOverdue = false;
+  #smallHadTurn = false;
+  #largeHadTurn = false;
   #smallFirst = false;
 
   constructor(clients: Map<Digest, ClientQueue>, admission: Admission, shares: Shares) {
@@ -29,15 +33,19 @@ export class BatchChoice {
 
   /** Marks the requests as proposed. `clients` is the number of clients with pending requests. */
   take(limits: BatchLimits, clients: number): PendingRequest[] {
-    const overdue = this.#overdue(limits);
-    const taken = this.#choose(limits, clients, this.#leftOverdue ? overdue : []);
+    const taken = this.#choose(limits, clients);
     for (const entry of taken) entry.state = "proposed";
-    this.#leftOverdue = overdue.some(({ state }) => state === "waiting");
     if ((taken[0]?.request.bytes.length ?? 0) > limits.bytesMax) this.#smallFirst = true;
     return taken;
   }
 
-  #choose(limits: BatchLimits, clients: number, overdue: PendingRequest[]): PendingRequest[] {
+  #choose(limits: BatchLimits, clients: number): PendingRequest[] {
+    const urgent = this.#smallHadTurn ? [] : this.#priority(limits, "small");
+    this.#smallHadTurn = urgent.length > 0;
+    if (this.#smallHadTurn) {
+      this.#smallFirst = false;
+      return urgent;
+    }
     const alone = this.#alone;
     this.#alone = null;
     if (alone?.state === "waiting") return [alone];
@@ -48,7 +56,12 @@ export class BatchChoice {
     const small = this.#smallFirst ? this.#fair(limits, share, limits.bytesMax) : [];
     this.#smallFirst = false;
     if (small.length > 0) return small;
-    if (overdue.length > 0) return this.#oldestFirst(limits, overdue);
+    const large = this.#largeHadTurn ? [] : this.#priority(limits, "large");
+    this.#largeHadTurn = large.length > 0;
+    if (this.#largeHadTurn) {
+      this.#smallFirst = true;
+      return large;
+    }
     const taken = this.#fair(limits, share);
     // If all requests exceed their client's share, take just one request, to keep the batch short for the other clients.
     return taken.length > 0 ? taken : this.#fair({ ...limits, requestsMax: 1 }, () => null);
@@ -63,7 +76,7 @@ export class BatchChoice {
     for (const queue of this.#clients.values()) {
       const ready = queue.seen > 0 && queue.paidUs <= limits.nowUs;
       if (!ready) continue;
-      const lane = queue.lane(share(queue), limits.exemptBeforeUs);
+      const lane = queue.lane(share(queue));
       lane.requestBytesMax = requestBytesMax;
       lanes.push(lane);
     }
@@ -73,23 +86,27 @@ export class BatchChoice {
     return taken;
   }
 
-  #oldestFirst(limits: BatchLimits, overdue: PendingRequest[]): PendingRequest[] {
-    const left = overdue.toSorted((a, b) => (a.urgentUs ?? 0) - (b.urgentUs ?? 0)).reverse();
-    const { taken, alone } = fillBatch([{ credit: 0, next: () => left.at(-1), advance: () => left.pop() }], limits);
-    this.#alone = alone;
-    this.#smallFirst = true;
-    return taken;
-  }
-
-  #overdue({ exemptBeforeUs = Number.NEGATIVE_INFINITY }: BatchLimits): PendingRequest[] {
-    const overdue: PendingRequest[] = [];
+  #priority(limits: BatchLimits, size: keyof typeof TURNS): PendingRequest[] {
+    const { priority, nowUs } = limits;
+    if (!priority) return [];
+    const turns: { readonly entry: PendingRequest; readonly round: number; readonly sinceUs: number }[] = [];
     for (const queue of this.#clients.values()) {
-      if (!queue.urgent) continue;
+      if (!queue.urgent || queue.paidUs > priority.beforeUs) continue;
+      let round = 0;
       for (const entry of queue.urgent) {
-        if (entry.state === "waiting" && queue.isExempt(entry, exemptBeforeUs)) overdue.push(entry);
+        const urgentUs = entry.urgentUs ?? nowUs;
+        if (urgentUs > priority.beforeUs) break;
+        if (entry.state !== "waiting" || isSmall(entry.request) !== (size === "small")) continue;
+        turns.push({ entry, round: round++, sinceUs: Math.max(urgentUs, queue[TURNS[size]]) });
       }
     }
-    return overdue;
+    if (turns.length === 0) return [];
+    turns.sort((a, b) => b.round - a.round || b.sinceUs - a.sinceUs);
+    const lane = { credit: 0, next: () => turns.at(-1)?.entry, advance: () => turns.pop() };
+    const { taken, alone } = fillBatch([lane], size === "small" ? { ...limits, bytesMax: priority.bytesMax } : limits);
+    if (alone) this.#alone = alone;
+    for (const { queue } of taken) queue[TURNS[size]] = nowUs;
+    return taken;
   }
 
   #goesLast(queue: ClientQueue): void {

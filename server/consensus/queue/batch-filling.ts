@@ -22,8 +22,8 @@ export interface BatchLimits {
   readonly overheadBytes: number;
   readonly nowUs: number;
   readonly timestampMs: number;
-  /** A request that has been urgent since this time may exceed its client's share. */
-  readonly exemptBeforeUs?: number;
+  /** Requests that have been urgent since `beforeUs` get priority batches, of up to `bytesMax` for small ones. */
+  readonly priority?: { readonly beforeUs: number; readonly bytesMax: number };
 }
 
 interface Filled<L> {

@@ -33,9 +33,7 @@ export interface PendingRequest {
   readonly source: Source;
   readonly cost: number;
   readonly arrivedUs: number;
-  /** When the request becomes due: its arrival time plus the time to serve earlier requests. Only later delay counts against the leader. */
-  readonly dueUs: number;
-  /** The virtual time (lateness.ts) at which fair queuing would serve this request. */
+  /** The fair time (fair-time.ts) at which the request has its turn. */
   fairTime: number;
   state: "waiting" | "unseen" | "barred" | "proposed" | "decided";
   forwardedUs: number;
@@ -46,8 +44,8 @@ export interface PendingRequest {
   witnessedUs: number | null;
   /** When the request became *urgent*: W members have forwarded it, so the leader may soon be blamed for it. */
   urgentUs: number | null;
-  /** When W members had announced the request, if that preceded its arrival. */
-  announcedBeforeUs: number | null;
+  /** The pending requests of its account when it became urgent, itself included. */
+  rank: number;
   /** The client resent the request, so it is still waiting for the reply. */
   asked: boolean;
   /** Members that forwarded it, and when each last did. */
@@ -82,9 +80,9 @@ export class ClientQueue implements Standing {
   cost = 0;
   /** When the client's throttling ends (debts.ts); -Infinity if it was not throttled. */
   paidUs: number;
-  /** The cost served to each other client while this one was throttled. */
-  passedOver = 0;
-  servedUs = 0;
+  /** When a priority batch last took a small, and a large request of this account (batch-choice.ts). */
+  smallTurnUs = 0;
+  largeTurnUs = 0;
   /** When a request of this client was last decided, even one that was not pending here. */
   orderedUs = Number.NEGATIVE_INFINITY;
   /** When the oldest request reached the head of the queue; Infinity if unknown. */
@@ -151,14 +149,9 @@ export class ClientQueue implements Standing {
   }
 
   /** Adds `costMax` to the budget for the next batch; null means no bound. */
-  lane(costMax: number | null, exemptBeforeUs?: number): ClientLane {
+  lane(costMax: number | null): ClientLane {
     if (costMax !== null) this.#budget = Math.min(this.#budget, this.cost) + costMax;
-    return new ClientLane(this, costMax !== null, exemptBeforeUs);
-  }
-
-  /** True if the request has been urgent long enough to exceed the budget. Throttled time does not count. */
-  isExempt({ urgentUs }: PendingRequest, beforeUs: number): boolean {
-    return urgentUs !== null && Math.max(urgentUs, this.paidUs) <= beforeUs;
+    return new ClientLane(this, costMax !== null);
   }
 
   affords(cost: number): boolean {
@@ -176,14 +169,12 @@ export class ClientLane implements Lane<PendingRequest> {
   /** The lane ends at the first request above this size. */
   requestBytesMax = Number.POSITIVE_INFINITY;
   readonly #bounded: boolean;
-  readonly #exemptBeforeUs: number;
   readonly #urgent: PendingRequest[] | null;
   #at: number;
 
-  constructor(queue: ClientQueue, bounded: boolean, exemptBeforeUs = Number.NEGATIVE_INFINITY) {
+  constructor(queue: ClientQueue, bounded: boolean) {
     this.queue = queue;
     this.#bounded = bounded;
-    this.#exemptBeforeUs = exemptBeforeUs;
     this.#urgent = queue.urgent && [...queue.urgent].filter(({ state }) => state === "waiting").reverse();
     this.#at = queue.head;
   }
@@ -199,10 +190,7 @@ export class ClientLane implements Lane<PendingRequest> {
   next(): PendingRequest | undefined {
     const entry = this.#urgent?.at(-1) ?? this.#nextOrdinary();
     if (!entry || entry.request.bytes.length > this.requestBytesMax) return undefined;
-    const { queue } = this;
-    return !this.#bounded || queue.affords(entry.cost) || queue.isExempt(entry, this.#exemptBeforeUs)
-      ? entry
-      : undefined;
+    return !this.#bounded || this.queue.affords(entry.cost) ? entry : undefined;
   }
 
   #nextOrdinary(): PendingRequest | undefined {

@@ -111,7 +111,7 @@ export class Debts {
     // Batch timestamps and the local clock can run at different speeds, so use the shorter remainder of the earlier wait.
     const left = before ? Math.min(before.paidMs - timestampMs, (before.paidUs - nowUs) / 1_000) : 0;
     const waitMs = Math.min(DEBT_MS_MAX, Math.max(0, left) + ms);
-    // A wait of zero is recorded too, so that no leader is blamed for earlier delays (lateness.ts).
+    // A wait of zero is recorded too, so that no leader is blamed for earlier delays (confirmation.ts).
     this.#debtors.set(client, { waitMs, paidMs: timestampMs + waitMs, paidUs: nowUs + 1_000 * waitMs });
   }
 

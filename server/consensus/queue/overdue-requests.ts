@@ -1,23 +1,24 @@
 /**
- * Chooses the overdue requests to forward (protocol section 5, "Timer") or, under overload, to drop (section 8,
+ * Chooses the overdue requests to forward (protocol section 5, "Deadlines") or, under overload, to drop (section 8,
  * "Admission"). Also detects a queue that is full of requests that no other member has.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { PENDING_STATEMENTS_MAX, UPGRADE_VALID_MS } from "../../../protocol/base/limits.ts";
 import { upgradeIn } from "../../../protocol/ordering/administration.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
-import { isIdle, type PendingRequest } from "./client-queue.ts";
-import { type Lateness, PUSHED_BYTES_MAX } from "./lateness.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
+import { type ClientQueue, isIdle, type PendingRequest } from "./client-queue.ts";
+import { PUSHED_BYTES_MAX } from "./confirmation.ts";
+import type { FairTime } from "./fair-time.ts";
 
 const FORWARDED_PER_CLIENT_MAX = 64;
-/** A broken link loses messages, so a request is forwarded again after this many timeouts. */
-const FORWARD_AGAIN_TIMEOUTS = 4;
 /** A request that no other member has after this long, while others were served, probably has valid MACs for only some replicas. */
 const UNSEEN_AFTER_US = 1_000_000;
 
 interface Parts {
   readonly arrivals: Iterable<PendingRequest>;
-  readonly lateness: Lateness;
+  readonly clients: ReadonlyMap<Digest, ClientQueue>;
+  readonly fairTime: FairTime;
   readonly drop: (entry: PendingRequest) => void;
 }
 
@@ -40,33 +41,45 @@ export class OverdueRequests {
   }
 
   /**
-   * Returns the requests to forward, and marks them. Under overload, drops overdue requests that are neither urgent nor resent, because the
-   * leader has refused them too. The leader keeps those that it can propose.
+   * Returns the requests to forward, and marks them: at most `max` that are the oldest of their accounts, and as many others. Under
+   * overload, drops those others that no member has forwarded and no client has resent, because the leader has refused them too. The
+   * leader keeps those that it can propose.
    */
   take(nowUs: number, timeoutUs: number, max: number, leads: boolean): PendingRequest[] {
     if (this.#turnedAway) this.#turnedAwayUs = nowUs;
     this.#turnedAway = false;
-    this.#crowded = nowUs - this.#turnedAwayUs < 2 * timeoutUs;
-    const { arrivals, lateness, drop } = this.#parts;
+    this.#crowded = nowUs - this.#turnedAwayUs < TIMES_T.decision * timeoutUs;
+    const { arrivals, clients, fairTime, drop } = this.#parts;
     const late: PendingRequest[] = [];
     const ofClient = new Map<Digest, number>();
-    for (const entry of arrivals) {
-      if (late.length >= max) break;
-      if (entry.dueUs > nowUs - timeoutUs) break;
-      if (entry.state === "barred") continue;
-      if (lateness.forwardUs(entry) > nowUs - timeoutUs) continue;
-      if (entry.forwardedUs > nowUs - FORWARD_AGAIN_TIMEOUTS * timeoutUs) continue;
-      if (this.#crowded && isIdle(entry) && entry.source === "client" && !entry.asked && entry.urgentUs === null) {
-        if (!leads || entry.state === "unseen") drop(entry);
-        continue;
-      }
-      if (entry.state === "unseen") continue;
+    const isDue = ({ state, forwardedUs }: PendingRequest): boolean =>
+      state !== "barred" && forwardedUs <= nowUs - TIMES_T.forwardAgain * timeoutUs;
+    const forward = (entry: PendingRequest, most: number): void => {
       const forwarded = ofClient.get(entry.queue.account) ?? 0;
-      if (forwarded >= FORWARDED_PER_CLIENT_MAX) continue;
+      if (late.length >= most || forwarded >= FORWARDED_PER_CLIENT_MAX || entry.state === "unseen") return;
       ofClient.set(entry.queue.account, forwarded + 1);
       entry.forwardedUs = nowUs;
       entry.announcedUs ??= nowUs;
       late.push(entry);
+    };
+    for (const { oldest } of clients.values()) {
+      if (oldest && oldest.arrivedUs <= nowUs - timeoutUs && isDue(oldest)) forward(oldest, max);
+    }
+    const most = late.length + max;
+    // A follower joins W forwarders at once, so that a client need not have reached it.
+    for (const { urgent } of leads ? [] : clients.values()) {
+      for (const entry of urgent ?? []) if (entry.announcedUs === null && isDue(entry)) forward(entry, most);
+    }
+    for (const entry of arrivals) {
+      if (late.length >= most || entry.arrivedUs > nowUs - timeoutUs) break;
+      if (!isDue(entry)) continue;
+      const joins = entry.holders.size > 0 || entry.urgentUs !== null;
+      const missedUs = Math.min(fairTime.missedSinceUs(entry), entry.arrivedUs + (TIMES_T.forwardAll - 1) * timeoutUs);
+      if (!joins && missedUs > nowUs - timeoutUs) continue;
+      const refused = this.#crowded && !joins && isIdle(entry) && entry.source === "client" && !entry.asked;
+      if (refused && (entry.state === "unseen" || (!leads && entry !== entry.queue.oldest))) drop(entry);
+      // Large ones wait until they are the oldest, so that one account cannot fill the leader's queue of fetches.
+      else if (!refused && (joins || entry.request.bytes.length <= PUSHED_BYTES_MAX)) forward(entry, most);
     }
     return late;
   }
@@ -74,15 +87,15 @@ export class OverdueRequests {
   /** True if some clients are served and some refused, and most pending requests are old ones that no other member has. */
   mostlyUnseen(nowUs: number, pending: number): boolean {
     if (!this.#crowded) return false;
-    const { arrivals, lateness } = this.#parts;
+    const { arrivals, fairTime } = this.#parts;
     let unseen = 0;
     for (const entry of arrivals) {
       if (entry.arrivedUs > nowUs - UNSEEN_AFTER_US) break;
       // A large request may just be delayed by a slow link.
-      const isBacklog = entry.request.bytes.length > PUSHED_BYTES_MAX && !lateness.hadTurn(entry);
+      const isBacklog = entry.request.bytes.length > PUSHED_BYTES_MAX && !fairTime.hadTurn(entry);
       if (entry.had.size === 0 && !isBacklog) unseen++;
     }
-    return unseen > pending / 2 && lateness.decidedSince(nowUs - UNSEEN_AFTER_US);
+    return unseen > pending / 2 && fairTime.decidedSince(nowUs - UNSEEN_AFTER_US);
   }
 }
 

@@ -24,6 +24,7 @@ import { MUST_SIGN_MAX, QUEUE_CROWDED_BY_SESSIONS_MAX, QUEUE_US_MAX } from "../.
 import { COLLECTOR, decodeEnvelope, type Request } from "../../../protocol/ordering/request.ts";
 import { spaceReportIn } from "../../../protocol/ordering/space-report.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { Confirmed } from "../deadlines/inclusion.ts";
 import { Admission } from "./admission.ts";
 import { BatchChoice } from "./batch-choice.ts";
 import { type BatchLimits, Shares } from "./batch-filling.ts";
@@ -36,9 +37,10 @@ import {
   type Source,
   sourceOf,
 } from "./client-queue.ts";
+import { blamedSinceUs, confirmedIn, debtsEndUs, type Judging } from "./confirmation.ts";
 import { Debts, type ExecutedBatch } from "./debts.ts";
+import { FairTime } from "./fair-time.ts";
 import { type Holding, remember } from "./holders.ts";
-import { blamedSinceUs, type Judging, Lateness } from "./lateness.ts";
 import { OverdueRequests, OverdueUpgrades } from "./overdue-requests.ts";
 import { Unseen } from "./unseen.ts";
 
@@ -64,6 +66,7 @@ const NO_HOLDERS: ReadonlyMap<ReplicaId, number> = new Map();
 /** Maximum pending requests of a throttled client, so that each is served in bounded time. */
 const DEBTOR_PENDING_MAX = 64;
 const EXECUTED_FORWARDS_MAX = 4_096;
+const MISSED_SCAN_MAX = 1_024;
 
 export class RequestQueue {
   readonly accounts: Accounts;
@@ -85,14 +88,15 @@ export class RequestQueue {
   #clientsSeen = 0;
   readonly #admission = new Admission();
   readonly #debts = new Debts();
-  readonly lateness = new Lateness(this.#arrivals, this.#clients);
+  readonly #fairTime = new FairTime();
   readonly overdueUpgrades = new OverdueUpgrades();
   readonly #limits = new QueueLimits();
   readonly #shares = new Shares();
   readonly #choice = new BatchChoice(this.#clients, this.#admission, this.#shares);
   readonly #overdue = new OverdueRequests({
     arrivals: this.#arrivals,
-    lateness: this.lateness,
+    clients: this.#clients,
+    fairTime: this.#fairTime,
     drop: (entry) => this.#drop(entry),
   });
 
@@ -240,15 +244,14 @@ export class RequestQueue {
       source,
       cost,
       arrivedUs,
-      dueUs: this.lateness.dueOnArrival(arrivedUs, this.#seen),
-      fairTime: this.lateness.fairTimeOf(queue, cost),
+      fairTime: this.#fairTime.turnOf(queue, cost),
       state: "waiting",
       forwardedUs: Number.NEGATIVE_INFINITY,
       announcedUs: null,
       relayedUs: null,
       witnessedUs: null,
       urgentUs: null,
-      announcedBeforeUs: null,
+      rank: 1,
       asked: false,
       holders: NO_HOLDERS,
       had: NOBODY,
@@ -401,12 +404,11 @@ export class RequestQueue {
         continue;
       }
       const oldest = queue?.oldest;
-      if (queue) queue.servedUs = nowUs;
       if (entry.state !== "decided") this.#leave(entry);
       if (queue && queue.oldest !== oldest) queue.headUs = nowUs;
     }
     this.#shares.decided(costs);
-    this.lateness.decided({ requests: requests.length, cost, clients }, nowUs);
+    this.#fairTime.decided({ cost, clients }, nowUs);
     this.#admission.decided({ cost, requests: requests.length, backlog: this.readyUs(nowUs) === nowUs, nowUs });
   }
 
@@ -429,7 +431,7 @@ export class RequestQueue {
     queue.leave(entry);
     if (queue.count === 0) this.#clients.delete(queue.account);
     entry.queue = this.#queueOf(request.client);
-    entry.fairTime = this.lateness.fairTimeOf(entry.queue, entry.cost);
+    entry.fairTime = this.#fairTime.turnOf(entry.queue, entry.cost);
     entry.queue.push(entry);
     if (entry.urgentUs !== null) entry.queue.urgent = (entry.queue.urgent ?? new Set()).add(entry);
     if (state !== "unseen") this.#tally(entry, 1);
@@ -475,11 +477,35 @@ export class RequestQueue {
   makeUrgent(entry: PendingRequest, nowUs: number): void {
     if (entry.urgentUs !== null || entry.state === "decided") return;
     entry.urgentUs = nowUs;
+    entry.rank = entry.queue.count;
     entry.queue.urgent = (entry.queue.urgent ?? new Set()).add(entry);
   }
 
   overdue(nowUs: number, timeoutUs: number, max: number, leads = false): PendingRequest[] {
     return this.#overdue.take(nowUs, timeoutUs, max, leads);
+  }
+
+  confirmed(): Confirmed[] {
+    return confirmedIn(this.#clients.values());
+  }
+
+  /** Since when any account's oldest request could have been proposed, whether or not other members have it. */
+  get oldestReadyUs(): number | null {
+    let sinceUs = Number.POSITIVE_INFINITY;
+    for (const { oldest } of this.#clients.values()) {
+      if (!oldest || oldest.state === "unseen" || oldest.state === "barred") continue;
+      sinceUs = Math.min(sinceUs, Math.max(oldest.arrivedUs, debtsEndUs(oldest)));
+    }
+    return Number.isFinite(sinceUs) ? sinceUs : null;
+  }
+
+  /** The oldest waiting requests that the leader seems to have left out since `us`. */
+  *missedSince(us: number): Generator<PendingRequest> {
+    let left = MISSED_SCAN_MAX;
+    for (const entry of this.#arrivals) {
+      if (entry.arrivedUs > us || left-- <= 0) return;
+      if (entry.state === "waiting" && this.#fairTime.missedSinceUs(entry) <= us) yield entry;
+    }
   }
 
   unseenToForward(nowUs: number, beforeUs: number): PendingRequest[] {
@@ -511,10 +537,11 @@ export class RequestQueue {
    * client sends them again.
    */
   dropHopeless(beforeUs: number, witnesses: number, leads = false): void {
-    const willPropose = leads && this.lateness.decidedSince(beforeUs);
+    const willPropose = leads && this.#fairTime.decidedSince(beforeUs);
     for (const entry of this.#arrivals) {
-      if (entry.dueUs > beforeUs) break;
-      if (entry.state === "waiting" && (willPropose || this.lateness.forwardUs(entry) > beforeUs)) continue;
+      if (entry.arrivedUs > beforeUs) break;
+      if (entry.state === "waiting" && (willPropose || (entry.announcedUs ?? Number.POSITIVE_INFINITY) > beforeUs))
+        continue;
       const others =
         entry.witnessedUs === null ? entry.had.size : [...entry.holders.values()].filter((us) => us > beforeUs).length;
       const alone = isIdle(entry) && others + 1 < witnesses;
@@ -527,16 +554,12 @@ export class RequestQueue {
     for (const entry of this.#arrivals) {
       if (entry.state === "unseen") continue;
       if (left-- <= 0) break;
-      if (entry.dueUs > beforeUs) break;
+      if (entry.arrivedUs > beforeUs) break;
       if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
     }
-    // Due times are not in arrival order, so the scan above can miss a request that would get the leader blamed.
-    for (let pending = -1; pending !== this.pending; ) {
-      pending = this.pending;
-      for (const entry of this.lateness.witnessed(2)) {
-        if (entry.arrivedUs > beforeUs) break;
-        if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
-      }
+    // The scan above is limited, but none may remain that would get the leader blamed.
+    for (const { urgent } of this.#clients.values()) {
+      for (const entry of urgent ?? []) if (isIdle(entry) && settled(entry.request)) this.#drop(entry);
     }
   }
 

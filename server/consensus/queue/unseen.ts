@@ -62,6 +62,7 @@ export class Unseen {
       if (found.length >= FORWARDED_MAX || (found.length > 0 && bytes > FORWARDED_BYTES_MAX)) break;
       ofClient.set(client, forwarded + 1);
       entry.forwardedUs = nowUs;
+      entry.announcedUs ??= nowUs;
       found.push(entry);
     }
     return found;

@@ -10,6 +10,7 @@ import type { Message } from "../../../protocol/ordering/messages.ts";
 import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../../protocol/ordering/view.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import { Arrivals } from "./arrivals.ts";
 import { Clocks } from "./clocks.ts";
 import type {
@@ -70,7 +71,11 @@ export class CoreContext {
   readonly wantsFirstBatch: boolean;
   readonly executedMs: () => number;
   readonly foundingUpgrades: readonly Request[];
+  /** T as configured, without its doublings. */
+  readonly timeoutUs: number;
   readonly linkBytesPerSMin: number;
+  /** The size limit of a priority batch of small requests: what a link at the minimum rate carries in T. */
+  readonly priorityBytesMax: number;
   readonly links: () => LinkFacts | null;
   readonly arrivals: Arrivals;
   readonly writes = new JournalWrites();
@@ -104,6 +109,8 @@ export class CoreContext {
     this.executedMs = options.executedMs ?? (() => 0);
     this.foundingUpgrades = options.foundingUpgrades ?? [];
     this.linkBytesPerSMin = linkBytesPerSMin(options.options, options.view);
+    this.timeoutUs = options.options.requestTimeoutMs * 1_000;
+    this.priorityBytesMax = Math.min(options.options.batchBytesMax, (this.linkBytesPerSMin * this.timeoutUs) / 1e6);
     this.links = options.links ?? (() => null);
     this.arrivals = new Arrivals(this, this.linkBytesPerSMin);
     this.#observes = !memberOf(options.view, options.self);
@@ -125,8 +132,7 @@ export class CoreContext {
   }
 
   /** The time that a leader gets for fetching an announced request (forwarding/missing-requests.ts). */
-  readonly fetchUs = (bytes: number): number =>
-    (this.options.requestTimeoutMs * 1_000) / 2 + this.arrivals.transferUs(bytes);
+  readonly fetchUs = (bytes: number): number => this.timeoutUs * TIMES_T.fetch + this.arrivals.transferUs(bytes);
 
   get cluster(): Digest {
     return this.view.cluster;

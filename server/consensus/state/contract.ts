@@ -173,6 +173,7 @@ export interface LinkFacts {
   knows(peer: ReplicaId, type: Message["type"]): boolean;
   queuedBytes(peer: ReplicaId): number;
   traffic?(peer: ReplicaId): { readonly windowBytes: number | null };
+  roundTripMs?(peer: ReplicaId): number | null;
 }
 
 /** No value of these settings can break agreement. */

@@ -18,6 +18,8 @@ export interface LedInstance {
   /** The time that the slowest allowed link and the local disk would explain (allowance.ts). */
   readonly transferUs?: number;
   readonly diskUs?: number;
+  /** The round trip to a typical member. Called only while no other leader has been measured. */
+  readonly roundTripUs?: () => number;
 }
 
 export interface Listener {

@@ -113,8 +113,6 @@ export class RunningInstance {
   fetch: BatchFetch | null = null;
   /** Others have voted for a batch that is missing here. */
   lacksBatch = false;
-  /** Time attributed to slow links and disks, not to the leader. Set at the decision (allowance.ts). */
-  excusedUs = 0;
 
   constructor(options: { instance: number; regency: number; sinceUs: number; sinceWallMs: number }) {
     this.instance = options.instance;

@@ -9,6 +9,7 @@
  */
 
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import { TIMES_T } from "../deadlines/timing.ts";
 import type { LedInstance } from "../state/listener.ts";
 import { lowerMedian } from "../state/median.ts";
 
@@ -16,19 +17,14 @@ import { lowerMedian } from "../state/median.ts";
 const WINDOW = 8;
 /** An instance may take this many times as long as with the other leaders. */
 const TIMES_SUSTAINED = 4;
-/** Fractions of T: always allowed per instance; allowed while no other leader has been measured; a leader's total budget. */
-const SHARE_ALWAYS_ALLOWED = 1 / 50;
-const SHARE_UNCOMPARED = 1 / 10;
-const SHARE_BUDGET = 1 / 2;
+/** PROPOSE, WRITE and ACCEPT. */
+const INSTANCE_ROUND_TRIPS = 1.5;
 /** Extra time for signatures, links and disks. */
 const US_PER_REQUEST = 100;
 const US_PER_BYTE = 0.06;
 /** Larger batches are compared separately, because a traffic shaper lets smaller ones pass at full speed. */
 const BURST_BYTES = 64 * 1024;
 const MEASURED_KEPT_US = 60_000_000;
-/** Factors that probation applies to the request and proposal timeouts, and to the budget. */
-export const PROBATION_TIMEOUT_SHARE = 1 / 16;
-const PROBATION_BUDGET = 1 / 8;
 /** Probation lasts until the member has led `rotation` instances, but at least this many. */
 const PROBATION_INSTANCES_MIN = 100;
 
@@ -76,13 +72,17 @@ export class LeaderRecord {
     return this.#failed.has(leader);
   }
 
-  led({ leader, requests, bytes, transferUs = 0, diskUs = 0 }: LedInstance, tookUs: number | null, nowUs = 0): void {
+  led(
+    { leader, requests, bytes, transferUs = 0, diskUs = 0, roundTripUs }: LedInstance,
+    tookUs: number | null,
+    nowUs = 0,
+  ): void {
     this.#redeem(leader);
     const paces = bytes > BURST_BYTES ? this.#largeBatches : this.#smallBatches;
     if (transferUs > 0) paces.add(leader, transferUs / bytes, nowUs);
     if (tookUs === null) return;
     const linksUs = Math.max(bytes * US_PER_BYTE, Math.min(transferUs, bytes * paces.allowedUsPerByte(leader, nowUs)));
-    const allowedUs = this.#allowedUs(leader) + requests * US_PER_REQUEST + linksUs + diskUs;
+    const allowedUs = this.#allowedUs(leader, roundTripUs) + requests * US_PER_REQUEST + linksUs + diskUs;
     this.#lateUs.set(leader, Math.max(0, (this.#lateUs.get(leader) ?? 0) + tookUs - allowedUs));
     this.#times.set(leader, [...(this.#times.get(leader) ?? []), tookUs].slice(-WINDOW));
   }
@@ -105,14 +105,17 @@ export class LeaderRecord {
   }
 
   isSlow(leader: ReplicaId): boolean {
-    const budgetUs = this.#baseUs * SHARE_BUDGET * (this.isOnProbation(leader) ? PROBATION_BUDGET : 1);
+    const budgetUs = this.#baseUs * (this.isOnProbation(leader) ? TIMES_T.probation : TIMES_T).delayBudget;
     return (this.#lateUs.get(leader) ?? 0) > budgetUs;
   }
 
-  #allowedUs(leader: ReplicaId): number {
+  #allowedUs(leader: ReplicaId, roundTripUs: LedInstance["roundTripUs"]): number {
     const compared = [...this.#times].filter(([other, times]) => other !== leader && times.length >= WINDOW);
     const paceUs = lowerMedian(compared.flatMap(([, times]) => lowerMedian(times) ?? []));
-    if (paceUs === null) return this.#baseUs * SHARE_UNCOMPARED;
-    return Math.max(this.#baseUs * SHARE_ALWAYS_ALLOWED, TIMES_SUSTAINED * paceUs);
+    if (paceUs === null) {
+      const expectedUs = INSTANCE_ROUND_TRIPS * (roundTripUs?.() ?? 0);
+      return Math.max(this.#baseUs * TIMES_T.instanceUncompared, TIMES_SUSTAINED * expectedUs);
+    }
+    return Math.max(this.#baseUs * TIMES_T.instanceMin, TIMES_SUSTAINED * paceUs);
   }
 }

@@ -80,6 +80,8 @@ export interface Links {
    * `close` does.
    */
   probe?(peer: ReplicaId, address: string | null, then: (result: ProbeResult) => void): void;
+  /** The shortest recent round trip, if one was measured. A faulty peer can lengthen its own. */
+  roundTripMs?(peer: ReplicaId): number | null;
   close(): Promise<void>;
 }
 

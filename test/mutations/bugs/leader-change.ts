@@ -297,7 +297,7 @@ export const BUGS: readonly Mutation[] = [
     breaks: "availability",
     rule: "5: T doubles with every regency that ends without a decision",
     foundBy: { suite: "targeted", seed: 1 },
-    file: "server/consensus/suspicion/suspicion.ts",
+    file: "server/consensus/deadlines/leader-timeout.ts",
     find: "if (!this.#decidedInRegency && this.#doublings < DOUBLINGS_MAX) this.#doublings++;",
     replace: "",
   },
@@ -394,10 +394,10 @@ export const BUGS: readonly Mutation[] = [
   {
     name: "client-left-out",
     breaks: "availability",
-    rule: "5: a leader that serves others while a client waits for T/2 is suspected",
+    rule: "5: a leader that misses the inclusion deadline is suspected",
     foundBy: "test/unit/consensus/suspicion/suspicion.test.ts",
     file: "server/consensus/suspicion/suspicion.ts",
-    find: 'if (this.#neglects(waiting, older)) return "CLIENT_NEGLECTED";',
+    find: 'if (waiting.passedOver) return "REQUEST_OVERDUE";',
     replace: "",
   },
   {

@@ -222,12 +222,12 @@ export const BUGS: readonly Mutation[] = [
     replace: "return full && this.needed < 0 ?",
   },
   {
-    name: "unseen-requests-hide-others",
+    name: "unseen-requests-blame-the-leader",
     breaks: "availability",
-    rule: "5: what too few others have hides no request that is late, and blames nobody",
+    rule: "5: a request that too few members have blames no leader",
     foundBy: "test/unit/consensus/queue/request-queue.test.ts",
-    file: "server/consensus/queue/lateness.ts",
-    find: 'if (entry.state === "unseen") continue;',
+    file: "server/consensus/queue/request-queue.ts",
+    find: 'oldest.state === "unseen" ||',
     replace: "",
   },
   {

@@ -138,13 +138,13 @@ export const BUGS: readonly Mutation[] = [
     replace: "(version() < this.#accountsVersion)",
   },
   {
-    name: "debtors-hide-others",
+    name: "debts-starve-a-request",
     breaks: "availability",
-    rule: "8: what waits of a client that owes hides nobody else's requests",
+    rule: "8: renewed debts delay an account's oldest request for a bounded time",
     foundBy: "test/unit/consensus/queue/debts.test.ts",
-    file: "server/consensus/queue/lateness.ts",
-    find: "(!queue.debtor || queue.oldest === entry)",
-    replace: "(queue || left > 0)",
+    file: "server/consensus/queue/confirmation.ts",
+    find: "oldest === entry",
+    replace: "oldest === undefined",
   },
   {
     name: "judged-reads-without-bound",

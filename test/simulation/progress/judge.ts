@@ -1,6 +1,7 @@
 /**
  * Runs a plan, and judges it at a correct client while the fault or the load lasts:
- * 1. With up to f faulty members, every call succeeds within the longest wait of the guarantees.
+ * 1. With up to f faulty members, every call succeeds within the longest wait of the guarantees. No correct replica stays
+ *    behind the others, because the formula counts on that.
  * 2. Without one, the leader stays, every call succeeds, and the queues are empty afterwards.
  * 3. In the malicious fault model, a leader that orders slowly is replaced.
  */
@@ -41,6 +42,8 @@ const LOAD_PUTS_MAX = 400;
 const LOAD_BYTES_MAX = 4_000_000;
 /** A FORWARD counts for 8 T. */
 const SETTLING_US = 10 * T_US;
+/** The catch-up deadline, a second source after a faulty one, and the STATUS messages and samples that show the lag. */
+const LAG_US_MAX = 5 * T_US;
 /** Rule 3 allows each put this long to be ordered, and a leader this much excess in all. */
 const ORDERING_US = T_US / 2;
 const EXCESS_US_MAX = 4 * T_US;
@@ -101,7 +104,7 @@ class Run {
     this.longestUs = Math.max(this.longestUs, scheduler.nowUs - sinceUs);
   }
 
-  faulty({ policy, faulty, rttMs, callers, startMs, rotation }: FaultyPlan): Promise<void> {
+  faulty({ policy, faulty, rttMs, callers, startMs, valueBytes, rotation }: FaultyPlan): Promise<void> {
     const { world } = this;
     const { network, scheduler, cluster } = world;
     const { pace, load } = policy;
@@ -119,6 +122,7 @@ class Run {
         network.pathMbit = (from, to) => (faulty.includes(from) && includes(pace.peers, to) ? pace.mbit : Infinity);
       // The liar's own clients have no guarantee.
       if (load) this.#write(crowd, load).catch(() => undefined);
+      this.#watchLag();
       await scheduler.sleep(startMs * 1_000);
       // The fault model allows large batches their transfer time.
       const ordering = rotation > 0 && (load?.valueBytes ?? 0) < 1_000 ? this.#watchOrdering(victim.client) : null;
@@ -126,14 +130,28 @@ class Run {
       const call = async (_: unknown, caller: number): Promise<void> => {
         await scheduler.sleep(caller * 1_000);
         for (let count = 0; count < CALLS && world.nowUs < untilUs; count++) {
-          await this.#timed(count % 3 === 2 ? kv.get("k") : kv.put("k", "v"), limitUs);
-          this.harm = this.longestUs / limitUs;
+          await this.#timed(count % 3 === 2 ? kv.get("k") : kv.put("k", "v".repeat(valueBytes)), limitUs);
+          this.harm = Math.max(this.harm, this.longestUs / limitUs);
           await scheduler.sleep(THINK_US);
         }
       };
       await Promise.all(Array.from({ length: callers }, call));
       ordering?.();
     });
+  }
+
+  #watchLag(): void {
+    const { world } = this;
+    const correct = world.machines.filter(({ trusted }) => trusted);
+    const reached: { readonly instance: number; readonly atUs: number }[] = [];
+    world.onSample = () => {
+      const heights = correct.map(({ replica }) => replica?.core.lastDecided ?? 0).sort((a, b) => b - a);
+      reached.push({ instance: heights[world.view.weakQuorum - 1] ?? 0, atUs: world.nowUs });
+      while (reached[0] && reached[0].instance <= Math.min(...heights)) reached.shift();
+      const lagUs = world.nowUs - (reached[0]?.atUs ?? world.nowUs);
+      this.harm = Math.max(this.harm, lagUs / LAG_US_MAX);
+      if (lagUs > LAG_US_MAX) world.scheduler.fail(new Violation("catch-up", `a replica stays behind: ${heights}`));
+    };
   }
 
   /** Sums the time by which the first leader orders the client's requests late. The result judges the sum. */

@@ -21,6 +21,7 @@ export interface FaultyPlan extends Cluster {
   /** The correct client's concurrent calls, and when they begin. */
   readonly callers: number;
   readonly startMs: number;
+  readonly valueBytes: number;
 }
 
 /** No member is faulty, and the links are the worst that are supported, or better. */
@@ -34,7 +35,7 @@ export type Plan = FaultyPlan | HealthyPlan;
 
 const HEALTHY_SHARE = 0.3;
 /** Loss can lower a link's rate below the minimum. A value is then at most what the link carries in this time. */
-const LOSSY_VALUE_US = 4_000_000;
+const LOSSY_VALUE_US = 8_000_000;
 /** Bounds the real time of a run. */
 const CROWD_BYTES_MAX = 9_000_000;
 
@@ -72,6 +73,7 @@ function drawFaulty(random: Random, cluster: Cluster): FaultyPlan {
     policy: drawPolicy(random, cluster),
     callers: random.pick([1, 1, 3]),
     startMs: random.pick([0, 500, 3_000]),
+    valueBytes: random.pick([1, 1_000]),
   };
 }
 

@@ -125,7 +125,7 @@ export function drawPolicy(random: Random, setting: Setting): Policy {
     pace: random.chance(0.4) ? { peers: random.pick([2 ** setting.n - 1, drawPeers(random, setting)]), mbit } : null,
     answers: random.pick(["all", "all", "none", "none", "late", "unreachable"]),
     ignores: lies ? random.pick(["none", "none", "all", "some"]) : "none",
-    emptyEveryMs: random.pick([0, 0, 0, 100, 1_500]),
+    emptyEveryMs: random.pick([0, 0, 0, 0, 100, 100, 1_500]),
     asksForChange: lies && random.chance(0.3),
     load: random.chance(0.5) ? drawLoad(random) : null,
   };

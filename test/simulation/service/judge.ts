@@ -25,7 +25,7 @@ const REPLACED_US = 3.5 * SECOND_US;
 /** Over distance, the two measurements last for so many delays. A write takes about five. */
 const HEALTHY_DELAYS = 200;
 const FAULTY_DELAYS = 600;
-/** A request waits at most so long behind its own client's backlog (protocol section 8, "Fair time"). */
+/** A request waits at most so long behind its own client's backlog (protocol section 8, "Urgent requests"). */
 const BACKLOG_US = 12 * SECOND_US;
 const SERVICE_SALT = 0x5e71ce;
 const SERVICE_SEEDS = 0.05;

@@ -1,6 +1,6 @@
 /**
  * Every message takes most of a time-out, and the first leader is dead. No regency that ends after T can order
- * anything, so only the doubling of T gets through (protocol section 5, "Timer").
+ * anything, so only the doubling of T gets through (protocol section 5, "Deadlines").
  */
 import { Stall } from "../contract.ts";
 import type { CoreCluster } from "../core-cluster.ts";

@@ -69,7 +69,7 @@ describe("a leader that is", () => {
       n: 4,
       f: 1,
       clients: CLIENTS,
-      workload: { ...drawn.workload, commands: 40, callers: 2, thinkUs: 20_000, readShare: 0.1, timeoutMs: 20_000 },
+      workload: { ...drawn.workload, commands: 150, callers: 2, thinkUs: 20_000, readShare: 0.1, timeoutMs: 20_000 },
       consensus: { ...drawn.consensus, requestTimeoutMs: T_US / 1000 },
       checkpointPeriod: 1_000,
       signedRequests: false,

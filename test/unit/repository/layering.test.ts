@@ -110,7 +110,7 @@ const subFolders: Record<string, readonly string[]> = {
     "base",
   ],
   protocol: ["proofs", "config", "governance", "gateway", "membership", "ordering", "store", "crypto", "base"],
-  "server/consensus": ["leader-change", "forwarding", "ordering", "suspicion", "queue", "state"],
+  "server/consensus": ["leader-change", "forwarding", "ordering", "suspicion", "queue", "state", "deadlines"],
   "server/network": ["links", "gateway", "admin", "base"],
   storage: ["directory", "state", "journal", "leveldb", "base"],
   cli: [

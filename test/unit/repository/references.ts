@@ -136,7 +136,7 @@ function sectionText(tree: Tree, number: string): string {
   return link?.[1] === undefined ? "" : tree.text(posix.join(PROTOCOL, link[1]));
 }
 
-/** "protocol sections 4.2 and 5, "Timer"" cites step 2 of section 4, and a title in section 5. */
+/** "protocol sections 4.2 and 5, "Deadlines"" cites step 2 of section 4, and a title in section 5. */
 function* sections(tree: Tree, text: string): Generator<string> {
   const part = String.raw`\d+(?:\.\d+)?|"[A-Z][^"]*"`;
   const citation = new RegExp(

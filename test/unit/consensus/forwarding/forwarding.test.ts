@@ -1,4 +1,4 @@
-/** What FORWARDs do to the leader's queue (protocol section 5, "Timer", and section 8, "Urgent requests"). */
+/** What FORWARDs do to the leader's queue (protocol section 5, "Deadlines", and section 8, "Urgent requests"). */
 import { describe, expect, it } from "vitest";
 import {
   FORWARDED_BYTES_PER_CLIENT_MAX,
@@ -80,11 +80,12 @@ it("an urgent request exceeds its client's share only after a while", () => {
   const large = requestOf(1, { commands: [new Uint8Array(500_000)] });
   forward(large, [1, 2]);
   const urgentUs = queue.find(large.key)?.urgentUs ?? 0;
-  const batchSizes = [urgentUs - 1, urgentUs].map((exemptBeforeUs, at) => {
+  const sizes = [urgentUs - 1, urgentUs].map((beforeUs, at) => {
     send(requestOf(1 + at, { client: fastCrypto.sha256(Uint8Array.of(1)) }));
-    return queue.take({ ...ONE, requestsMax: 10, exemptBeforeUs }).length;
+    const taken = queue.take({ ...ONE, requestsMax: 10, priority: { beforeUs, bytesMax: 0 } });
+    return taken.map(({ request }) => request.bytes.length > 500_000);
   });
-  expect(batchSizes).toEqual([1, 2]);
+  expect(sizes).toEqual([[false], [true]]);
 });
 
 it("one member's forwards leave room for an urgent request", () => {

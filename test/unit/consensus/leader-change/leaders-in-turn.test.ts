@@ -9,6 +9,7 @@ import { leaderOf } from "../../../../protocol/ordering/view.ts";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
+import { batchingContext } from "../queue/queue-model.ts";
 
 const SIGNED = encodeEnvelope({
   view: 0,
@@ -131,7 +132,7 @@ describe("section 5, leaders in turn", () => {
       executionLagMax: 1,
       emptyLagMax: 1,
     };
-    const batching = new Batching(new RequestQueue(), options, { mode: "bft", rotation: 1 });
+    const batching = new Batching(new RequestQueue(), batchingContext(options, 1));
     batching.wantEmpty();
     expect(batching.due(0, 0, LEVEL_NEWEST)).toBe(0);
     batching.decided([], 1);

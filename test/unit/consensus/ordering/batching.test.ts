@@ -4,7 +4,7 @@ import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
-import { clientOf, requestOf } from "../queue/queue-model.ts";
+import { batchingContext, clientOf, requestOf } from "../queue/queue-model.ts";
 
 const INSTANCE_US = 5_000;
 
@@ -12,7 +12,7 @@ const INSTANCE_US = 5_000;
 function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
   const queue = { waiting: 0, clients: 0, readyUs: () => 0, take: () => [], eligible: (): object => queue };
   Object.assign(queue, { accounts: new RequestQueue().accounts });
-  const batching = new Batching(queue as never, { batchWaitUs, farUs: 20_000 } as never, { mode: "bft", rotation });
+  const batching = new Batching(queue as never, batchingContext({ batchWaitUs }, rotation));
   let nowUs = 1;
   return {
     /** Proposes and decides a batch with a request of each of these clients, while `waiting` of them have sent the next one. */
@@ -74,10 +74,7 @@ test("it never waits longer than `batchWaitUs`", () => {
 
 test("a debtor's backlog does not make the batch look full", () => {
   const queue = new RequestQueue();
-  const batching = new Batching(queue, { batchWaitUs: 1_000_000, farUs: 20_000 } as never, {
-    mode: "bft",
-    rotation: 0,
-  });
+  const batching = new Batching(queue, batchingContext({ batchWaitUs: 1_000_000 }));
   const add = (client: number, sequence: number) => queue.add(requestOf(client, sequence, 100), new Uint8Array(), 0, 0);
   const requests = [1, 2, 3, 4, 5].map((client) => requestOf(client, 1, 100));
   batching.take({ instance: 1, timestampMs: 1 }, 1, LEVEL_NEWEST);

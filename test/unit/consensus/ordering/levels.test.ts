@@ -8,11 +8,11 @@ import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { decodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
-import type { ConsensusOptions } from "../../../../server/consensus/state/contract.ts";
 import { type ClusterOptions, CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { ADMINISTRATOR, upgradeTo } from "../../../simulation/upgrades.ts";
 import { SPEED_LEVEL } from "../../../support/levels.ts";
 import { Reconfigured } from "../../protocol/view-fixture.ts";
+import { batchingContext } from "../queue/queue-model.ts";
 
 const MODES = [
   { mode: "bft", n: 4 },
@@ -111,10 +111,13 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     order(cluster, upgradeTo(1, { notAfterMs: wallMs + 3_000 }));
     cluster.request();
     cluster.settle(1_000);
+    // It replaces an undecided record of the UPGRADE.
+    cluster.request();
+    cluster.settle(1_000);
     expect(cluster.beyond).toEqual([]);
     for (const each of cluster.replicas) {
       expect(journaled(each)).not.toContain("U");
-      expect(each.executedKeys.size).toBe(1);
+      expect(each.executedKeys.size).toBe(2);
     }
   });
 
@@ -130,7 +133,9 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     cluster.request();
     cluster.settle(10_000);
     expect(cluster.nowUs / 1000).toBeLessThan(agreedMs);
-    for (const each of cluster.replicas) expect(each.executedKeys.size).toBe(2);
+    cluster.request();
+    cluster.settle(1_000);
+    for (const each of cluster.replicas) expect(each.executedKeys.size).toBe(3);
     for (const each of cluster.replicas) expect(journaled(each)).not.toContain("U");
   });
 
@@ -234,10 +239,7 @@ test("9.9: at level 5, a leader proposes a RECONFIGURE in a batch that begins wi
     0,
     0,
   );
-  const batching = new Batching(queue, { batchRequestsMax: 10, batchBytesMax: 10_000 } as ConsensusOptions, {
-    mode: "bft",
-    rotation: 0,
-  });
+  const batching = new Batching(queue, batchingContext({ batchRequestsMax: 10, batchBytesMax: 10_000 }));
   const { batch, requests } = batching.take({ instance: 1, timestampMs: 1 }, 0, SPEED_LEVEL);
   expect(requests).toHaveLength(1);
   expect(latin1(batch.subarray(0, 4))).toBe("QBT1");

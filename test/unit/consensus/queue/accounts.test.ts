@@ -4,7 +4,7 @@ import type { Digest } from "../../../../protocol/base/bytes.ts";
 import { RESULTS_FREE_COST } from "../../../../protocol/base/limits.ts";
 import { NO_COSTS } from "../../../../server/consensus/queue/debts.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
-import { clientOf, type Load, QueueModel, requestOf } from "./queue-model.ts";
+import { clientOf, confirm, type Load, QueueModel, requestOf } from "./queue-model.ts";
 
 const [OTHER, PARENT, SECOND_PARENT, ADDED, SIBLING] = [0, 1, 2, 3, 4];
 const ENVELOPE = new Uint8Array(10);
@@ -37,7 +37,7 @@ it.each([0, 200_000])("a client keeps its share against 20 added keys (results o
     const clients: Load[] = [{ type: "closed", underWay: 32, bytes: 100 }, ...Array(keys).fill(flood)];
     const options = { instanceUs: 10_000, usPerCost: 0.2, seconds: 2, clients, ...(parent ? { parent } : {}) };
     const result = new QueueModel(options).run();
-    if (parent) expect(result.overdueUsMax).toBe(0);
+    if (parent) expect(result.passedOver).toBe(false);
     return result.served[0] ?? 0;
   };
   const againstOne = served(1);
@@ -78,11 +78,10 @@ it.each([1, 3])("moves pending requests to a client's new account, and leaks not
   charge(1e7, PARENT);
   const requests = [add(ADDED, 1), add(SIBLING, 1), add(ADDED, 2)] as const;
   for (const replica of [1, 2]) queue.addHolder(requests[2].digest, replica, "forwarded", 0);
-  const urgent = queue.find(requests[2].key);
-  if (urgent) queue.makeUrgent(urgent, 0);
-  expect(queue.lateness.oldestDueUs(3)).toBeGreaterThan(0);
+  confirm(queue, [requests[2]]);
+  expect(queue.confirmed()[0]?.sinceUs).toBeGreaterThan(0);
   move(ADDED, SECOND_PARENT);
-  expect(queue.lateness.oldestDueUs(3)).toBe(0);
+  expect(queue.confirmed()[0]?.sinceUs).toBe(0);
   expect(queue.take(LIMITS).map(({ request }) => request.sequence)).toEqual(members === 1 ? [2, 1] : [2]);
   move(ADDED, PARENT);
   queue.proposalsDropped();

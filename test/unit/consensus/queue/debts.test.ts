@@ -12,7 +12,7 @@ import {
 import { Debts, NO_COSTS, resultCosts } from "../../../../server/consensus/queue/debts.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import type { ResultCosts } from "../../../../server/consensus/state/contract.ts";
-import { clientOf, requestOf } from "./queue-model.ts";
+import { clientOf, confirm, requestOf } from "./queue-model.ts";
 
 const [GREEDY, OTHER, THIRD] = [clientOf(0), clientOf(1), clientOf(2)];
 /** 100 ms of the pace. */
@@ -163,21 +163,10 @@ describe("the queue of a client that owes", () => {
 
   it("is nobody's fault: no leader is late before it has paid", () => {
     const queue = indebted({ beside: false });
-    expect(queue.lateness.oldestDueUs(1)).toBe(paidUs);
-    expect(queue.lateness.neglectedSinceUs(1)).toBe(paidUs);
+    expect(queue.oldestReadyUs).toBe(paidUs);
+    confirm(queue, [requestOf(0, 5, 100)]);
+    expect(queue.confirmed()).toMatchObject([{ sinceUs: paidUs }]);
     expect(queue.waitingSinceUs([requestOf(0, 5, 100)], { nowUs: paidUs, doubtUs: 1_000 })).toBe(paidUs);
-    expect(queue.overdue(paidUs + 999, 1_000, 10)).toEqual([]);
-    expect(queue.overdue(paidUs + 1_000, 1_000, 10)).toHaveLength(1);
-  });
-
-  it("what others are served meanwhile does not bring its turn nearer", () => {
-    const queue = indebted({ beside: false });
-    for (let sequence = 6; sequence < 12; sequence++) queue.add(requestOf(0, sequence, 100_000), ENVELOPE, 0, 0);
-    queue.decided([requestOf(1, 1, 400_000)], 100_000);
-    queue.decided([requestOf(0, 5, 100)], paidUs);
-    queue.decided([requestOf(0, 6, 100_000)], paidUs + 10);
-    queue.decided([requestOf(1, 2, 100)], paidUs + 5_000_000);
-    expect(queue.lateness.oldestDueUs(1), "behind what is served of others by then").toBe(paidUs + 5_000_000);
   });
 
   it("holds 64 at most while it owes", () => {
@@ -196,16 +185,16 @@ describe("the queue of a client that owes", () => {
   it("what it had waiting meanwhile is not due before that, also once the debt is forgotten and little is served", () => {
     const queue = indebted({ beside: false });
     queue.executed(batch([1], NO_COSTS, 300), 300_000);
-    expect(queue.lateness.oldestDueUs(1)).toBe(paidUs);
+    expect(queue.oldestReadyUs).toBe(paidUs);
     queue.executed(batch([0], greedy(RESULTS_FREE_COST), 400), 400_000);
-    expect(queue.lateness.oldestDueUs(1)).toBe(paidUs);
+    expect(queue.oldestReadyUs).toBe(paidUs);
   });
 
   it("hides nobody else's request, however much of it waits", () => {
     const queue = indebted({ beside: false });
     for (let sequence = 6; sequence < 4_000; sequence++) queue.add(requestOf(0, sequence, 100), ENVELOPE, 0, 0);
     queue.add(requestOf(1, 5, 100), ENVELOPE, 0, 1_000);
-    expect(queue.lateness.neglectedSinceUs(1)).toBe(1_000);
+    expect(queue.oldestReadyUs).toBe(1_000);
   });
 
   it("hides nobody behind what was decided since, however old its oldest request is", () => {
@@ -219,7 +208,7 @@ describe("the queue of a client that owes", () => {
       queue.decided([requestOf(0, 1_000 + atMs, 100), requestOf(1, 10_000 + atMs, 100)], 1_000 * atMs);
       queue.executed(batch([0, 1], greedy(20 * COST), atMs), 1_000 * atMs);
     }
-    expect(queue.lateness.oldestDueUs(1)).toBeLessThan(11_000_000);
+    expect(queue.oldestReadyUs).toBeLessThan(11_000_000);
   });
 
   it("when its oldest one was dropped, the next is due in its time", () => {
@@ -230,7 +219,7 @@ describe("the queue of a client that owes", () => {
       queue.decided([requestOf(0, 1_000 + atMs, 100)], 1_000 * atMs);
       queue.executed(batch([0, 1], greedy(COST), atMs), 1_000 * atMs);
     }
-    expect(queue.lateness.oldestDueUs(1)).toBe(5_000_000 + 60_000_000);
+    expect(queue.oldestReadyUs).toBe(5_000_000 + 60_000_000);
   });
 
   it("others come to have what they lack, though it is the oldest at one replica only", () => {
@@ -249,9 +238,11 @@ describe("the queue of a client that owes", () => {
         queue.decided([requestOf(0, 1_000 + atMs, 100), requestOf(1, atMs, 100)], nowUs);
         queue.executed(batch([0, 1], greedy(COST), atMs), nowUs);
         for (const { request } of queue.overdue(nowUs, 1_000_000, 256)) {
-          for (const other of followers) if (other !== queue) other.addHolder(request.digest, at + 1, "forwarded", 0);
+          for (const other of followers)
+            if (other !== queue) other.addHolder(request.digest, at + 1, "forwarded", nowUs);
         }
-        overdue ||= (queue.lateness.oldestDueUs(followers.length) ?? nowUs) < nowUs;
+        const oldest = queue.find(requestOf(0, starved[at] as number, 100).key);
+        overdue ||= oldest?.holders.size === 2 && (queue.oldestReadyUs ?? nowUs) < nowUs;
       }
     }
     expect(overdue).toBe(true);
@@ -263,7 +254,7 @@ describe("the queue of a client that owes", () => {
       queue.decided([requestOf(0, 1_000 + atMs, 100)], 1_000 * atMs);
       queue.executed(batch([0, 1], greedy(COST), atMs), 1_000 * atMs);
     }
-    expect(queue.lateness.oldestDueUs(1)).toBe(60_000_000);
+    expect(queue.oldestReadyUs).toBe(60_000_000);
   });
 
   it("and one behind others only when those are through: however long that takes, nobody is to blame", () => {
@@ -273,7 +264,7 @@ describe("the queue of a client that owes", () => {
       const atUs = 1_000_000 * sequence;
       queue.decided([requestOf(0, sequence, 100)], atUs);
       queue.executed(batch([0, 1], greedy(2.5 * COST), atUs / 1_000), atUs);
-      expect(queue.lateness.oldestDueUs(1)).toBe(atUs + 1_000_000);
+      expect(queue.oldestReadyUs).toBe(atUs + 1_000_000);
     }
   });
 });

@@ -16,7 +16,7 @@ function run(clients: Load[], options: Partial<ModelOptions> = {}) {
 }
 
 describe("overload (section 8)", () => {
-  it("twice what saturates: goodput stays, what is let in is answered in time, and nothing waits in vain", () => {
+  it("twice what saturates: goodput stays, what is let in is answered in time, and little is forwarded", () => {
     const saturated = run(each(8, { type: "closed", underWay: 32, bytes: 100 }));
     const peak = sum(saturated.served);
     const overloaded = run(each(8, { type: "open", perSecond: (2 * peak) / 8, bytes: 100 }));
@@ -24,16 +24,17 @@ describe("overload (section 8)", () => {
     const p99 = percentile(overloaded.latenciesUs, 0.99);
     expect(p99).toBeLessThan(5 * percentile(saturated.latenciesUs, 0.99));
     expect(overloaded.pendingMax).toBeLessThan(2_000);
-    expect(overloaded.forwarded, "replicas let in the same").toBe(0);
+    // Replicas admit nearly the same requests. Of the others, only an account's oldest is forwarded.
+    expect(overloaded.forwarded).toBeLessThan(0.02 * 4 * sum(overloaded.served));
   });
 
-  it("the same while replicas are cautious: as much is served, nothing is forwarded, and no leader is late", () => {
+  it("the same while replicas are cautious: as much is served, little is forwarded, and no leader is late", () => {
     const peak = sum(run(each(8, { type: "closed", underWay: 32, bytes: 100 })).served);
     const overload = each(8, { type: "open", perSecond: (2 * peak) / 8, bytes: 100 });
     const cautious = run(overload, { cautious: true });
     expect(sum(cautious.served)).toBeGreaterThan(0.9 * sum(run(overload).served));
-    expect(cautious.forwarded).toBe(0);
-    expect(cautious.overdueUsMax).toBe(0);
+    expect(cautious.forwarded).toBeLessThan(0.02 * 4 * sum(cautious.served));
+    expect(cautious.passedOver).toBe(false);
     const withoutOne = run(overload, { cautious: true, dead: 3 });
     expect(sum(withoutOne.served), "each of the others must have what is taken").toBeGreaterThan(
       0.9 * sum(cautious.served),
@@ -62,17 +63,17 @@ describe("overload (section 8)", () => {
 
   it("a backlog of one client that others pass is nobody's fault", () => {
     const polite = each(30, { type: "closed", underWay: 8, bytes: 100 });
-    const { overdueUsMax } = run([...polite, { type: "open", perSecond: 8_000, bytes: 100 }], {
+    const { passedOver } = run([...polite, { type: "open", perSecond: 8_000, bytes: 100 }], {
       requestTimeoutMs: 200,
     });
-    expect(overdueUsMax).toBeLessThan(2 * 200_000);
+    expect(passedOver).toBe(false);
   });
 
   it("nor is one of large results that wait for others", () => {
     for (const others of [0, 1, 5]) {
       const polite = each(others, { type: "closed", underWay: 1, bytes: 100 });
       const greedy: Load = { type: "closed", underWay: 64, bytes: 100, resultBytes: 1024 * 1024 };
-      expect(run([...polite, greedy], { seconds: 20 }).overdueUsMax).toBeLessThan(2 * 1_000_000);
+      expect(run([...polite, greedy], { seconds: 20 }).passedOver).toBe(false);
     }
   });
 

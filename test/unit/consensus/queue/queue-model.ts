@@ -8,6 +8,7 @@ import type { Digest } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { RESULTS_PACE } from "../../../../protocol/base/limits.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
+import { Inclusion } from "../../../../server/consensus/deadlines/inclusion.ts";
 import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { lotOf } from "../../../../server/consensus/queue/admission.ts";
 import { costOf, type PendingRequest } from "../../../../server/consensus/queue/client-queue.ts";
@@ -35,6 +36,28 @@ const OPTIONS: ConsensusOptions = {
   emptyLagMax: 64,
 };
 const ENVELOPE = new Uint8Array(100);
+
+/** With the priority batch of four members at the default minimum bandwidth. */
+export function batchingContext(given: Partial<ConsensusOptions>, rotation = 0) {
+  const options = { ...OPTIONS, ...given };
+  const view = { rotation, faultModel: rotation > 0 ? "malicious" : "plain" } as const;
+  return {
+    options,
+    view,
+    timeoutUs: options.requestTimeoutMs * 1_000,
+    priorityBytesMax: options.requestTimeoutMs * 166,
+  };
+}
+
+/** Marks the pending requests with these keys as forwarded by all members. */
+export function confirm(queue: RequestQueue, requests: readonly Request[], nowUs = 0): void {
+  for (const { key } of requests) {
+    const entry = queue.find(key) as PendingRequest;
+    entry.announcedUs ??= nowUs;
+    entry.witnessedUs ??= nowUs;
+    queue.makeUrgent(entry, nowUs);
+  }
+}
 
 /** Requests of one client: at a rate, or so many under way. */
 export type Load = { readonly bytes: number; readonly resultBytes?: number } & (
@@ -66,8 +89,8 @@ export interface ModelResult {
   readonly latenciesUs: readonly number[];
   readonly pendingMax: number;
   readonly forwarded: number;
-  /** How long the leader let the oldest request wait that a follower holds it to. */
-  readonly overdueUsMax: number;
+  /** Whether a replica found that the leader missed the inclusion deadline. */
+  readonly passedOver: boolean;
 }
 
 /** A queue that knows its last batch. */
@@ -90,6 +113,7 @@ export class QueueModel {
   readonly #options: ModelOptions;
   readonly #queues: RecordingQueue[];
   readonly #batching: Batching;
+  readonly #inclusions: Inclusion[];
   #decidedUs = 0;
   readonly #random = seeded(7);
   readonly #arrivedUs = new Map<string, { readonly atUs: number; readonly client: number }>();
@@ -102,7 +126,7 @@ export class QueueModel {
   #running = false;
   #pendingMax = 0;
   #forwarded = 0;
-  #overdueUsMax = 0;
+  #passedOver = false;
   /** Who said that it has what is not here, by replica and request. */
   readonly #heard = Array.from({ length: REPLICAS }, () => new Map<string, number[]>());
 
@@ -113,11 +137,10 @@ export class QueueModel {
     this.#queues = Array.from({ length: REPLICAS }, () => new RecordingQueue(accounts));
     if (options.cautious) for (const queue of this.#queues) queue.demandMembers(WITNESSES);
     this.#options = options;
-    this.#batching = new Batching(
-      this.#leader,
-      { ...OPTIONS, requestTimeoutMs: this.#timeoutMs },
-      { mode: "bft", rotation: 0 },
-    );
+    this.#batching = new Batching(this.#leader, batchingContext({ requestTimeoutMs: this.#timeoutMs }));
+    const { timeoutUs: graceUs, priorityBytesMax: bytesMax } = batchingContext({ requestTimeoutMs: this.#timeoutMs });
+    const priorityBatch = { requestsMax: OPTIONS.batchRequestsMax, bytesMax };
+    this.#inclusions = this.#queues.map(() => new Inclusion({ graceUs, transferUsMax: 0, priorityBatch }));
     this.#served = options.clients.map(() => 0);
     this.#sequences = options.clients.map(() => 0);
   }
@@ -138,7 +161,7 @@ export class QueueModel {
       latenciesUs: this.#latencies.sort((a, b) => a - b),
       pendingMax: this.#pendingMax,
       forwarded: this.#forwarded,
-      overdueUsMax: this.#overdueUsMax,
+      passedOver: this.#passedOver,
     };
   }
 
@@ -222,6 +245,13 @@ export class QueueModel {
     this.#decidedUs = this.#nowUs;
     const leave = (queue: RequestQueue): void => {
       queue.decided(requests, this.#nowUs);
+      const inclusion = this.#inclusions[this.#queues.indexOf(queue as RecordingQueue)];
+      if (inclusion?.counts)
+        inclusion.passed(
+          this.#nowUs,
+          null,
+          requests.map(({ client }) => queue.accounts.of(client)),
+        );
       queue.executed({ requests, costs, timestampMs: this.#decidedUs / 1_000 }, this.#nowUs);
     };
     // As in the core, the requests have left the leader's queue when its batching hears of them.
@@ -264,10 +294,10 @@ export class QueueModel {
       const late = queue.overdue(this.#nowUs, timeoutUs, 256);
       for (const { request } of [...late, ...queue.unseenToForward(this.#nowUs, this.#nowUs - timeoutUs / 8)]) {
         this.#forwarded++;
+        this.#countForwards(queue, request);
         for (const other of this.#queues) if (other !== queue) this.#forward(other, request, replica);
       }
-      const dueUs = replica === 0 ? null : queue.lateness.oldestDueUs(3);
-      if (dueUs !== null) this.#overdueUsMax = Math.max(this.#overdueUsMax, this.#nowUs - dueUs);
+      if (this.#inclusions[replica]?.judge(queue.confirmed(), null, 0).missed) this.#passedOver = true;
     }
     this.#propose();
   }
@@ -280,7 +310,15 @@ export class QueueModel {
       const added = queue.add(request, ENVELOPE, 0, this.#nowUs, "replica");
       if (added) this.#have(this.#queues.indexOf(queue as RecordingQueue), request);
     }
-    queue.addHolder(request.digest, from, "forwarded", 0);
+    queue.addHolder(request.digest, from, "forwarded", this.#nowUs);
+    this.#countForwards(queue, request);
+  }
+
+  #countForwards(queue: RequestQueue, { key }: Request): void {
+    const entry = queue.find(key);
+    if (!entry) return;
+    if (entry.holders.size + 1 >= WITNESSES) entry.witnessedUs ??= this.#nowUs;
+    if (entry.holders.size + (entry.announcedUs === null ? 0 : 1) >= 2) queue.makeUrgent(entry, this.#nowUs);
   }
 
   #at(atUs: number, run: () => void): void {

@@ -11,11 +11,11 @@ import {
 } from "../../../../protocol/base/limits.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
 import { requestCost } from "../../../../server/consensus/queue/admission.ts";
-import type { Source } from "../../../../server/consensus/queue/client-queue.ts";
+import type { PendingRequest, Source } from "../../../../server/consensus/queue/client-queue.ts";
 import { type ExecutedBatch, NO_COSTS } from "../../../../server/consensus/queue/debts.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
-import { clientOf, requestOf } from "./queue-model.ts";
+import { clientOf, confirm, requestOf } from "./queue-model.ts";
 
 const CLUSTER = latin1(new Uint8Array(32).fill(7)) as Digest;
 const ENVELOPE = new Uint8Array(10);
@@ -53,21 +53,13 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.add(first, ENVELOPE, 0, 3), "after execution the client table answers").toBe(true);
   });
 
-  it.each([1, 3_000])("no leader is blamed for %i settled requests behind one that is not due yet", (count) => {
+  it("drops every settled request that is confirmed, however many others precede it", () => {
     const queue = new RequestQueue();
-    const [first, head] = [requestOf(1, 1, 10), requestOf(1, 2, 10)];
-    // The first decision after an idle period overestimates the time for a request, and later ones correct that.
-    queue.decided([requestOf(3, 1, 10)], 1_000_000);
-    for (const each of [first, head]) queue.add(each, ENVELOPE, 0, 1_000_000);
-    for (let round = 0; round < 100; round++) queue.decided([first], 1_000_000);
-    for (let sequence = 1; sequence <= count; sequence++) {
-      const settled = requestOf(2, sequence, 10);
-      queue.add(settled, ENVELOPE, 0, 1_000_000);
-      for (const member of [1, 2]) queue.addHolder(settled.digest, member, "forwarded", 0);
-    }
-    queue.dropSettled(1_500_000, (each) => each !== head, 256);
-    expect(queue.lateness.oldestDueUs(3)).toBeNull();
-    expect(queue.pending).toBe(1);
+    const requests = Array.from({ length: 3_000 }, (_, at) => requestOf(at < 300 ? 1 : 2, at + 1, 10));
+    for (const each of requests) queue.add(each, ENVELOPE, 0, 0);
+    confirm(queue, requests.slice(300));
+    queue.dropSettled(1, ({ client }) => client === clientOf(2), 256);
+    expect([queue.confirmed(), queue.pending]).toEqual([[], 300]);
   });
 
   it("pending counts what is not decided, also behind an older request that is not", () => {
@@ -77,7 +69,7 @@ describe("request queue (section 4.1 and 8)", () => {
     queue.decided(requests.slice(1), 0);
     expect(queue.pending).toBe(1);
     expect(queue.pendingBytes).toBe(requests[0]?.bytes.length);
-    expect(queue.lateness.oldestDueUs(1)).toBe(1);
+    expect(queue.oldestReadyUs).toBe(1);
   });
 
   it("what too few members have is not taken, blames nobody, and counts for no share", () => {
@@ -89,7 +81,7 @@ describe("request queue (section 4.1 and 8)", () => {
     queue.addHolder(shared.digest, 1, "named", 0);
     expect(queue.take(LIMITS)).toEqual([]);
     queue.addHolder(shared.digest, 2, "named", 0);
-    expect(queue.lateness.oldestDueUs(3), "HAVE blames no leader").toBeNull();
+    expect(queue.confirmed(), "HAVE blames no leader").toEqual([]);
     expect([queue.waiting, queue.clients]).toEqual([1, 1]);
     expect(queue.take(LIMITS).map(({ request }) => request)).toEqual([shared]);
     queue.proposalsDropped();
@@ -118,8 +110,7 @@ describe("request queue (section 4.1 and 8)", () => {
     const shared = requestOf(0, 1, 100);
     queue.add(shared, ENVELOPE, 0, 2);
     for (const replica of [1, 2]) queue.addHolder(shared.digest, replica, "forwarded", 0);
-    expect(queue.lateness.oldestDueUs(3)).toBe(2);
-    expect(queue.lateness.oldestDueUs(1), "nor does it blame a leader on probation").toBe(2);
+    expect(queue.oldestReadyUs, "it does not blame a leader on probation").toBe(2);
     expect(queue.overdue(2_000_000, 1_000_000, 256).map(({ request }) => request)).toEqual([shared]);
     queue.dropSettled(1_000_000, () => true, 256);
     expect(queue.find(shared.key)).toBeUndefined();
@@ -138,24 +129,15 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(batches.filter((batch) => batch.includes(5_000))).toEqual([[5_000], [5_000]]);
   });
 
-  it("a client waits since its oldest request was due, or since it was served last, once enough have that request", () => {
+  it("confirms a request only once this replica has forwarded it too", () => {
     const queue = new RequestQueue();
-    const [first, second, other] = [request(1), request(2), request(1, "other")];
-    queue.add(first, ENVELOPE, 0, 10);
-    queue.add(second, ENVELOPE, 0, 20);
-    queue.add(other, ENVELOPE, 0, 30);
-    expect(queue.lateness.neglectedSinceUs(2)).toBeNull();
-    queue.addHolder(second.digest, 3, "forwarded", 0);
-    expect(queue.lateness.neglectedSinceUs(2), "behind an older one of its client").toBeNull();
-    queue.addHolder(other.digest, 3, "forwarded", 0);
-    expect(queue.lateness.neglectedSinceUs(2)).toBe(30);
-    queue.addHolder(first.digest, 3, "forwarded", 0);
-    expect(queue.lateness.neglectedSinceUs(2)).toBe(10);
-    queue.decided([first], 40);
-    expect(queue.lateness.neglectedSinceUs(2), "the turn of the other has not come").toBe(40);
-    queue.decided([other], 50);
-    queue.decided([request(2, "other")], 60);
-    expect(queue.lateness.neglectedSinceUs(2), "served at 40, though due before").toBe(40);
+    queue.add(request(1), ENVELOPE, 0, 10);
+    const entry = queue.find(request(1).key) as PendingRequest;
+    entry.witnessedUs = 20;
+    queue.makeUrgent(entry, 20);
+    expect(queue.confirmed()).toEqual([]);
+    expect(queue.overdue(30, 1_000_000, 256), "a follower joins at once").toEqual([entry]);
+    expect(queue.confirmed()).toMatchObject([{ arrivedUs: 10, sinceUs: 30, rank: 1 }]);
   });
 });
 
@@ -237,16 +219,21 @@ describe("rooms of the request queue (section 8)", () => {
     expect(forwarded.filter((client) => client === clientOf(2)).length).toBe(2);
   });
 
-  it("a request is due when its client's turn would have come, as long as something is served, and at most 10 s later", () => {
+  it("forwards an account's oldest request after T, and other small ones after 3 T, however slowly a backlog moves", () => {
     const queue = new RequestQueue();
-    for (let sequence = 1; sequence <= 3; sequence++) queue.add(requestOf(1, sequence, 10), ENVELOPE, 0, 1_000);
-    queue.add(requestOf(2, 1, 10), ENVELOPE, 0, 1_000);
-    queue.decided([requestOf(2, 1, 10)], 500_000);
-    expect(queue.lateness.oldestDueUs(1), "another one was served meanwhile").toBe(500_000);
-    queue.decided([], 900_000);
-    expect(queue.lateness.oldestDueUs(1), "empty batches serve nobody").toBe(500_000);
-    queue.decided([requestOf(9, 1, 10)], 30_000_000);
-    expect(queue.lateness.oldestDueUs(1)).toBeLessThanOrEqual(10_001_000);
+    for (const [at, bytes] of [10, 10, 10_000].entries()) queue.add(requestOf(1, at + 1, bytes), ENVELOPE, 0, 0);
+    const forwardedAt = (nowUs: number): number[] => {
+      queue.decided([requestOf(2, nowUs, 10)], nowUs);
+      return queue.overdue(nowUs, 1_000_000, 256).map(({ request }) => request.sequence);
+    };
+    for (let client = 10; client < 100; client++) queue.add(requestOf(client, 1, 10), ENVELOPE, 0, 9_000_000);
+    expect([999_999, 1_000_000, 2_999_999, 3_000_000].map(forwardedAt)).toEqual([[], [1], [], [2]]);
+  });
+
+  it("forwards an account's oldest request even while clients are turned away", () => {
+    const queue = new RequestQueue();
+    fill(queue, 1, 10_000, 10);
+    expect(queue.overdue(10_000_000, 1_000_000, 256).map(({ request }) => request.sequence)).toEqual([1]);
   });
 
   it("a batch holds no more of one client than half of the others want, and a little", () => {

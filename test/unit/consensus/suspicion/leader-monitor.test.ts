@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { LeaderMonitor } from "../../../../server/consensus/suspicion/suspicion.ts";
+import { LeaderMonitor } from "../../../../server/consensus/suspicion/leader-monitor.ts";
 
 const T_MS = 1_000;
 const QUARTER_US = 250_000;

@@ -11,8 +11,8 @@ const IDLE: Omit<Waiting, "nowUs"> = {
   synced: true,
   acting: 0,
   leading: false,
-  oldestDueUs: null,
-  neglectedSinceUs: null,
+  requestSinceUs: null,
+  passedOver: false,
   proposedSinceUs: null,
   unprovenSinceUs: null,
   behind: false,
@@ -34,20 +34,20 @@ function verdictAfter(
 
 describe("section 5, timer: when a leader has had its time", () => {
   const ROWS: readonly (readonly [string, Partial<Waiting>, number, string])[] = [
-    ["a request that W replicas have is due for 2 T", { oldestDueUs: START_US }, 2 * T_US, "REQUEST_OVERDUE"],
+    ["a request that W replicas have is due for 2 T", { requestSinceUs: START_US }, 2 * T_US, "REQUEST_OVERDUE"],
     ["a proposal is not decided for 2 T", { proposedSinceUs: START_US }, 2 * T_US, "PROPOSAL_OVERDUE"],
     ["a batch that the service wants is due for 2 T", { wantedSinceUs: START_US }, 2 * T_US, "BATCH_OVERDUE"],
     ["a regency has no SYNC for T", { synced: false }, T_US, "NO_SYNC"],
-    ["a request from before counts from when the regency began", { oldestDueUs: 0 }, 2 * T_US, "REQUEST_OVERDUE"],
+    ["a request from before counts from when the regency began", { requestSinceUs: 0 }, 2 * T_US, "REQUEST_OVERDUE"],
     ["a proposal likewise", { proposedSinceUs: 0 }, 2 * T_US, "PROPOSAL_OVERDUE"],
     [
       "a request that came later counts from then",
-      { oldestDueUs: START_US + 70_000 },
+      { requestSinceUs: START_US + 70_000 },
       2 * T_US + 70_000,
       "REQUEST_OVERDUE",
     ],
-    ["without its SYNC a leader owes nothing else", { synced: false, oldestDueUs: 0 }, T_US, "NO_SYNC"],
-    ["it is judged when it leads itself, too", { leading: true, oldestDueUs: 0 }, 2 * T_US, "REQUEST_OVERDUE"],
+    ["without its SYNC a leader owes nothing else", { synced: false, requestSinceUs: 0 }, T_US, "NO_SYNC"],
+    ["it is judged when it leads itself, too", { leading: true, requestSinceUs: 0 }, 2 * T_US, "REQUEST_OVERDUE"],
   ];
   for (const [rule, waiting, dueUs, verdict] of ROWS) {
     it(`${rule}: ${verdict}, and not before`, () => {
@@ -62,23 +62,26 @@ describe("section 5, timer: when a leader has had its time", () => {
 
   it("after a start ages count from the first look, not from time zero", () => {
     const suspicion = new Suspicion(TIMES, null);
-    const waiting = { ...IDLE, oldestDueUs: 0 };
+    const waiting = { ...IDLE, requestSinceUs: 0 };
     expect(suspicion.verdict({ ...waiting, nowUs: START_US })).toBeNull();
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 2 * T_US - 1 })).toBeNull();
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 2 * T_US })).toBe("REQUEST_OVERDUE");
   });
 
-  it("a replica far behind blames nobody for what waits here while it catches up", () => {
-    const waiting = { oldestDueUs: START_US, behind: true };
+  it("restarts the decision deadline with each decision", () => {
+    const waiting = { requestSinceUs: START_US };
     const decided = (suspicion: Suspicion): void => suspicion.decided(START_US + T_US, null);
     expect(verdictAfter(3 * T_US - 1, waiting, decided)).toBeNull();
     expect(verdictAfter(3 * T_US, waiting, decided)).toBe("REQUEST_OVERDUE");
-    expect(verdictAfter(2 * T_US, { ...waiting, behind: false }, decided)).toBe("REQUEST_OVERDUE");
+  });
+
+  it("suspects a leader that misses the inclusion deadline, although it decides batches", () => {
+    expect(verdictAfter(0, { passedOver: true })).toBe("REQUEST_OVERDUE");
   });
 
   it("who abstains is owed instances: none for 2 T, and another leader is asked for", () => {
     expect(verdictAfter(2 * T_US - 1, { abstaining: true })).toBeNull();
-    expect(verdictAfter(2 * T_US, { abstaining: true })).toBe("ABSTENTION_OVERDUE");
+    expect(verdictAfter(2 * T_US, { abstaining: true })).toBe("BATCH_OVERDUE");
     const decided = (suspicion: Suspicion): void => suspicion.decided(START_US + 1, null);
     expect(verdictAfter(2 * T_US, { abstaining: true }, decided)).toBeNull();
   });
@@ -88,7 +91,7 @@ describe("section 5, timer: when a leader has had its time", () => {
     suspicion.regencyInstalled(START_US, null);
     suspicion.regencyInstalled(START_US, null);
     expect(suspicion.timeoutUs).toBe(2 * T_US);
-    const waiting = { ...IDLE, oldestDueUs: START_US };
+    const waiting = { ...IDLE, requestSinceUs: START_US };
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 4 * T_US - 1 })).toBeNull();
     expect(suspicion.verdict({ ...waiting, nowUs: START_US + 4 * T_US })).toBe("REQUEST_OVERDUE");
     suspicion.decided(0, null);
@@ -108,10 +111,10 @@ describe("section 5, timer: when a leader has had its time", () => {
     }
 
     const CASES: readonly (readonly [Partial<Waiting>, number, string])[] = [
-      [{ oldestDueUs: START_US }, 6 * T_US, "REQUEST_OVERDUE"],
+      [{ requestSinceUs: START_US }, 6 * T_US, "REQUEST_OVERDUE"],
       [{ proposedSinceUs: START_US }, 6 * T_US, "PROPOSAL_OVERDUE"],
       [{ synced: false }, 5 * T_US, "NO_SYNC"],
-      [{ abstaining: true }, 6 * T_US, "ABSTENTION_OVERDUE"],
+      [{ abstaining: true }, 6 * T_US, "BATCH_OVERDUE"],
     ];
     it.each(CASES)("%j is waited for as at first: %i us, %s", (waiting, ageUs, verdict) => {
       const judged = (suspicion: Suspicion, atUs: number): string | null =>
@@ -149,7 +152,7 @@ describe("section 5, timer: when a leader has had its time", () => {
 });
 
 describe("section 5, leaders in turn: each answers for its own turn", () => {
-  const PATIENT = { oldestDueUs: START_US };
+  const PATIENT = { requestSinceUs: START_US };
   const LED: LedInstance = { leader: 0, startedUs: null, requests: 1, bytes: 100 };
 
   function inTurn(rotation = 10): Suspicion {
@@ -198,35 +201,6 @@ describe("section 5, leaders in turn: each answers for its own turn", () => {
     expect(judge(suspicion, T_US / 2, { ...PATIENT, acting: 2 })).toBe("REQUEST_OVERDUE");
   });
 
-  function serving(options: { fromUs: number; instances: number; led?: Partial<LedInstance> }): Suspicion {
-    const suspicion = inTurn();
-    for (let instance = 0; instance < options.instances; instance++) {
-      suspicion.decided(options.fromUs + instance, { ...LED, ...options.led });
-    }
-    return suspicion;
-  }
-
-  it("a client that waits for T/2 while eight instances serve others is neglected", () => {
-    const neglected = { neglectedSinceUs: START_US };
-    const suspicion = serving({ fromUs: START_US, instances: 8 });
-    expect(judge(suspicion, T_US / 2 - 1, neglected)).toBeNull();
-    expect(judge(suspicion, T_US / 2, neglected)).toBe("CLIENT_NEGLECTED");
-    expect(judge(suspicion, T_US / 2, { ...neglected, leading: true })).toBeNull();
-    expect(judge(suspicion, T_US / 2, { ...neglected, behind: true })).toBeNull();
-    expect(judge(suspicion, T_US / 2, {})).toBeNull();
-  });
-
-  it.each([
-    ["seven", { fromUs: START_US, instances: 7 }, 0],
-    ["eight, the first of them before the client waited,", { fromUs: START_US - 1, instances: 8 }, 0],
-    ["empty ones", { fromUs: START_US, instances: 20, led: { requests: 0 } }, 0],
-    ["those of the leader before", { fromUs: START_US, instances: 20 }, 100],
-  ])("%s prove nothing", (_, served, handedOverAfterUs) => {
-    const suspicion = serving(served);
-    if (handedOverAfterUs > 0) suspicion.handedOver(START_US + handedOverAfterUs);
-    expect(judge(suspicion, T_US, { neglectedSinceUs: START_US })).toBeNull();
-  });
-
   it("an instance counts from when its leader's turn began, and a leader over its budget is slow", () => {
     const suspicion = inTurn();
     suspicion.handedOver(START_US + T_US);
@@ -238,14 +212,14 @@ describe("section 5, leaders in turn: each answers for its own turn", () => {
     expect(judge(suspicion, 2 * T_US, { leading: true })).toBeNull();
   });
 
-  it("requests are forwarded after T/4, so that 2f+1 have them before a client counts as neglected; else after T", () => {
+  it("requests are forwarded after T/4, and otherwise after T", () => {
     expect(inTurn().forwardAfterUs(0, START_US)).toBe(T_US / 4);
     expect(new Suspicion(TIMES, null).forwardAfterUs(0, START_US)).toBe(T_US);
   });
 });
 
 it("only a leader that is still heard gets the time for a large proposal", () => {
-  const allowance = { transfer: { fromUs: START_US, untilUs: START_US + 8 * T_US }, diskUs: 0, dueUs: 0 };
+  const allowance = { transfer: { fromUs: START_US, untilUs: START_US + 8 * T_US }, diskUs: 0, requestsFromUs: 0 };
   const verdict = (ageUs: number, heardUs: number): string | null =>
     verdictAfter(ageUs, { proposedSinceUs: START_US, allowance }, (suspicion) =>
       suspicion.heard(0, START_US + heardUs),

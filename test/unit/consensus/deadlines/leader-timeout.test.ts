@@ -1,5 +1,5 @@
 import { describe, expect, it } from "vitest";
-import { LeaderTimeout } from "../../../../server/consensus/suspicion/suspicion.ts";
+import { LeaderTimeout } from "../../../../server/consensus/deadlines/leader-timeout.ts";
 
 /** "i": another regency is installed; "d": a decision. What T is after each, in units of the first. */
 function timeouts(events: string): number[] {

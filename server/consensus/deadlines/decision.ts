@@ -1,0 +1,86 @@
+/**
+ * The decision deadline (protocol section 5, "Deadlines"): while anything waits, the next decision is due within 2 T, plus the
+ * time for the running batch and for this replica's disk.
+ *
+ * Invariants
+ * 1. Only the time since the leader began to lead counts, so no leader is blamed for an earlier one.
+ * 2. A silent leader gets no extra time.
+ */
+import type { ReplicaId } from "../../../protocol/ordering/view.ts";
+import type { LeaderTimeout } from "./leader-timeout.ts";
+import { overlapUs, type Period } from "./period.ts";
+import { TIMES_T } from "./timing.ts";
+
+/** What waits for the leader, and since when. */
+export interface Waits {
+  readonly nowUs: number;
+  readonly synced: boolean;
+  readonly acting: ReplicaId;
+  readonly requestSinceUs: number | null;
+  readonly proposedSinceUs: number | null;
+  /** Since when the service has wanted a batch. */
+  readonly wantedSinceUs: number | null;
+  /** True while a restarted replica abstains. The leader must then order more instances, even empty ones. */
+  readonly abstaining: boolean;
+  readonly allowance?: Allowance;
+}
+
+export interface Allowance {
+  readonly transfer: Period | null;
+  readonly diskUs: number;
+  /** Until this time the leader may be fetching the waiting requests, or this replica may not know that they are ordered. */
+  readonly requestsFromUs: number;
+}
+
+/** Names what has waited too long. */
+export type Overdue = "NO_SYNC" | "REQUEST_OVERDUE" | "PROPOSAL_OVERDUE" | "BATCH_OVERDUE";
+
+export class DecisionDeadline {
+  readonly #timeout: LeaderTimeout;
+  #regencySinceUs: number | null = null;
+  #leaderSinceUs = 0;
+  #decidedUs = 0;
+
+  constructor(timeout: LeaderTimeout) {
+    this.#timeout = timeout;
+  }
+
+  get leaderSinceUs(): number {
+    return Math.max(this.#regencySinceUs ?? 0, this.#leaderSinceUs);
+  }
+
+  decided(nowUs: number): void {
+    this.#decidedUs = nowUs;
+  }
+
+  handedOver(nowUs: number): void {
+    this.#leaderSinceUs = nowUs;
+  }
+
+  regencyInstalled(nowUs: number): void {
+    this.#regencySinceUs = nowUs;
+  }
+
+  missed(waits: Waits, { onProbation }: { readonly onProbation: boolean }): Overdue | null {
+    const { nowUs, requestSinceUs, proposedSinceUs, wantedSinceUs } = waits;
+    this.#regencySinceUs ??= nowUs;
+    const timeoutUs = this.#timeout.timeoutOfUs(waits.acting, nowUs);
+    const { sync, decision } = onProbation ? TIMES_T.probation : TIMES_T;
+    if (!waits.synced) return this.#isLate(waits, this.#regencySinceUs, sync * timeoutUs, 0) ? "NO_SYNC" : null;
+    const isLate = (sinceUs: number | null, times: number, fromUs = 0): boolean =>
+      sinceUs !== null && this.#isLate(waits, Math.max(sinceUs, this.leaderSinceUs), times * timeoutUs, fromUs);
+    const requestUs = requestSinceUs === null ? null : Math.max(requestSinceUs, this.#decidedUs);
+    if (isLate(requestUs, decision, waits.allowance?.requestsFromUs)) return "REQUEST_OVERDUE";
+    if (isLate(proposedSinceUs, decision)) return "PROPOSAL_OVERDUE";
+    // Probation does not apply to abstention, because a leader orders these empty batches only with its heartbeats.
+    const wanted = isLate(wantedSinceUs, decision) || (waits.abstaining && isLate(this.#decidedUs, TIMES_T.decision));
+    return wanted ? "BATCH_OVERDUE" : null;
+  }
+
+  #isLate({ nowUs, acting, allowance }: Waits, sinceUs: number, limitUs: number, excusedUntilUs: number): boolean {
+    if (nowUs - sinceUs < limitUs) return false;
+    if (!allowance || this.#timeout.isSilentFor(acting, nowUs, limitUs)) return true;
+    const fromUs = Math.max(sinceUs, excusedUntilUs);
+    return nowUs - fromUs - overlapUs(allowance.transfer, fromUs, nowUs) - allowance.diskUs >= limitUs;
+  }
+}
