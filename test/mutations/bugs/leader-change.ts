@@ -133,7 +133,7 @@ export const BUGS: readonly Mutation[] = [
     name: "batch-of-sync-unchecked",
     breaks: "verification",
     rule: "5: every replica checks the batch of a SYNC against the selection it recomputed",
-    foundBy: { suite: "core", seed: 159 },
+    foundBy: "test/scenario/scenario.test.ts",
     file: "server/consensus/leader-change/synchronization.ts",
     find: 'if (candidate.digest !== selection.digest) return reject("ignore", "SYNC_BATCH");',
     replace: "",
