@@ -114,9 +114,13 @@ export class CheckpointFetch {
         if (hasRoom) this.#askFrom(source);
       }
     }
-    if (!hasRoom) return;
-    this.#judgeDonor();
-    this.#reviewSources();
+    if (hasRoom) {
+      this.#judgeDonor();
+      this.#reviewSources();
+    } else {
+      // Waiting for this replica's disk is not held against the donor.
+      this.#period = { sinceUs: this.#options.port.nowUs(), bytes: this.#donor.deliveredBytes };
+    }
   }
 
   #judgeDonor(): void {

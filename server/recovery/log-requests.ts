@@ -166,13 +166,16 @@ export class LogRequests {
     const sending = [...this.#open.values()].filter(
       ({ asked, timeout }) => asked.from <= next && next <= asked.to && timeout.silentUs < SECOND_SOURCE_US,
     );
+    const covered = [...this.#open.values()].some(({ from, to }) => from <= next && next <= to);
     for (const [member, request] of this.#open) {
+      // The ceded batches may have arrived without a proof, which only a longer range has.
+      const blocks = request.from <= next || (request.asked.from <= next && request.cededUs === null && !covered);
       if (request.timeout.waitedUs < SECOND_SOURCE_US) continue;
       if (request.to < next || this.#isLeftAlone(request)) this.#giveUp(member);
-      else if (request.from <= next && sending.length < sourcesMax) {
+      else if (blocks && sending.length < sourcesMax) {
         const count = this.#batchesToCede(member, request, sourcesMax - 1);
         if (count === 0) continue;
-        request.from = next + count;
+        request.from = Math.max(request.from, next) + count;
         request.cededUs = this.#port.nowUs();
         // Its earlier rate must not keep slower members from being asked.
         this.#rates.set(member, { rate: 0, atUs: this.#port.nowUs() });

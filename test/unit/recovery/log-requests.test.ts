@@ -14,12 +14,14 @@ interface Setting {
   readonly bytesPerS: (member: number, seconds: number) => number;
   /** The members below this one never finish an answer. */
   readonly faulty?: number;
+  /** Shorter answers have no proof. */
+  readonly provenFrom?: number;
   /** All connections break at this interval. */
   readonly resetUs?: number;
 }
 
 /** Fetches the batches as catch-up does. Returns the time taken, and the bytes received for each byte needed. */
-function fetchLog({ batches, batchBytes, bytesPerS, faulty = 0, resetUs }: Setting) {
+function fetchLog({ batches, batchBytes, bytesPerS, faulty = 0, provenFrom = 1, resetUs }: Setting) {
   const f = Math.max(1, faulty);
   const members = Array.from({ length: 3 * f }, (_, id) => id);
   const batch = new Uint8Array(batchBytes);
@@ -49,7 +51,9 @@ function fetchLog({ batches, batchBytes, bytesPerS, faulty = 0, resetUs }: Setti
         continue;
       }
       sending.delete(member);
-      if (requests.answered(member, answer)) for (const at of answer.batches.keys()) arrived.add(answer.from + at);
+      if (!requests.answered(member, answer)) continue;
+      if (answer.batches.length < provenFrom) requests.avoid(member);
+      else for (const at of answer.batches.keys()) arrived.add(answer.from + at);
     }
   };
   for (let next = 1; nowUs < 1_000_000_000; nowUs += STEP_US) {
@@ -87,6 +91,11 @@ it.each([0, 20, 100_000])(
     expect(fetchLog({ batches: 5, batchBytes: 300, faulty: 2, bytesPerS }).seconds).toBeLessThan(2.5);
   },
 );
+
+it("a source that trickles loses more batches if the first ones cannot be proven alone", () => {
+  const bytesPerS = (member: number): number => (member === 0 ? 20 : 10_000_000);
+  expect(fetchLog({ batches: 5, batchBytes: 300, faulty: 1, provenFrom: 5, bytesPerS }).seconds).toBeLessThan(5);
+});
 
 it("large batches are taken from a source if another proves far faster", () => {
   const bytesPerS = (member: number): number => (member === 0 ? 300_000 : 10_000_000);
