@@ -7,7 +7,7 @@
  * 1. A client is never cut off if it is the only one, if at least half of the others send as much, or if it was refused
  *    in fewer than `STRIKES` consecutive windows.
  * 2. A client that pauses after BUSY is never cut off, however much it has to send.
- * 3. Memory is bounded by the clients of this window, and by `OFFENDERS_MAX`.
+ * 3. Memory is bounded by the clients of the last `PRESENT_MS`, and by `OFFENDERS_MAX`.
  * 4. A client here is an account. A flood of its added clients alone spares the parent, which must be able to revoke them.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -18,6 +18,8 @@ import { lowerMedian } from "../../consensus/state/median.ts";
 const WINDOW_MS = 250;
 /** Consecutive windows of flooding after which a client is cut off. */
 const STRIKES = 4;
+/** A client still counts this long after its last request: a flood starves the others, who then send nothing either. */
+const PRESENT_MS = 2 * STRIKES * WINDOW_MS;
 /** A flood exceeds this multiple of both the client's fair share and the median client's traffic. */
 const SHARES = 8;
 /** Traffic counts as a flood only if its refused requests cost at least this much per window. */
@@ -43,6 +45,8 @@ interface Offence {
 export class FloodGuard {
   readonly #cutOff: (client: Digest) => void;
   #traffic = new Map<Digest, Traffic>();
+  /** What each client sent in its last window. */
+  readonly #present = new Map<Digest, { readonly came: number; readonly windowMs: number }>();
   #strikes = new Map<Digest, number>();
   readonly #offences = new Map<Digest, Offence>();
   #windowMs = Number.NEGATIVE_INFINITY;
@@ -84,12 +88,17 @@ export class FloodGuard {
     const strikes = inTurn ? this.#strikes : new Map<Digest, number>();
     this.#traffic = new Map();
     this.#strikes = new Map();
-    this.#windowMs = nowMs;
+    const present = this.#present;
     let served = 0;
-    for (const { came, away } of traffic.values()) served += came - away;
+    for (const [client, { came, away }] of traffic) {
+      served += came - away;
+      present.set(client, { came, windowMs: this.#windowMs });
+    }
+    for (const [client, { windowMs }] of present) if (windowMs < this.#windowMs - PRESENT_MS) present.delete(client);
+    this.#windowMs = nowMs;
     // Using the median avoids false positives under general overload or during a stall.
-    const typical = lowerMedian([...traffic.values()].map(({ came }) => came)) ?? 0;
-    const most = SHARES * Math.max(served / traffic.size, typical);
+    const typical = lowerMedian([...present.values()].map(({ came }) => came)) ?? 0;
+    const most = SHARES * Math.max(served / present.size, typical);
     for (const [client, { came, away, parentAway }] of traffic) {
       if (came <= most || away < AWAY_COST_MIN) continue;
       const count = (strikes.get(client) ?? 0) + 1;

@@ -90,6 +90,19 @@ describe("the flood guard", () => {
     expect(guard.barred("flood", nowMs + 10_100)).toBe(false);
   });
 
+  test("it is cut off after a second even if it starves the others into silence", () => {
+    run(POLITE, 500);
+    run([LARGE], 1_300);
+    expect(cut.map(({ client }) => client)).toEqual(["flood"]);
+  });
+
+  test("a client is alone once the others have been silent for two seconds", () => {
+    run(POLITE, 500);
+    run([], 2_000);
+    run([LARGE], 10_000);
+    expect(cut).toEqual([]);
+  });
+
   test("never the only client, whatever it sends", () => {
     run([SMALL], 60_000);
     expect(cut).toEqual([]);
