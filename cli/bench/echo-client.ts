@@ -52,7 +52,7 @@ export class EchoClient {
       onReply: (_: number, reply: Reply) => this.#onReply(reply),
       onCollected: () => undefined,
       onRequestState: () => undefined,
-      onNegotiated: () => undefined,
+      onProgress: () => undefined,
       onLeaderHint: () => undefined,
       onLinks: () => "nothing" as const,
       onAddresses: () => undefined,

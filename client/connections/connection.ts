@@ -16,6 +16,7 @@ import { assertNever, type ErrorCode, isRejection } from "../../protocol/base/er
 import { CONNECTION_QUEUE_BYTES_MAX, HANDSHAKE_MS_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
+  type Capabilities,
   type CollectorHint,
   encodeFetchLinks,
   encodeSignal,
@@ -31,13 +32,13 @@ import {
   type Reply,
 } from "../../protocol/gateway/client-frames.ts";
 import { timeIn } from "../../protocol/gateway/client-handshake.ts";
-import type { RequestState } from "../../protocol/gateway/large-requests.ts";
+import type { RequestProgress, RequestState } from "../../protocol/gateway/large-requests.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
 import type { Channel, ChannelClosed, Clock, Scheduled, Transport } from "../base/ports.ts";
 import type { Credentials } from "./credentials.ts";
 import { Heartbeat } from "./heartbeat.ts";
 import { newProbe, type Probe } from "./plain-gateway.ts";
-import { Uploads } from "./uploads.ts";
+import { type Uploaded, Uploads } from "./uploads.ts";
 import type { LinksVerdict } from "./view-follower.ts";
 
 const BACKOFF_MS_MIN = 100;
@@ -57,6 +58,7 @@ export interface ConnectionFault {
   readonly definite: boolean;
 }
 
+const NO_CAPABILITIES: Capabilities = { sealedRequests: false, largeRequests: false, uploadGrants: false };
 const UNEXPECTED = "it sent an unexpected frame";
 const SILENT: ConnectionFault = { code: "TIMEOUT", message: "does not answer", definite: false };
 /** The fault for an unauthorized client. Gateways do not say whether its grant is missing, revoked or expired. */
@@ -78,7 +80,7 @@ export interface ConnectionEvents {
   /** The reply is not verified yet. */
   onCollected(position: number, reply: CollectedReply): void;
   onRequestState(position: number, state: RequestState): void;
-  onNegotiated(): void;
+  onProgress(position: number, progress: RequestProgress): void;
   onLeaderHint(): void;
   /** Receives view links. The handler may move this connection to a newer view, or close it. */
   onLinks(links: Links): LinksVerdict;
@@ -117,6 +119,7 @@ export class Connection {
   #greeted = false;
   #greetedTimeMs: number | null = null;
   #greetedAt = 0;
+  #capabilities: Capabilities | null = null;
   /** The time from AUTH to WELCOME: at least one round trip. */
   handshakeMs = 0;
   /** Set only on an unencrypted channel, which is not ready until the probe is answered (plain-gateway.ts). */
@@ -215,12 +218,13 @@ export class Connection {
     this.#timer = this.#options.clock.after(BACKOFF_MS_MIN, () => this.#connect());
   }
 
-  /** Returns false if the connection is not ready or its queue is full; the request is resent later. */
-  send(frame: Uint8Array): boolean {
+  /** Returns false if the connection is not ready or its queue is full; the request is resent later. A large frame of an ordered `request` waits for its turn. */
+  send(frame: Uint8Array, request?: Uploaded): boolean {
     const channel = this.#channel;
     if (!this.#ready || channel === null || channel.queuedBytes > CONNECTION_QUEUE_BYTES_MAX) return false;
     this.#heartbeat?.sent(frame.length);
-    this.uploads?.send(frame);
+    if (request) this.uploads?.send(frame, request);
+    else channel.send(frame);
     return true;
   }
 
@@ -304,6 +308,7 @@ export class Connection {
     // Alternate between the address from the signed list, which may be stale, and the view's. A wrong one is harmless, since replicas authenticate.
     this.dialled = this.#attempts % 2 === 0 && reachedAt ? reachedAt(member) : member;
     this.#greeted = false;
+    this.#capabilities = null;
     this.#misplaced = false;
     this.#probe = null;
     this.collectorHint = null;
@@ -403,8 +408,14 @@ export class Connection {
       case "REQUEST_STATE":
         this.#options.events.onRequestState(this.#place.position, frame);
         return;
+      case "GRANT":
+        this.uploads?.onGrant(frame.sequence);
+        return;
+      case "PROGRESS":
+        this.#options.events.onProgress(this.#place.position, frame);
+        return;
       case "CAPABILITIES":
-        if (this.uploads?.onCapabilities(frame.largeRequests)) this.#options.events.onNegotiated();
+        if (this.#greeted && !this.#capabilities) this.#capabilities = frame;
         else this.#punish(UNEXPECTED);
         return;
       case "SEALED_ANSWER":
@@ -440,7 +451,8 @@ export class Connection {
     channel.send(encodeSignal("CAN_LARGE_ANSWERS"));
     channel.send(encodeSignal("CAN_LARGE_VALUES"));
     channel.send(encodeSignal("ASK_LEADER"));
-    this.uploads = new Uploads(channel, this.#options.clock, this.handshakeMs);
+    const gateway = this.#capabilities ?? NO_CAPABILITIES;
+    this.uploads = new Uploads(channel, this.#options.clock, { gateway, roundTripMs: this.handshakeMs });
     this.#heartbeat = new Heartbeat(channel, (events) => this.#options.transport.open(this.dialled, events));
     this.#options.events.onReady(this.#place.position);
   }
@@ -467,6 +479,8 @@ export class Connection {
     this.#greetedTimeMs = timeMs === null ? null : timeMs - this.#greetedAt;
     const { position, credentials } = this.#place;
     const encrypted = channel.encrypts === true;
+    // Answered before WELCOME, so the first upload need not wait. An attacker who alters the answer can only slow or break the channel.
+    channel.send(encodeSignal("ASK_CAPABILITIES"));
     channel.send(
       credentials.auth(position, { replica: member.id, nonce: hello.nonce, session: this.#session, encrypted }),
     );

@@ -94,7 +94,7 @@ export interface Delivery {
   /** Whether the gateway has the request body: "sent", its last report, or initially null. */
   body: BodyState | "sent" | null;
   /** Set while a REPEAT is unanswered. */
-  asked: "probe" | "repeat" | null;
+  asked: boolean;
 }
 
 /**

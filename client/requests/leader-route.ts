@@ -133,7 +133,7 @@ export class LeaderRoute {
 
   isBulk(bytes: number): boolean {
     const uploads = this.#replicas.connections[this.#position]?.uploads;
-    return uploads?.capable === true && bytes > (uploads.slow ? PART_BYTES : DIRECT_BYTES_MAX);
+    return uploads?.gateway.largeRequests === true && bytes > (uploads.slow ? PART_BYTES : DIRECT_BYTES_MAX);
   }
 
   choose(bytes: number, now: number): Route {

@@ -18,7 +18,7 @@
 import { decoded, isRejection, type QuorateError } from "../../protocol/base/errors.ts";
 import { SESSION_WINDOW } from "../../protocol/base/limits.ts";
 import type { Reply } from "../../protocol/gateway/client-frames.ts";
-import { PART_BYTES, type RequestState } from "../../protocol/gateway/large-requests.ts";
+import { PART_BYTES, type RequestProgress, type RequestState } from "../../protocol/gateway/large-requests.ts";
 import { encodeResolve, type ResolveTarget, SESSION_END } from "../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { decodeResolution, encodeResolution, type Resolution } from "../../protocol/store/commands.ts";
@@ -172,6 +172,7 @@ export class Requests {
     const entry = this.#sender.build({ lane, calls, session: this.#opening.number, sequence, ackedBelow, now });
     entry.otherBytes = Math.min(this.#otherBytes(lane), OTHER_BYTES_MAX);
     entry.resendAt += allowanceMs(entry.otherBytes);
+    if (entry.route.type === "leader") this.#router.hasten(entry, now);
     if ((lane === "write" || lane === "read") && this.#table.live === 0) this.timeouts.begin(now);
     this.#table.add(entry);
     this.#sender.transmit(entry, lane === "local" ? entry.replier : undefined);
@@ -373,6 +374,7 @@ export class Requests {
 
   /** A former leader may never order requests that only it received, so they are sent to all replicas. */
   onLeaderHint(): void {
+    if (!this.queues.write.empty) this.#scheduleFlush();
     if (!this.#router.leader.refresh()) return;
     const now = this.#clock.monotonicMs();
     const { position } = this.#router.leader;
@@ -383,17 +385,18 @@ export class Requests {
     }
   }
 
-  negotiated(): void {
-    if (!this.queues.write.empty) this.#scheduleFlush();
-  }
-
   onRequestState(position: number, { sequence, body }: RequestState): void {
     const entry = this.#table.ordered.get(sequence);
+    if (entry && !entry.abandoned) this.#sender.onRequestState(entry, position, body);
+  }
+
+  onProgress(position: number, progress: RequestProgress): void {
+    const uploads = this.#replicas.connections[position]?.uploads;
+    if (!uploads || !this.#slowLinks.reports.take(uploads, progress, this.#clock.monotonicMs())) return;
+    const entry = this.#table.ordered.get(progress.sequence);
     if (!entry || entry.abandoned) return;
-    const now = this.#clock.monotonicMs();
-    const hoped = this.#slowLinks.mayBeProposed(entry, now);
-    this.#sender.onRequestState(entry, position, body);
-    if (hoped && !this.#slowLinks.mayBeProposed(entry, now)) this.#repeat(entry, now);
+    if (progress.place === "held") uploads.withdraw(entry);
+    this.timeouts.progressed(entry, this.#slowLinks.progressedAt(entry));
   }
 
   connected(position: number): void {
@@ -464,7 +467,8 @@ export class Requests {
       return;
     }
     const { only } = this.#table;
-    const dueAt = only?.open === pending && !this.#windowNarrows ? Math.min(only.resendAt, only.timeoutAt) : now;
+    const alone = only?.open === pending && !this.#windowNarrows;
+    const dueAt = alone ? Math.min(only.resendAt, only.timeoutAt, this.#slowLinks.reports.dueAt(only)) : now;
     const delayMs = TICK_MS * Math.max(1, Math.ceil((dueAt - now) / TICK_MS));
     if (this.#tickAt <= now + delayMs) return;
     this.#timer?.cancel();
@@ -487,6 +491,7 @@ export class Requests {
     this.#tickAt = Number.POSITIVE_INFINITY;
     let repeats = Math.ceil(this.#congestion.requests);
     this.timeouts.look(this.#table.ordered.values(), now);
+    if (this.timeouts.oldest) this.#slowLinks.reports.askIfDue(this.timeouts.oldest, now);
     for (const entry of this.#table.ordered.values()) {
       this.#expire(entry, now);
       if (entry.abandoned || entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;
@@ -517,11 +522,8 @@ export class Requests {
   /** Postpones the retry if a slow link explains the delay. */
   #waitsLonger(entry: InFlight, now: number): boolean {
     const links = this.#slowLinks;
-    if (!links.hasTime(entry, now)) return false;
-    const moves = (entry.route.type === "leader" && links.uploads(entry, now)) || links.downloads(entry, now);
-    if (!moves && !links.mayBeProposed(entry, now)) return false;
-    if (!moves) this.#sender.probe(entry);
-    if (moves || links.isExpected(entry)) this.timeouts.progressed(entry, now);
+    if (!links.hasTime(entry, now) || !(links.awaitsLeader(entry, now) || links.downloads(entry, now))) return false;
+    this.timeouts.progressed(entry, now);
     entry.resendAt = now + SLOW_LINK_STEP_MS;
     return true;
   }
@@ -542,18 +544,28 @@ export class Requests {
     const { route, bytes } = entry;
     if (route.type === "leader" && bytes.length > PART_BYTES)
       this.#replicas.connections[route.position]?.uploads?.doubt(now);
-    this.#router.failed(entry, "late", now);
+    // A small request behind the session's own upload is late through no fault of the leader.
+    if (bytes.length > PART_BYTES || !this.#uploading) this.#router.failed(entry, "late", now);
     if (entry.attempts === 1 && !entry.everybody && entry.votes.voters >= this.#replicas.view.quorum) {
       if (entry.votes.at(entry.replier)?.body !== "full") this.#replicas.suspect(entry.replier);
     }
     this.#sender.resend(entry, now);
   }
 
+  get #uploading(): boolean {
+    const { oldest } = this.timeouts;
+    return oldest?.route.type === "leader" && oldest.bytes.length > PART_BYTES;
+  }
+
   #expire(entry: InFlight, now: number): void {
     for (const waiter of entry.waiters) {
       if (!waiter.done && now >= waiter.timeoutAt) this.#calls.reject(waiter, this.#timedOut(waiter, now));
     }
-    if (now >= entry.timeoutAt && !entry.abandoned && this.#slowLinks.uploads(entry, now))
+    if (
+      now >= entry.timeoutAt &&
+      !entry.abandoned &&
+      (this.#slowLinks.awaitsLeader(entry, now) || this.#slowLinks.uploads(entry, now))
+    )
       this.timeouts.progressed(entry, now);
     for (const call of this.timeouts.overdue(entry, now)) this.giveUp(call, this.#timedOut(call, now));
   }

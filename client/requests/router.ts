@@ -5,7 +5,9 @@
  * 1. A request that fails on a shortcut (`leader` or `quorum`) goes to all replicas, and never takes a shortcut again.
  * 2. Shortcuts are measured against samples, which no single replica can delay undetected. leader-route.ts and read-route.ts bound the
  *    delay that a faulty replica can cause.
+ * 3. No replica can keep a small ordered request from the others, or its result from the client, for longer than `hasten` allows.
  */
+import { REPEAT_BYTES_MIN } from "../../protocol/gateway/large-requests.ts";
 import type { Clock } from "../base/ports.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import { type Call, type InFlight, isUnordered, type Lane, ONE, type Route, SAMPLE } from "./call.ts";
@@ -15,6 +17,10 @@ import { ReadRoute } from "./read-route.ts";
 
 const RESEND_MS_MIN = 200;
 const RESEND_MS_MAX = 5_000;
+/** The longest that a small request waits for one replica, whatever the estimates say. With the timer's tick, it is below a second. */
+const SMALL_WAIT_MS_MAX = 900;
+/** On a longer way it waits this many round trips. An answer through the leader takes three. */
+const SMALL_WAIT_ROUND_TRIPS = 5;
 /** How long a local read waits before it goes to another replica. */
 const LOCAL_MS = 250;
 const BYTES_MISSING_MS_MIN = 50;
@@ -33,9 +39,11 @@ export class Router {
   readonly leader: LeaderRoute;
   readonly #reads: ReadRoute;
   readonly #clock: Clock;
+  readonly #replicas: Replicas;
 
   constructor(replicas: Replicas, clock: Clock) {
     this.#clock = clock;
+    this.#replicas = replicas;
     this.leader = new LeaderRoute(replicas, this.latency);
     this.#reads = new ReadRoute(replicas);
   }
@@ -46,7 +54,15 @@ export class Router {
     if (lane === "local") return ONE;
     if (calls.some(wantsAll)) return SAMPLE;
     if (lane === "query") return this.#reads.choose(calls, now);
-    return (lane === "write" || lane === "read") && provable ? this.leader.choose(bytes, now) : SAMPLE;
+    if ((lane !== "write" && lane !== "read") || !provable) return SAMPLE;
+    // In a slow cluster, the leader's answer to a small request would always come too late.
+    const { usualMs } = this.latency;
+    const tooSlow = usualMs > SMALL_WAIT_MS_MAX && bytes < REPEAT_BYTES_MIN && usualMs > this.#smallWaitMs;
+    return tooSlow ? SAMPLE : this.leader.choose(bytes, now);
+  }
+
+  get #smallWaitMs(): number {
+    return Math.max(SMALL_WAIT_MS_MAX, SMALL_WAIT_ROUND_TRIPS * this.#replicas.handshakeMs);
   }
 
   /** How long the latest attempt may take. Ordered requests back off exponentially, with jitter. */
@@ -57,9 +73,21 @@ export class Router {
     return Math.min(RESEND_MS_MAX, firstMs * 2 ** Math.min(attempts - 1, 16)) * (0.75 + this.#clock.random() / 2);
   }
 
+  /** Caps the wait of a small ordered request, because a leader can inflate the usual latency and the backoff. */
+  hasten(entry: InFlight, now: number): void {
+    if (entry.resendAt - now <= SMALL_WAIT_MS_MAX || entry.bytes.length >= REPEAT_BYTES_MIN || isUnordered(entry.lane))
+      return;
+    entry.resendAt = Math.min(entry.resendAt, now + this.#smallWaitMs);
+  }
+
+  /** Whether `hasten` could have any effect. Needs no clock. */
+  waitsLong({ resendAt, sentAt }: InFlight): boolean {
+    return resendAt - sentAt > SMALL_WAIT_MS_MAX;
+  }
+
   /** How long the client waits for the full result once a quorum agrees on its digest. */
   get bytesMissingMs(): number {
-    return Math.max(BYTES_MISSING_MS_MIN, this.latency.usualMs);
+    return Math.min(SMALL_WAIT_MS_MAX, Math.max(BYTES_MISSING_MS_MIN, this.latency.usualMs));
   }
 
   answered(entry: InFlight, now: number): void {

@@ -9,7 +9,13 @@
 import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { encodeRequestFrame } from "../../protocol/gateway/client-frames.ts";
-import { type BodyState, encodeRepeat, PART_BYTES, REPEAT_BYTES_MIN } from "../../protocol/gateway/large-requests.ts";
+import {
+  type BodyState,
+  encodeRepeat,
+  PART_BYTES,
+  REPEAT_BYTES_MIN,
+  type Repeat,
+} from "../../protocol/gateway/large-requests.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   type Authenticator,
@@ -22,13 +28,17 @@ import {
 import type { View } from "../../protocol/ordering/view.ts";
 import type { Credentials } from "../connections/credentials.ts";
 import type { Replicas } from "../connections/replicas.ts";
-import { type Call, type Delivery, FALLBACK, type InFlight, LANE_KINDS, type Lane } from "./call.ts";
+import { type Call, type Delivery, FALLBACK, type InFlight, isUnordered, LANE_KINDS, type Lane } from "./call.ts";
 import { Votes } from "./quorum.ts";
 import type { Router } from "./router.ts";
 import { ADVICE } from "./verdict.ts";
 
 /** A watch's request: it goes to single replicas, may be answered many times, and is not in the request table. */
 export type LoneRequest = Pick<InFlight, "sequence" | "bytes" | "digest" | "proof">;
+
+export function repeatOf({ sequence, ackedBelow, digest, bytes }: InFlight, purpose: Repeat["purpose"]): Uint8Array {
+  return encodeRepeat({ sequence, ackedBelow, digest, requestBytes: bytes.length, purpose });
+}
 
 export class Sender {
   /** True if the cluster, the caller or a weak quorum requires signatures. */
@@ -164,7 +174,6 @@ export class Sender {
   /** Sends the request along its route, or `only` to the replica at that position. */
   transmit(entry: InFlight, only?: number): void {
     const { route } = entry;
-    if (entry.deliveries) for (const { uploads } of this.#replicas.connections) uploads?.negotiate();
     if (route.type === "leader" && only === undefined) {
       const keys = this.keysKnown ? null : this.#credentials.publicKeys;
       const options = { view: this.#cluster.view, keys, replier: COLLECTOR };
@@ -191,7 +200,7 @@ export class Sender {
   }
 
   #upload(entry: InFlight, position: number, frame: Uint8Array): boolean {
-    if (!this.#replicas.connections[position]?.send(frame)) return false;
+    if (!this.#replicas.connections[position]?.send(frame, isUnordered(entry.lane) ? undefined : entry)) return false;
     const delivery = this.#deliveryOf(entry, position);
     if (delivery) delivery.body = "sent";
     return true;
@@ -200,7 +209,7 @@ export class Sender {
   #deliveryOf({ deliveries }: InFlight, position: number): Delivery | undefined {
     const uploads = deliveries && this.#replicas.connections[position]?.uploads;
     if (!uploads) return undefined;
-    if (!deliveries.has(uploads)) deliveries.set(uploads, { body: null, asked: null });
+    if (!deliveries.has(uploads)) deliveries.set(uploads, { body: null, asked: false });
     return deliveries.get(uploads);
   }
 
@@ -209,45 +218,35 @@ export class Sender {
     const vote = entry.votes.at(position);
     if (vote?.status === "OK" && vote.result.length > LARGE_RESULT_BYTES && entry.lane === "write") return true;
     const { body, asked } = this.#deliveryOf(entry, position) ?? {};
-    if (asked) return true;
+    if (asked || this.#replicas.connections[position]?.uploads?.holds(entry)) return true;
     // Send a small, undelivered request directly, which saves the round trip of a REPEAT.
     if (body === "missing" || (body === null && entry.bytes.length <= PART_BYTES)) return false;
-    return this.#ask(entry, position, "repeat");
+    return this.#ask(entry, position);
   }
 
   /** Sends a REPEAT. Returns false if the request or the replica does not support it. */
-  #ask(entry: InFlight, position: number, how: "probe" | "repeat"): boolean {
+  #ask(entry: InFlight, position: number): boolean {
     const connection = this.#replicas.connections[position];
     const delivery = this.#deliveryOf(entry, position);
-    if (!delivery || !connection?.uploads?.capable) return false;
-    if (delivery.asked) return true;
-    const { sequence, ackedBelow, digest, bytes } = entry;
-    const frame = encodeRepeat({ sequence, ackedBelow, digest, requestBytes: bytes.length, probe: how === "probe" });
-    if (connection.send(frame)) delivery.asked = how;
+    if (!delivery || !connection?.uploads?.gateway.largeRequests) return false;
+    delivery.asked = connection.send(repeatOf(entry, "repeat"));
     return true;
-  }
-
-  /** Asks the replicas that have not answered whether they have a request that was sent only to the leader. */
-  probe(entry: InFlight): void {
-    for (const position of this.#replicas.connections.keys()) {
-      if (!entry.votes.has(position)) this.#ask(entry, position, "probe");
-    }
   }
 
   /** Unsolicited states are ignored, so a gateway cannot trigger extra uploads. */
   onRequestState(entry: InFlight, position: number, body: BodyState): void {
     const delivery = this.#deliveryOf(entry, position);
     if (!delivery?.asked) return;
-    const probed = delivery.asked === "probe";
-    delivery.asked = null;
+    delivery.asked = false;
     delivery.body = body;
-    if (entry.route.type !== "leader" && (body === "missing" || probed)) this.transmit(entry, position);
+    if (body === "missing") this.transmit(entry, position);
   }
 
   resend(entry: InFlight, now: number): void {
     entry.attempts++;
     if (entry.route.type === "leader") entry.route = FALLBACK;
     entry.resendAt = now + this.#router.waitMs(entry, entry.attempts);
+    if (entry.votes.countStatus("OK") > 0) this.#router.hasten(entry, now);
     if (entry.heldSince === Number.POSITIVE_INFINITY) entry.heldSince = now;
     entry.votes.forget(ADVICE);
     if (this.signed && entry.proof.signature === null) entry.proof = this.#credentials.prove(entry.digest, true);

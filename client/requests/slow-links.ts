@@ -2,90 +2,116 @@
  * Distinguishes a request that is late because of a slow link from one that is lost (protocol section 3, "Slow links").
  *
  * Invariants:
- * 1. Without evidence of progress, no timer waits longer than one round trip to the followers.
- * 2. Evidence that the leader can fake counts only for the request's transfer time at minimum bandwidth.
- * 3. A call with its own timeout reserves part of it for another route.
+ * 1. A small request never waits for the leader's word.
+ * 2. The leader's word counts only for the request's transfer time at minimum bandwidth, from when the cluster last moved.
+ * 3. Without a decision, no evidence counts for longer than `PATIENCE_MS`.
+ * 4. A call with its own timeout reserves part of it for another route.
  */
-import { PART_BYTES } from "../../protocol/gateway/large-requests.ts";
+import { LARGE_RESULT_BYTES } from "../../protocol/base/limits.ts";
+import { PART_BYTES, REPEAT_BYTES_MIN } from "../../protocol/gateway/large-requests.ts";
 import type { Replicas } from "../connections/replicas.ts";
 import { type InFlight, isUnordered } from "./call.ts";
 import { slowestMs } from "./latency.ts";
+import { ProgressReports } from "./progress-reports.ts";
 
-/** Allowance for other clients' requests that the leader proposes first. */
-const BACKLOG_BYTES = 256 * 1024;
+/** The time that the leader's link needs, at the minimum bandwidth, for the largest uploads that it grants at once. */
+const QUEUED_MS = 12_000;
 const DOWNLOAD_MS_MAX = 60_000;
+/** With the default timeout of 5 s, a call that the cluster makes no progress on fails after 30 s. */
+const PATIENCE_MS = 25_000;
+/** Evidence of progress lasts for this time and these round trips: TCP can pause for two retransmission timeouts. */
+const SILENCE_MS = 500;
+const SILENCE_ROUND_TRIPS = 6;
 const OWN_TIMEOUT_SHARE = 3 / 4;
-/** A session's first writes above this size wait for the gateways' capabilities and leader hints, which can save n-1 uploads. */
+/** A session's first writes above this size wait for the gateways' leader hints, which can save n-1 uploads. */
 const NEGOTIATED_BYTES_MIN = 256 * 1024;
 const NEGOTIATION_MS = 50;
 const NEGOTIATION_HANDSHAKES = 4;
 
 export class SlowLinks {
+  readonly reports: ProgressReports;
   readonly #replicas: Replicas;
   #negotiatedAt: number | null = null;
 
   constructor(replicas: Replicas) {
     this.#replicas = replicas;
+    this.reports = new ProgressReports(replicas);
   }
 
-  /** Whether writes of this size must wait for negotiation. */
+  /** Whether writes of this size must wait for leader hints. */
   negotiates(bytes: number, now: number): boolean {
     if (bytes <= NEGOTIATED_BYTES_MIN) return false;
     const replicas = this.#replicas;
     this.#negotiatedAt ??= now + NEGOTIATION_MS + NEGOTIATION_HANDSHAKES * replicas.handshakeMs;
     if (now >= this.#negotiatedAt) return false;
-    for (const { uploads } of replicas.connections) uploads?.negotiate();
-    return replicas.connections.some(({ uploads, fault }) => (uploads ? uploads.capable === null : fault === null));
+    return replicas.connections.some(({ uploads, fault, collectorHint }) => {
+      return uploads ? uploads.gateway.largeRequests && collectorHint === null : fault === null;
+    });
   }
 
-  /** Whether every call still has time left for another route (invariant 3). */
+  /** Whether every call still has time left for another route (invariant 4). */
   hasTime({ calls, sentAt }: InFlight, now: number): boolean {
     return calls.every(({ done, ownMs, timeoutAt }) => {
       return done || ownMs > 0 || now - sentAt < OWN_TIMEOUT_SHARE * (timeoutAt - sentAt);
     });
   }
 
-  /** Whether the request, or an earlier one, is still on its way to the leader or to a correct replica. */
+  /** Whether a request that only the leader was sent is on its way there, or may be in or behind a batch that is moving. */
+  awaitsLeader(entry: InFlight, now: number): boolean {
+    const { route, bytes, sentAt } = entry;
+    if (route.type !== "leader" || bytes.length < REPEAT_BYTES_MIN || now - sentAt >= PATIENCE_MS) return false;
+    const uploads = this.#replicas.connections[route.position]?.uploads;
+    const report = this.reports.from(route.position);
+    if (
+      !uploads ||
+      (report?.sequence === entry.sequence && report.place === "absent" && report.at > uploads.acknowledgedAt)
+    )
+      return false;
+    const { movedAt, pauseMs } = this.reports;
+    if (now - Math.max(sentAt, movedAt) >= this.#allowedMs(entry)) return false;
+    const reportedAt = uploads.queued && report?.place === "queued" ? Math.max(report.at, movedAt) : movedAt;
+    return now - Math.max(uploads.acknowledgedAt, reportedAt + pauseMs) < this.#silenceMs;
+  }
+
+  /** Whether a request that was sent to all replicas, or an earlier one, is still on its way to a correct one. */
   uploads(entry: InFlight, now: number): boolean {
-    if (isUnordered(entry.lane)) return false;
     const { connections, view } = this.#replicas;
-    const { route } = entry;
-    const copies = route.type === "leader" ? 1 : view.n;
-    if (now - entry.sentAt >= copies * this.#allowedMs(entry)) return false;
-    if (route.type === "leader") return connections[route.position]?.uploads?.progresses(now) === true;
-    return connections.filter(({ uploads }) => uploads?.progresses(now)).length >= view.weakQuorum;
+    if (isUnordered(entry.lane) || now - entry.sentAt >= view.n * this.#allowedMs(entry)) return false;
+    const since = now - this.#silenceMs;
+    return connections.filter(({ uploads }) => uploads && uploads.acknowledgedAt > since).length >= view.weakQuorum;
+  }
+
+  /** The time from which the request's default timeout counts, according to the replicas that have it. */
+  progressedAt(entry: InFlight): number {
+    const { movedAt, decidedAt } = this.reports.about(entry);
+    return Math.min(movedAt, Math.max(entry.sentAt, decidedAt) + PATIENCE_MS);
   }
 
   /** Whether a large frame, possibly the reply, is arriving from a replica that has not answered. */
   downloads(entry: InFlight, now: number): boolean {
     const { lane, votes, bytes, sentAt } = entry;
-    const cheapToRepeat = !isUnordered(lane) && lane !== "read" && bytes.length <= PART_BYTES;
-    if ((cheapToRepeat && votes.countStatus("OK") === 0) || now - sentAt >= DOWNLOAD_MS_MAX) return false;
+    if (now - sentAt >= DOWNLOAD_MS_MAX) return false;
     const replicas = this.#replicas;
+    const { connections, view } = replicas;
+    if (!isUnordered(lane) && bytes.length <= PART_BYTES) {
+      // Cheap to repeat, so it waits only if a correct replica shows that large results are on their way.
+      const shows = (at: number): boolean => {
+        const vote = votes.at(at);
+        if (vote?.status === "OK") return vote.body === "digest" || vote.result.length > LARGE_RESULT_BYTES;
+        return (lane === "read" || votes.countStatus("OK") > 0) && connections[at]?.receives(now) === true;
+      };
+      if (connections.filter((_, at) => shows(at)).length < view.weakQuorum) return false;
+    }
     // `filter`, not `some`: `waitsFor` must charge the wait to every replica.
-    return replicas.connections.filter((_, at) => isAwaited(entry, at) && replicas.waitsFor(at, now)).length > 0;
+    return connections.filter((_, at) => isAwaited(entry, at) && replicas.waitsFor(at, now)).length > 0;
   }
 
-  /**
-   * Whether a large request sent only to the leader may be reaching the followers in a proposal: W of them have not reported it missing.
-   */
-  mayBeProposed(entry: InFlight, now: number): boolean {
-    const { route, bytes, deliveries, sentAt } = entry;
-    if (route.type !== "leader" || bytes.length <= PART_BYTES || now - sentAt >= this.#allowedMs(entry)) return false;
-    const { connections, view } = this.#replicas;
-    const hopeful = connections.map(({ uploads }) => uploads?.capable && deliveries?.get(uploads)?.body !== "missing");
-    return hopeful[route.position] === true && hopeful.filter(Boolean).length > view.weakQuorum;
-  }
-
-  /** Whether a weak quorum reports that it is receiving large proposals, which may contain this request. */
-  isExpected({ deliveries }: InFlight): boolean {
-    const { connections, view } = this.#replicas;
-    const expecting = connections.filter(({ uploads }) => uploads && deliveries?.get(uploads)?.body === "expected");
-    return expecting.length >= view.weakQuorum;
+  get #silenceMs(): number {
+    return SILENCE_MS + SILENCE_ROUND_TRIPS * this.#replicas.handshakeMs;
   }
 
   #allowedMs({ bytes, otherBytes }: InFlight): number {
-    return slowestMs(bytes.length + otherBytes + (bytes.length > PART_BYTES ? BACKLOG_BYTES : 0), this.#replicas.view);
+    return slowestMs(bytes.length + otherBytes, this.#replicas.view) + (bytes.length > PART_BYTES ? QUEUED_MS : 0);
   }
 }
 

@@ -36,10 +36,15 @@ export class Timeouts {
     else this.#ordered = now;
   }
 
-  /** Progress over a slow link extends timeouts like an answer. */
-  progressed(entry: InFlight, now: number): void {
-    entry.heldSince = Math.max(entry.heldSince, now);
-    this.served(entry, now);
+  /** Progress over a slow link extends timeouts like an answer at the time `at`. */
+  progressed(entry: InFlight, at: number): void {
+    entry.heldSince = Math.max(entry.heldSince, at);
+    this.served(entry, Math.max(at, isUnordered(entry.lane) ? this.#unordered : this.#ordered));
+  }
+
+  /** The oldest pending ordered request, as of the last `look`. */
+  get oldest(): InFlight | undefined {
+    return this.#oldest;
   }
 
   /** Tracks the oldest pending request. `ordered` is sorted by sequence number. */

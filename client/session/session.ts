@@ -104,7 +104,7 @@ export class Session {
         },
         onCollected: (position, reply) => replies.receiveCollected(position, reply),
         onRequestState: (position, state) => this.#requests.onRequestState(position, state),
-        onNegotiated: () => this.#requests.negotiated(),
+        onProgress: (position, progress) => this.#requests.onProgress(position, progress),
         onLeaderHint: () => this.#requests.onLeaderHint(),
         onLinks: (links) => this.#views.take(links),
         onAddresses: (list) => {

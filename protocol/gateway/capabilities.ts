@@ -72,6 +72,8 @@ export interface Capabilities {
   readonly sealedRequests: boolean;
   /** The gateway accepts PART and REPEAT frames. */
   readonly largeRequests: boolean;
+  /** The gateway also accepts UPLOAD, and reports progress. */
+  readonly uploadGrants: boolean;
 }
 
 /** Gateway frames that are encoded as LINKS. A field is null if the gateway has no value for it, or is too old to know the signal. */
@@ -94,6 +96,7 @@ const DIRECT = 4;
 /** Bits of the first byte of CAPABILITIES. Unknown bits and further bytes are ignored. */
 const SEALED_REQUESTS = 1;
 const LARGE_REQUESTS = 2;
+const UPLOAD_GRANTS = 4;
 
 const writer = new Writer(1024);
 
@@ -127,8 +130,9 @@ export function encodePong(ping: PingName, serves: boolean): Uint8Array {
   return encodeLinks(SIGNALS[ping], [Uint8Array.of(Number(serves))]);
 }
 
-export function encodeCapabilities({ sealedRequests, largeRequests }: Capabilities): Uint8Array {
-  const bits = (sealedRequests ? SEALED_REQUESTS : 0) | (largeRequests ? LARGE_REQUESTS : 0);
+export function encodeCapabilities({ sealedRequests, largeRequests, uploadGrants }: Capabilities): Uint8Array {
+  const bits =
+    (sealedRequests ? SEALED_REQUESTS : 0) | (largeRequests ? LARGE_REQUESTS : 0) | (uploadGrants ? UPLOAD_GRANTS : 0);
   return encodeLinks(SIGNALS.ASK_CAPABILITIES, [Uint8Array.of(bits)]);
 }
 
@@ -165,6 +169,7 @@ export function readLinks(reader: Reader): Links | SignalAnswer {
         type: "CAPABILITIES",
         sealedRequests: ((content?.[0] ?? 0) & SEALED_REQUESTS) !== 0,
         largeRequests: ((content?.[0] ?? 0) & LARGE_REQUESTS) !== 0,
+        uploadGrants: ((content?.[0] ?? 0) & UPLOAD_GRANTS) !== 0,
       };
     case NOTICE:
       return { type: "NOTICE", frameBytes: content?.length === 4 ? Math.min(readU32(content, 0), FRAME_BYTES_MAX) : 0 };

@@ -27,16 +27,25 @@ import {
   type SignalAnswer,
 } from "./capabilities.ts";
 import {
+  GRANT,
+  type Grant,
   PART,
   PART_ACK,
   type Part,
+  PROGRESS,
   REPEAT,
   REQUEST_STATE,
   type Repeat,
+  type RequestProgress,
   type RequestState,
+  readGrant,
   readPart,
+  readProgress,
   readRepeat,
   readRequestState,
+  readUpload,
+  UPLOAD,
+  type Upload,
 } from "./large-requests.ts";
 
 export const NONCE_BYTES = 32;
@@ -186,8 +195,10 @@ export type GatewayFrame =
   | SignalAnswer
   | SealedAnswerFrame
   | RequestState
+  | Grant
+  | RequestProgress
   | { readonly type: "PART_ACK" };
-export type ClientFrame = Auth | RequestFrame | FetchLinks | Signal | SealedFrame | Part | Repeat;
+export type ClientFrame = Auth | RequestFrame | FetchLinks | Signal | SealedFrame | Part | Repeat | Upload;
 
 const FRAME_TYPES = { [HELLO]: "HELLO", [WELCOME]: "WELCOME", [LINKS]: "LINKS", [AUTH]: "AUTH" } as const;
 
@@ -425,6 +436,8 @@ export function decodeGatewayFrame(bytes: Uint8Array): GatewayFrame | Rejection 
       return { type: "SEALED_ANSWER", id, outcome, message: reader.raw(reader.left) };
     }
     if (type === REQUEST_STATE) return readRequestState(reader);
+    if (type === GRANT) return readGrant(reader);
+    if (type === PROGRESS) return readProgress(reader);
     if (type === WELCOME || type === PART_ACK) {
       reader.end();
       return { type: type === WELCOME ? "WELCOME" : "PART_ACK" };
@@ -455,6 +468,7 @@ export function decodeClientFrame(bytes: Uint8Array): ClientFrame | Rejection {
     if (type === FETCH_LINKS) return readFetchLinks(reader);
     if (type === PART) return readPart(reader);
     if (type === REPEAT) return readRepeat(reader);
+    if (type === UPLOAD) return readUpload(reader);
     if (type === SEALED) {
       const id = reader.u32();
       if (reader.left > SEALED_REQUEST_BYTES_MAX) throw new Malformed("REQUEST_TOO_LARGE");

@@ -4,6 +4,11 @@
  *
  * client PART -> gateway PART_ACK
  * client REPEAT -> gateway REQUEST_STATE, after a REPLY if there is one
+ *
+ * With the capability `uploadGrants` also:
+ *
+ * client UPLOAD -> gateway GRANT, when it is the client's turn
+ * client REPEAT that asks for progress -> gateway PROGRESS, after a REPLY if there is one
  */
 import { concat, copyOf, type Digest } from "../base/bytes.ts";
 import { Malformed } from "../base/errors.ts";
@@ -12,8 +17,11 @@ import { CLIENT_FRAME_BYTES_MAX, REQUEST_BYTES_MAX } from "../base/limits.ts";
 
 export const PART_ACK = 8;
 export const REQUEST_STATE = 9;
+export const GRANT = 10;
+export const PROGRESS = 11;
 export const PART = 22;
 export const REPEAT = 23;
+export const UPLOAD = 24;
 
 export const PART_BYTES = 16 * 1024;
 /** A smaller request fits into one packet, like a REPEAT. */
@@ -25,6 +33,26 @@ export interface Part {
   readonly bytes: Uint8Array;
 }
 
+/** Announces the PARTs of a request, and withdraws the connection's unfinished upload. With 0 bytes, it only withdraws. */
+export interface Upload {
+  readonly type: "UPLOAD";
+  readonly sequence: number;
+  readonly frameBytes: number;
+}
+
+/** The client may send the remaining PARTs of this request. */
+export interface Grant {
+  readonly type: "GRANT";
+  readonly sequence: number;
+}
+
+/**
+ * Encoded by index. Only "repeat" stands for the request itself; the others change nothing.
+ * - "probe" comes from the level-7 SDK.
+ * - "progress" is answered with PROGRESS.
+ */
+const REPEAT_PURPOSES = ["repeat", "probe", "progress"] as const;
+
 /** Refers to an ordered request of the connection's session, instead of resending it. */
 export interface Repeat {
   readonly type: "REPEAT";
@@ -32,14 +60,13 @@ export interface Repeat {
   readonly ackedBelow: number;
   readonly digest: Digest;
   readonly requestBytes: number;
-  /** The client still expects the leader to reply on behalf of all replicas. */
-  readonly probe: boolean;
+  readonly purpose: (typeof REPEAT_PURPOSES)[number];
 }
 
 /**
  * Encoded by index.
  * - "unwanted": the replica has the request, has answered it, or would drop it now.
- * - "expected": it is missing, but large proposals are arriving.
+ * - "expected": it is missing, but large proposals are arriving. Only a probe gets this answer.
  */
 const BODY_STATES = ["missing", "unwanted", "expected"] as const;
 export type BodyState = (typeof BODY_STATES)[number];
@@ -49,6 +76,21 @@ export interface RequestState {
   readonly sequence: number;
   readonly body: BodyState;
 }
+
+/** Encoded by index. "queued": an upload of the connection waits for its grant, or is under way. "held": the replica has the request. */
+const PLACES = ["absent", "queued", "held"] as const;
+
+export interface RequestProgress {
+  readonly type: "PROGRESS";
+  readonly sequence: number;
+  readonly place: (typeof PLACES)[number];
+  /** The time since a piece of a proposal arrived, or a large batch was executed. Saturates at `AGE_MS_MAX`. */
+  readonly movedMsAgo: number;
+  /** The time since a large batch was executed. */
+  readonly decidedMsAgo: number;
+}
+
+const AGE_MS_MAX = 0xffff_ffff;
 
 const writer = new Writer(64);
 
@@ -64,9 +106,34 @@ export function encodePartAck(): Uint8Array {
   return Uint8Array.of(PART_ACK);
 }
 
-export function encodeRepeat({ sequence, ackedBelow, digest, requestBytes, probe }: Omit<Repeat, "type">): Uint8Array {
+export function encodeRepeat({
+  sequence,
+  ackedBelow,
+  digest,
+  requestBytes,
+  purpose,
+}: Omit<Repeat, "type">): Uint8Array {
   writer.reset().u8(REPEAT).u53(sequence).u53(ackedBelow).rawLatin1(digest);
-  return writer.u32(requestBytes).u8(Number(probe)).finish();
+  return writer.u32(requestBytes).u8(REPEAT_PURPOSES.indexOf(purpose)).finish();
+}
+
+export function encodeUpload({ sequence, frameBytes }: Omit<Upload, "type">): Uint8Array {
+  return writer.reset().u8(UPLOAD).u53(sequence).u32(frameBytes).finish();
+}
+
+export function encodeGrant(sequence: number): Uint8Array {
+  return writer.reset().u8(GRANT).u53(sequence).finish();
+}
+
+export function encodeProgress({
+  sequence,
+  place,
+  movedMsAgo,
+  decidedMsAgo,
+}: Omit<RequestProgress, "type">): Uint8Array {
+  writer.reset().u8(PROGRESS).u53(sequence).u8(PLACES.indexOf(place));
+  for (const ms of [movedMsAgo, decidedMsAgo]) writer.u32(Math.min(AGE_MS_MAX, Math.floor(ms)));
+  return writer.finish();
 }
 
 export function encodeRequestState(sequence: number, body: BodyState): Uint8Array {
@@ -83,13 +150,36 @@ export function readPart(reader: Reader): Part {
 export function readRepeat(reader: Reader): Repeat {
   const [sequence, ackedBelow] = [reader.u53(), reader.u53()];
   const digest = reader.rawLatin1(32) as Digest;
-  const [requestBytes, probe] = [reader.u32(), reader.u8()];
+  const [requestBytes, purpose] = [reader.u32(), REPEAT_PURPOSES[reader.u8()]];
   reader.end();
   if (sequence === 0) throw new Malformed("REQUEST_NUMBER");
   if (ackedBelow > sequence) throw new Malformed("REQUEST_ACKED");
   if (requestBytes > REQUEST_BYTES_MAX) throw new Malformed("REQUEST_TOO_LARGE");
-  if (probe > 1) throw new Malformed("FRAME_ENUM");
-  return { type: "REPEAT", sequence, ackedBelow, digest, requestBytes, probe: probe === 1 };
+  if (purpose === undefined) throw new Malformed("FRAME_ENUM");
+  return { type: "REPEAT", sequence, ackedBelow, digest, requestBytes, purpose };
+}
+
+/** @throws Malformed */
+export function readUpload(reader: Reader): Upload {
+  const [sequence, frameBytes] = [reader.u53(), reader.u32()];
+  reader.end();
+  if (frameBytes > CLIENT_FRAME_BYTES_MAX) throw new Malformed("REQUEST_TOO_LARGE");
+  return { type: "UPLOAD", sequence, frameBytes };
+}
+
+/** @throws Malformed */
+export function readGrant(reader: Reader): Grant {
+  const sequence = reader.u53();
+  reader.end();
+  return { type: "GRANT", sequence };
+}
+
+/** @throws Malformed */
+export function readProgress(reader: Reader): RequestProgress {
+  const [sequence, place, movedMsAgo, decidedMsAgo] = [reader.u53(), PLACES[reader.u8()], reader.u32(), reader.u32()];
+  reader.end();
+  if (place === undefined) throw new Malformed("FRAME_ENUM");
+  return { type: "PROGRESS", sequence, place, movedMsAgo, decidedMsAgo };
 }
 
 /** @throws Malformed */

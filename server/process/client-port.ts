@@ -58,6 +58,7 @@ export function gatewayOptions(
         replica.authenticity.keyring.connected(connection, keys);
       },
       onRepeat: (connection, repeat) => replica.guard(() => replica.intake.repeat(connection, repeat)),
+      onUpload: (connection, upload) => replica.guard(() => replica.intake.grants.ask(connection, upload)),
       onRequest: (connection, envelope, request) => replica.onRequest(connection, envelope, request),
       links: (fromView) => views.encodedFrom(fromView),
       addresses: () => addresses,

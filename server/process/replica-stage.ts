@@ -81,7 +81,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
           replica.onMessage(from, message);
         },
         onProgress: (from, progress) => {
-          if (progress.type === "PROPOSE" && from === replica.core.leader) replica.intake.bodies.proposalArrives();
+          if (from === replica.core.leader) replica.intake.bodies.arrives(progress);
           replica.input({ type: "progress", from, progress });
         },
         onConnected: (peer) => replica.onConnected(peer),

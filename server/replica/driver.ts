@@ -283,7 +283,7 @@ export class Driver {
 
   onClosed(connection: ClientConnection): void {
     this.authenticity.keyring.closed(connection);
-    this.guard(() => this.intake.watches.closed(connection));
+    this.guard(() => this.intake.closed(connection));
   }
 
   onConnected(peer: ReplicaId): void {
@@ -523,7 +523,7 @@ export class Driver {
     this.#requireEncryption();
     if (!this.#execution.aheadOfLinks && !this.space.diskFull)
       this.archive.executed(instance, { requests: requests.length, raised });
-    this.intake.pauses.ordered(requests, this.core.queue.accounts.of);
+    this.intake.executed(requests, this.core.queue.accounts.of);
     const { work, pausesMs, revoked, move } = this.#parts.executor;
     this.intake.revocations.executed(revoked);
     this.#parts.heap?.executed(this, this.heldBytes);

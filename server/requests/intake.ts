@@ -11,7 +11,12 @@ import { assertNever, decoded, isRejection, type Rejection, reject } from "../..
 import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_TURN_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { CLOSE_CODES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
-import { type BodyState, encodeRequestState, type Repeat } from "../../protocol/gateway/large-requests.ts";
+import {
+  type BodyState,
+  encodeProgress,
+  encodeRequestState,
+  type Repeat,
+} from "../../protocol/gateway/large-requests.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   decodeRequest,
@@ -21,6 +26,7 @@ import {
   glance,
   LOCAL_READ,
   type Request,
+  requestKey,
 } from "../../protocol/ordering/request.ts";
 import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { lotOf, requestCost } from "../consensus/queue/admission.ts";
@@ -36,6 +42,7 @@ import type { Authenticity } from "./authenticity.ts";
 import { Bodies, withoutBody } from "./bodies.ts";
 import { BusyAllowance } from "./busy-allowance.ts";
 import { FairTasks } from "./fair-tasks.ts";
+import { type BacklogQueue, dropBacklog } from "./flood-backlog.ts";
 import type { IntakeStage, Judged, OpenIntakeStage, Outcome } from "./intake-stage/contract.ts";
 import { ReadPauses } from "./read-pauses.ts";
 import { Repetitions } from "./repetitions.ts";
@@ -43,6 +50,7 @@ import { Replies } from "./replies.ts";
 import type { RequestHooks } from "./request-hooks.ts";
 import { Revocations } from "./revocations.ts";
 import type { Space } from "./space.ts";
+import { UploadGrants } from "./upload-grants.ts";
 import { type WatchedReplica, Watches } from "./watches/watches.ts";
 
 /** A revoked client's connection is closed after this many answers. */
@@ -93,7 +101,9 @@ export interface ServingReplica extends WatchedReplica {
   readonly core: {
     /** W other members are far ahead. */
     readonly behind: boolean;
-    readonly queue: Pick<RequestQueue, "room" | "askedAgain" | "askedHere" | "find">;
+    readonly leads?: boolean;
+    readonly queue: Pick<RequestQueue, "room" | "askedAgain" | "askedHere" | "find" | "capacity" | "eligibleOf"> &
+      BacklogQueue;
   };
   /** Shutting down: new requests get BUSY. */
   readonly draining: boolean;
@@ -148,6 +158,7 @@ export class Intake {
   readonly replies: Replies;
   readonly watches: Watches;
   readonly bodies: Bodies;
+  readonly grants: UploadGrants;
   readonly pauses: ReadPauses;
   readonly revocations: Revocations;
   readonly #parts: IntakeParts;
@@ -155,6 +166,8 @@ export class Intake {
   readonly #stage: IntakeStage;
   readonly #emptyDigest: Digest;
   readonly #turnedAway = new WeakMap<ClientConnection, number>();
+  /** The clients that were cut off since the last turn. */
+  readonly #flooders = new Set<Digest>();
   readonly #allowance = new BusyAllowance();
   readonly #repetitions = new Repetitions();
   readonly #reads = new FairTasks<Task>((client) => this.pauses.endUs(client));
@@ -166,6 +179,13 @@ export class Intake {
     this.#replica = replica;
     this.replies = new Replies(parts, replica);
     this.bodies = new Bodies(parts.clock);
+    this.grants = new UploadGrants({
+      nowUs: () => parts.clock.nowUs(),
+      leads: () => replica.core.leads === true,
+      wakeBy: (atUs) => replica.wakeUp.by(atUs),
+      capacity: () => replica.core.queue.capacity,
+      isPending: (connection, key) => this.#awaitsLeader(connection, key),
+    });
     this.pauses = new ReadPauses(parts.clock);
     this.revocations = new Revocations(parts.clock, replica);
     this.watches = new Watches(parts, replica, this.replies, this.pauses);
@@ -197,10 +217,35 @@ export class Intake {
     return this.#stage.close();
   }
 
+  closed(connection: ClientConnection): void {
+    this.watches.closed(connection);
+    this.grants.closed(connection);
+    if (!connection.flooded) return;
+    this.#flooders.add(connection.client);
+    this.#replica.schedule();
+  }
+
+  executed(requests: readonly Request[], accountOf: (client: Digest) => Digest): void {
+    this.pauses.ordered(requests, accountOf);
+    let bytes = 0;
+    for (const request of requests) bytes += request.bytes.length;
+    this.bodies.executed(bytes);
+    this.grants.executed(bytes);
+  }
+
+  /** False for a request that its own client holds up, by a debt or a missing proof. */
+  #awaitsLeader(connection: ClientConnection, key: string): boolean {
+    const { queue } = this.#replica.core;
+    const state = queue.find(key)?.state;
+    if (state === "waiting") return queue.eligibleOf(connection.client, this.#parts.clock.nowUs()) > 0;
+    return state === "proposed" || this.bodies.isInStage(connection, key);
+  }
+
   /** Handles one REQUEST frame. The bytes are copied if the request is accepted. */
   receive(connection: ClientConnection, envelope: Uint8Array, bytes: Uint8Array): void {
     this.#parts.heap?.passed(bytes.length);
     const seen = glance(bytes);
+    if (seen && connection.uploadedBytes) this.grants.arrived(connection, requestKey(bytes));
     // Drop the request while catching up: the other replicas will order it.
     if (seen?.kind === "ordered" && this.#replica.core.behind) {
       this.counts.shed++;
@@ -228,10 +273,14 @@ export class Intake {
     const state = this.#replica.admits(request.client)
       ? this.#repeatByDigest({ connection, request }, repeat)
       : "missing";
-    connection.send(encodeRequestState(repeat.sequence, state));
+    const { sequence, purpose } = repeat;
+    if (purpose === "progress") {
+      const place = state === "unwanted" ? "held" : this.grants.expects(connection) ? "queued" : "absent";
+      connection.send(encodeProgress({ sequence, place, ...this.bodies.ages }));
+    } else connection.send(encodeRequestState(sequence, state));
   }
 
-  #repeatByDigest({ connection, request }: Asking, { probe, requestBytes: bytes }: Repeat): BodyState {
+  #repeatByDigest({ connection, request }: Asking, { purpose, requestBytes: bytes }: Repeat): BodyState {
     const { core, draining, authenticity } = this.#replica;
     const known = this.#lookup(request);
     if (known) {
@@ -241,10 +290,10 @@ export class Intake {
       this.#metered({ connection, request }, known.result?.length ?? 0, send);
       return "unwanted";
     }
-    if (this.bodies.isInStage(connection, request.bytes)) return "unwanted";
+    if (this.bodies.isInStage(connection, request.key)) return "unwanted";
     const pending = core.queue.find(request.key);
     if (pending && authenticity.mustSign(request.client) && !isSigned(pending.envelope)) return "missing";
-    if (probe) {
+    if (purpose !== "repeat") {
       if (pending) return "unwanted";
       return this.bodies.expected ? "expected" : "missing";
     }
@@ -449,6 +498,11 @@ export class Intake {
   turn(): void {
     this.watches.turn();
     this.revocations.turn();
+    this.grants.turn();
+    if (this.#flooders.size > 0) {
+      dropBacklog(this.#replica.core.queue, this.#flooders);
+      this.#flooders.clear();
+    }
     this.#readsLeft = READS_TURN_COST;
     this.#reads.run(
       () => this.#readsLeft > 0,

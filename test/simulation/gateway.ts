@@ -9,19 +9,19 @@ import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import type { CollectorHint } from "../../protocol/gateway/capabilities.ts";
-import type { Repeat } from "../../protocol/gateway/large-requests.ts";
+import type { Repeat, Upload } from "../../protocol/gateway/large-requests.ts";
 import type { Cluster } from "../../protocol/membership/cluster.ts";
 import type { Member, ReplicaId } from "../../protocol/ordering/view.ts";
 import type { ClientConnection, Gateway } from "../../server/network/base/contract.ts";
+import { authenticator } from "../../server/network/gateway/authenticator.ts";
 import type { Carrier } from "../../server/network/gateway/carrier.ts";
 import {
-  authenticator,
   type ClientSession,
   ClientSessions,
   GATEWAY_LIMITS,
   type SessionTime,
 } from "../../server/network/gateway/client-session.ts";
-import { altered } from "./altered-transport.ts";
+import { observed } from "./altered-transport.ts";
 import { type Endpoint, type Network, Stream, type StreamEnd } from "./network.ts";
 
 /** What travels between client and gateway: a frame, or the gateway's goodbye. */
@@ -57,6 +57,7 @@ export interface GatewayPort {
   onAuthenticated(connection: ClientConnection, keys: Uint8Array): void;
   onRequest(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): void;
   onRepeat(connection: ClientConnection, repeat: Repeat): void;
+  onUpload(connection: ClientConnection, upload: Upload): void;
   onClosed(connection: ClientConnection): void;
 }
 
@@ -110,10 +111,7 @@ export class GatewayHub {
   /** The SDK's way to the replicas from this endpoint. */
   transport(client: Endpoint, onFrame: (frame: Uint8Array) => void = () => undefined): Transport {
     const wire: Transport = { open: (member, events) => this.#dial(client, member, events) };
-    return altered(this.#encrypts ? encrypting(wire, this.#crypto) : wire, (frame) => {
-      onFrame(frame);
-      return [frame];
-    });
+    return observed(this.#encrypts ? encrypting(wire, this.#crypto) : wire, onFrame);
   }
 
   #dial(client: Endpoint, member: Member, events: ChannelEvents): Channel {
@@ -191,6 +189,7 @@ export class SimulatedGateway implements Gateway {
         onAuthenticated: (connection, keys) => port.onAuthenticated(connection, keys),
         onRequest: (connection, envelope, request) => port.onRequest(connection, envelope, request),
         onRepeat: (connection, repeat) => port.onRepeat(connection, repeat),
+        onUpload: (connection, upload) => port.onUpload(connection, upload),
         timeMs: () => port.timeMs(),
         links: (fromView) => port.links(fromView),
         collector: () => port.collector(),

@@ -322,6 +322,7 @@ export class Machine {
       collector: () => replica.collector,
       onAuthenticated: (connection, keys) => replica.authenticity.keyring.connected(connection, keys),
       onRepeat: (connection, repeat) => replica.guard(() => replica.intake.repeat(connection, repeat)),
+      onUpload: (connection, upload) => replica.guard(() => replica.intake.grants.ask(connection, upload)),
       onRequest: (connection, envelope, request) => replica.onRequest(connection, envelope, request),
       onClosed: (connection) => replica.onClosed(connection),
     });

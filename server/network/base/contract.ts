@@ -5,7 +5,7 @@
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { CollectorHint } from "../../../protocol/gateway/capabilities.ts";
-import type { Repeat } from "../../../protocol/gateway/large-requests.ts";
+import type { Repeat, Upload } from "../../../protocol/gateway/large-requests.ts";
 import type { MessageType } from "../../../protocol/ordering/messages.ts";
 import type { Progress } from "../../../protocol/ordering/progress.ts";
 import type { Member, ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -97,6 +97,10 @@ export interface ClientConnection {
   readonly administers?: boolean;
   readonly acceptsLargeAnswers?: boolean;
   readonly readsLargeValues?: boolean;
+  /** True if the flood guard has closed the connection. */
+  readonly flooded?: boolean;
+  /** The bytes received of a frame that arrives in PARTs. */
+  readonly uploadedBytes?: number;
   /** Estimated bytes that the client has not read yet. */
   readonly queuedBytes: number;
   /**
@@ -121,8 +125,10 @@ export interface GatewayEvents {
   /** `keys` are the client's proven public keys (64 bytes). */
   onAuthenticated?(connection: ClientConnection, keys: Uint8Array): void;
   onRequest(connection: ClientConnection, envelope: Uint8Array, request: Uint8Array): void;
-  /** Must answer with a REQUEST_STATE. If omitted, the gateway lacks the capability `largeRequests`. */
+  /** Must answer with a REQUEST_STATE or PROGRESS. If omitted, the gateway lacks the capability `largeRequests`. */
   onRepeat?(connection: ClientConnection, repeat: Repeat): void;
+  /** If omitted, the gateway lacks the capability `uploadGrants`. */
+  onUpload?(connection: ClientConnection, upload: Upload): void;
   /** The cluster's time, for clients whose clock is wrong. If omitted, no time is sent. */
   timeMs?(): number;
   /** The encoded view links from this view on; none by default. Served even before AUTH. */

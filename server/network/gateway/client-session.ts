@@ -4,8 +4,8 @@
  * their unread bytes.
  */
 
-import { type Digest, latin1 } from "../../../protocol/base/bytes.ts";
-import { assertNever, isRejection, QuorateError } from "../../../protocol/base/errors.ts";
+import type { Digest } from "../../../protocol/base/bytes.ts";
+import { assertNever, isRejection } from "../../../protocol/base/errors.ts";
 import {
   CLIENT_FRAME_BYTES_MAX,
   CONNECTION_QUEUE_BYTES_MAX,
@@ -16,9 +16,8 @@ import {
   IDLE_CONNECTION_MS_MAX,
   STRANGERS_MAX,
 } from "../../../protocol/base/limits.ts";
-import { type Crypto, equalMacs } from "../../../protocol/crypto/contract.ts";
-import { isSmallOrder } from "../../../protocol/crypto/ed25519.ts";
-import { clientIdOf, type Identity, publicKeysFrom, sharedMacKey } from "../../../protocol/crypto/identity.ts";
+import type { Crypto } from "../../../protocol/crypto/contract.ts";
+import { clientIdOf, type Identity, publicKeysFrom } from "../../../protocol/crypto/identity.ts";
 import {
   encodeAddresses,
   encodeCapabilities,
@@ -33,7 +32,6 @@ import {
 } from "../../../protocol/gateway/capabilities.ts";
 import {
   type Auth,
-  authStatement,
   CLOSE_CODES,
   decodeClientFrame,
   encodeHello,
@@ -42,9 +40,16 @@ import {
   type SealedFrame,
 } from "../../../protocol/gateway/client-frames.ts";
 import { nonceAt } from "../../../protocol/gateway/client-handshake.ts";
-import { encodePartAck, type Part, PartJoiner, type Repeat } from "../../../protocol/gateway/large-requests.ts";
+import {
+  encodePartAck,
+  type Part,
+  PartJoiner,
+  type Repeat,
+  type Upload,
+} from "../../../protocol/gateway/large-requests.ts";
 import type { ClientConnection, GatewayEvents } from "../base/contract.ts";
 import { Strangers } from "../base/strangers.ts";
+import type { Authenticate } from "./authenticator.ts";
 import type { Carrier, CarrierLimits, Receiver, Receivers } from "./carrier.ts";
 import { FloodGuard } from "./flood-guard.ts";
 import { GatewayEncryption } from "./gateway-encryption.ts";
@@ -70,50 +75,6 @@ export const GATEWAY_LIMITS: GatewayLimits = {
   handshakeMs: HANDSHAKE_MS_MAX,
   idleMs: IDLE_CONNECTION_MS_MAX,
 };
-
-export type Authenticate = (
-  auth: Auth,
-  nonce: Uint8Array,
-  encrypted: boolean,
-) => { client: Digest; administers?: boolean } | { refused: CloseName };
-
-/**
- * Verifies the AUTH's MAC for this replica and nonce. An administrator must also sign, because the MAC does not prove possession of the
- * signing key, and must always use the same X25519 key, because each new key would get its own connection quota.
- */
-export function authenticator(options: {
-  crypto: Crypto;
-  cluster: Digest;
-  replica: number;
-  identity: Identity;
-  admit(client: Digest): boolean;
-  administers(signKey: Uint8Array): boolean;
-}): Authenticate {
-  const { crypto, cluster, replica, identity, admit, administers } = options;
-  const clientOf = new Map<string, Digest>();
-  return (auth, nonce, encrypted) => {
-    const theirs = publicKeysFrom(auth.keys);
-    if (isSmallOrder(theirs.signKey)) return { refused: "UNAUTHENTICATED" }; // every sender can sign with such a key
-    const client = clientIdOf(crypto, theirs);
-    const { signature } = auth;
-    const admitted = admit(client);
-    const signer = signature && administers(theirs.signKey) ? latin1(theirs.signKey) : null;
-    const claims = signature !== null && signer !== null && (clientOf.get(signer) ?? client) === client;
-    if (!admitted && !claims) return { refused: "NOT_A_CLIENT" };
-    try {
-      const key = sharedMacKey(crypto, { cluster, mine: identity, theirs, purpose: "connect" });
-      const statement = authStatement({ cluster, replica, nonce, client, session: auth.session, encrypted });
-      if (!equalMacs(crypto.mac(key, statement), auth.mac)) return { refused: "UNAUTHENTICATED" };
-      const proven = claims && crypto.verify(theirs.signKey, statement, signature);
-      if (!proven) return admitted ? { client } : { refused: "UNAUTHENTICATED" };
-      clientOf.set(signer, client);
-      return { client, administers: true };
-    } catch (error) {
-      if (error instanceof QuorateError) return { refused: "UNAUTHENTICATED" }; // everybody could compute the shared key
-      throw error;
-    }
-  };
-}
 
 export interface SessionTime {
   /** A monotonic clock. */
@@ -172,11 +133,13 @@ export class ClientSession implements ClientConnection, Receiver {
    */
   held = false;
   closed = false;
+  flooded = false;
   followsLeader = false;
   acceptsLargeAnswers = false;
   readsLargeValues = false;
   ping: PingName | null = null;
   quietLooks = 0;
+  uploadedBytes = 0;
   /** Null if the gateway cannot encrypt. */
   encryption: GatewayEncryption | null = null;
   /** The rate limiter's virtual time: each answer advances it by `ANSWER_MS_MIN`. */
@@ -254,6 +217,7 @@ export class ClientSession implements ClientConnection, Receiver {
 
   fail(name: CloseName, fault: string): void {
     if (this.closed) return;
+    this.flooded = name === "FLOOD";
     this.#owner.fault(fault, this.remote, this);
     this.close(CLOSE_CODES[name], name);
   }
@@ -289,6 +253,10 @@ export class ClientSession implements ClientConnection, Receiver {
         if (this.authenticated) this.#owner.repeat(this, frame);
         else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
         return;
+      case "UPLOAD":
+        if (this.authenticated) this.#announce(frame);
+        else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
+        return;
       case "SEALED":
         if (this.authenticated) this.#owner.sealed(this, frame);
         else this.fail("UNAUTHENTICATED", "UNAUTHENTICATED");
@@ -310,13 +278,21 @@ export class ClientSession implements ClientConnection, Receiver {
     }
   }
 
+  #announce(upload: Upload): void {
+    this.#joiner = null;
+    this.uploadedBytes = 0;
+    this.#owner.events.onUpload?.(this, upload);
+  }
+
   #join(part: Part): void {
+    this.uploadedBytes += part.bytes.length;
     this.#joiner ??= new PartJoiner();
     const joined = this.#joiner.add(part);
     if (!this.send(PART_ACK) || joined === "incomplete") return;
     const frame = joined === "tooLarge" ? null : decodeClientFrame(joined);
     if (frame === null || isRejection(frame) || frame.type !== "REQUEST") this.fail("BAD_FRAME", "FRAME_PARTS");
     else this.#owner.request(this, frame.envelope, frame.request);
+    this.uploadedBytes = 0;
   }
 
   gone(fault: string | null): void {
@@ -469,6 +445,7 @@ export class ClientSessions implements Receivers<ClientSession> {
           encodeCapabilities({
             sealedRequests: this.#sealed !== null,
             largeRequests: this.events.onRepeat !== undefined,
+            uploadGrants: this.events.onUpload !== undefined,
           }),
         );
         return;

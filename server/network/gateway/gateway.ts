@@ -8,15 +8,10 @@ import type { Identity } from "../../../protocol/crypto/identity.ts";
 import type { Gateway, GatewayEvents } from "../base/contract.ts";
 import type { ListenAddress } from "../base/listening.ts";
 import { socketBudget } from "../base/socket-budget.ts";
+import { authenticator } from "./authenticator.ts";
 import type { GatewayServer, GatewayServerOptions } from "./carrier.ts";
 import type { Pem } from "./certificate.ts";
-import {
-  authenticator,
-  type ClientSession,
-  ClientSessions,
-  GATEWAY_LIMITS,
-  type GatewayLimits,
-} from "./client-session.ts";
+import { type ClientSession, ClientSessions, GATEWAY_LIMITS, type GatewayLimits } from "./client-session.ts";
 import { openUwsGateway } from "./gateway-uws.ts";
 import { openWsGateway } from "./gateway-ws.ts";
 import { openThreadServer } from "./thread/server.ts";

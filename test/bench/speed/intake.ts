@@ -183,7 +183,16 @@ class Feed {
         space: { diskFull: false, refusesGrowth: () => null },
         core: {
           behind: false,
-          queue: { room: () => true, askedAgain: () => false, askedHere: () => false, find: () => undefined },
+          queue: {
+            room: () => true,
+            askedAgain: () => false,
+            askedHere: () => false,
+            find: () => undefined,
+            capacity: 0,
+            eligibleOf: () => 0,
+            pendingRequests: () => [],
+            forget: () => undefined,
+          },
         },
         draining: false,
         answersReads: false,

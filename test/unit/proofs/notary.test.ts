@@ -441,7 +441,16 @@ describe("the request", () => {
         space: { diskFull: false, refusesGrowth: () => null },
         core: {
           behind: false,
-          queue: { room: () => true, askedAgain: () => false, askedHere: () => false, find: () => undefined },
+          queue: {
+            room: () => true,
+            askedAgain: () => false,
+            askedHere: () => false,
+            find: () => undefined,
+            capacity: 0,
+            eligibleOf: () => 0,
+            pendingRequests: () => [],
+            forget: () => undefined,
+          },
         },
         draining: false,
         answersReads: true,

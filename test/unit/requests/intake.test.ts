@@ -77,7 +77,16 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake;
         get behind() {
           return behind;
         },
-        queue: { room: () => true, askedAgain: () => false, askedHere: () => false, find: () => undefined },
+        queue: {
+          room: () => true,
+          askedAgain: () => false,
+          askedHere: () => false,
+          find: () => undefined,
+          capacity: 0,
+          eligibleOf: () => 0,
+          pendingRequests: () => [],
+          forget: () => undefined,
+        },
       },
       get draining() {
         return draining;
@@ -138,12 +147,13 @@ describe("the intake", () => {
     const sent = client.send({ fields: { commands: [new Uint8Array(2_000)] } });
     const { sequence, ackedBelow, digest } = decodeRequest(nodeCrypto, sent.request);
     const repeat = (probe = false): unknown[] => {
-      intake.repeat(connection, { type: "REPEAT", sequence, ackedBelow, digest, requestBytes: 2_000, probe });
+      const purpose = probe ? "probe" : "repeat";
+      intake.repeat(connection, { type: "REPEAT", sequence, ackedBelow, digest, requestBytes: 2_000, purpose });
       const frames = connection.frames.splice(0).map(decodeGatewayFrame);
       return frames.map((frame) => ("status" in frame ? frame.status : "body" in frame && frame.body));
     };
     expect(repeat(true)).toEqual(["missing"]);
-    intake.bodies.proposalArrives();
+    intake.bodies.arrives({ type: "PROPOSE", bytes: 1 });
     expect([repeat(true), repeat()]).toEqual([["expected"], ["missing"]]);
     nowUs += 1_000_000;
     expect(repeat(true)).toEqual(["missing"]);

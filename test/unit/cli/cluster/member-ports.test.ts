@@ -20,7 +20,7 @@ const CLIENT_PORTS = {
   old(events: ChannelEvents) {
     const cluster = latin1(new Uint8Array(32).fill(9)) as Digest;
     events.onFrame(encodeHello({ cluster, replica: 1, view: 0, nonce: new Uint8Array(32) }));
-    events.onFrame(encodeCapabilities({ sealedRequests: false, largeRequests: false }));
+    events.onFrame(encodeCapabilities({ sealedRequests: false, largeRequests: false, uploadGrants: false }));
   },
 };
 const ADMIN_PORTS = {

@@ -286,7 +286,7 @@ describe("a leader that is late", () => {
     for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(delayMs);
   };
 
-  test.each([300, 1_000])(
+  test.each([300, 800])(
     "all take %i ms: all replicas see eight requests, then the leader is asked alone again",
     async (delayMs) => {
       const { clock, cluster, kv } = await led();
@@ -299,6 +299,38 @@ describe("a leader that is late", () => {
       expectOnce(cluster);
     },
   );
+
+  test("all take longer than a small request may wait for the leader: each goes to all replicas, once", async () => {
+    const { clock, cluster, kv } = await led();
+    allTake(cluster, 1_200);
+    await writes({ clock, kv }, 20, 1_300);
+    forget(cluster);
+    await writes({ clock, kv }, 10, 1_300);
+    expect(frames(cluster)).toEqual([10, 10, 10, 10]);
+  });
+
+  test("a leader that has inflated the usual latency still keeps a small request for less than a second", async () => {
+    const { clock, cluster, kv } = await led();
+    allTake(cluster, 800);
+    await writes({ clock, kv }, 20, 900);
+    allTake(cluster, 0);
+    (cluster.replicas[0] as FakeReplica).behaviour = behaviours.silent;
+    forget(cluster);
+    await answerOf(clock, kv.put("a", "v"), 1_000);
+    expect(alone(cluster)).toEqual([1, 0, 0, 0]);
+  });
+
+  test("once a replica has executed a small request, it is repeated every second, whatever the backoff", async () => {
+    const { clock, cluster, kv } = await led();
+    for (const replica of cluster.replicas.slice(0, 2)) replica.behaviour = behaviours.silent;
+    const put = kv.put("a", "v", { timeoutMs: 60_000 });
+    await clock.advance(20_000);
+    forget(cluster);
+    await clock.advance(10_000);
+    expect(frames(cluster)[1]).toBeGreaterThanOrEqual(10);
+    allTake(cluster, 0);
+    await answerOf(clock, put, 1_000);
+  });
 
   test("all are slow for a moment, again and again: the leader stays trusted", async () => {
     const fixture = await led();

@@ -24,7 +24,11 @@ test.each([
   ["PING", "fffffffa", { type: "PONG", serves: null }],
   ["BLIND_PING", "fffffff9", { type: "PONG", serves: null }],
   ["CAN_LARGE_VALUES", "fffffff0", { type: "UNKNOWN_CAPABILITY" }],
-  ["ASK_CAPABILITIES", "ffffffef", { type: "CAPABILITIES", sealedRequests: false, largeRequests: false }],
+  [
+    "ASK_CAPABILITIES",
+    "ffffffef",
+    { type: "CAPABILITIES", sealedRequests: false, largeRequests: false, uploadGrants: false },
+  ],
 ] as const)("%s has the number %s, and an older gateway's empty answer says nothing", (type, number, answer) => {
   expect(hex(encodeSignal(type))).toBe(`13${number}`);
   expect(decodeClientFrame(encodeSignal(type))).toEqual({ type });
@@ -40,8 +44,8 @@ test.each<[string, Uint8Array, SignalAnswer]>([
   ["04fffffff9010000000100", encodePong("BLIND_PING", false), { type: "PONG", serves: false }],
   [
     "04ffffffef010000000101",
-    encodeCapabilities({ sealedRequests: true, largeRequests: false }),
-    { type: "CAPABILITIES", sealedRequests: true, largeRequests: false },
+    encodeCapabilities({ sealedRequests: true, largeRequests: false, uploadGrants: false }),
+    { type: "CAPABILITIES", sealedRequests: true, largeRequests: false, uploadGrants: false },
   ],
   ["04fffffff8010000000400004001", encodeNotice(0x4001), { type: "NOTICE", frameBytes: 0x4001 }],
   ["04fffffff80100000004ffffffff", encodeNotice(0xffff_ffff), { type: "NOTICE", frameBytes: FRAME_BYTES_MAX }],

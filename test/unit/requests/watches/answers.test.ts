@@ -64,7 +64,16 @@ class Replica {
         space: { diskFull: false, refusesGrowth: () => null },
         core: {
           behind: false,
-          queue: { room: () => true, askedAgain: () => false, askedHere: () => false, find: () => undefined },
+          queue: {
+            room: () => true,
+            askedAgain: () => false,
+            askedHere: () => false,
+            find: () => undefined,
+            capacity: 0,
+            eligibleOf: () => 0,
+            pendingRequests: () => [],
+            forget: () => undefined,
+          },
         },
         draining: false,
         answersReads: true,

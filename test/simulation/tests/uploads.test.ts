@@ -1,0 +1,229 @@
+/** Uploads cause backpressure, not collapse (protocol section 3, "Uploads" and "Progress"; section 8, "Floods"). */
+import { describe, expect, it } from "vitest";
+import type { Channel, Transport } from "../../../client/base/ports.ts";
+import { Credentials } from "../../../client/connections/credentials.ts";
+import { utf8 } from "../../../protocol/base/bytes.ts";
+import { CLOSE_CODES, decodeGatewayFrame, encodeRequestFrame } from "../../../protocol/gateway/client-frames.ts";
+import {
+  encodeProgress,
+  encodeUpload,
+  PROGRESS,
+  type RequestProgress,
+} from "../../../protocol/gateway/large-requests.ts";
+import { EVERYBODY, encodeEnvelope, encodeRequest } from "../../../protocol/ordering/request.ts";
+import { encodeCommand } from "../../../protocol/store/commands.ts";
+import { altered } from "../altered-transport.ts";
+import { identityOf } from "../crypto.ts";
+import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { type Crowd, connectPlainly, crowded } from "../service/crowd.ts";
+
+const THIN = { mbit: 5, rttMs: 20 };
+const sum = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
+
+/** An authenticated client that sends what it likes. `closed` has the times at which a gateway cut it off as a flood. */
+async function rawClient(world: CalmWorld, name: string) {
+  const { cluster, crypto } = world;
+  const credentials = new Credentials(crypto, cluster, identityOf(name));
+  const session = world.clock.wallMs() * 1_000;
+  const closed: number[] = [];
+  const channels = cluster.view.members.map((member, position) => {
+    const channel: Channel = world.transport(1).open(member, {
+      onFrame(bytes) {
+        const frame = decodeGatewayFrame(bytes);
+        if (!("nonce" in frame)) return;
+        channel.send(
+          credentials.auth(position, {
+            replica: member.id,
+            nonce: frame.nonce,
+            session,
+            encrypted: channel.encrypts === true,
+          }),
+        );
+      },
+      onClosed: ({ code }) => code === CLOSE_CODES.FLOOD && closed.push(world.nowUs),
+    });
+    return channel;
+  });
+  await world.scheduler.sleep(SECOND_US / 5);
+  const put = (sequence: number, value: Uint8Array): Uint8Array => {
+    const commands = [encodeCommand({ type: "put", key: utf8(name), value, ifRevision: null })];
+    const numbers = { session, sequence, ackedBelow: 1, deadlineMs: 0 };
+    const bytes = encodeRequest({
+      cluster: cluster.id,
+      client: credentials.client,
+      kind: "ordered",
+      commands,
+      ...numbers,
+    });
+    const authenticator = { type: "vector", macs: credentials.prove(crypto.sha256(bytes), false).macs } as const;
+    return encodeRequestFrame(
+      encodeEnvelope({ view: 0, replier: EVERYBODY, keys: credentials.publicKeys, authenticator }),
+      bytes,
+    );
+  };
+  return { channels, closed, put };
+}
+
+/** Replaces the progress reports of these replicas. */
+function reporting(
+  transport: Transport,
+  liars: readonly number[],
+  lie: Omit<RequestProgress, "type" | "sequence">,
+): Transport {
+  return {
+    open: (member, events) =>
+      transport.open(member, {
+        onClosed: events.onClosed,
+        onFrame(bytes) {
+          const frame = bytes[0] === PROGRESS && liars.includes(member.id) ? decodeGatewayFrame(bytes) : null;
+          events.onFrame(frame && "place" in frame ? encodeProgress({ ...frame, ...lie }) : bytes);
+        },
+      }),
+  };
+}
+
+describe("a crowd of large writers", () => {
+  it.each<[string, Crowd]>([
+    [
+      "that all get their turn before the first gives up on the leader",
+      { ...THIN, clients: 15, valueBytes: 100_000, seconds: 16 },
+    ],
+    [
+      "that waits longer than a client waits for the leader",
+      { ...THIN, clients: 30, valueBytes: 300_000, seconds: 40 },
+    ],
+    ["in crash mode", { ...THIN, mode: "cft", replicas: 3, clients: 20, valueBytes: 700_000, seconds: 40 }],
+  ])("%s is served in turn, and fills the leader's link", async (_, crowd) => {
+    const { puts, ...outcome } = await crowded(crowd);
+    const most = (crowd.seconds * crowd.mbit * 125_000) / ((crowd.replicas ?? 4) - 1) / crowd.valueBytes;
+    expect(outcome).toMatchObject({ leaderChanges: 0, failed: 0 });
+    expect(sum(puts) / most).toBeGreaterThan(0.65);
+    expect(Math.max(...puts) - Math.min(...puts)).toBeLessThanOrEqual(1);
+  });
+
+  it.each([
+    { accounts: 1, secondsMax: 0.5 },
+    { accounts: 3, secondsMax: 8 },
+  ])(
+    "is delayed at most $secondsMax s by $accounts accounts that take grants and send nothing",
+    ({ accounts, secondsMax }) => {
+      const world = new CalmWorld({});
+      return world.play(60, async () => {
+        const kv = await connectPlainly(world, "correct");
+        for (let at = 0; at < accounts; at++) {
+          const { channels } = await rawClient(world, `idle ${at}`);
+          for (const channel of channels) channel.send(encodeUpload({ sequence: 1, frameBytes: 2_000_000 }));
+        }
+        const sinceUs = world.nowUs;
+        await kv.put("a", "v".repeat(300_000));
+        expect((world.nowUs - sinceUs) / SECOND_US).toBeLessThan(secondsMax);
+      });
+    },
+  );
+
+  it("pays no round trip for grants on a fast, distant link", () => {
+    const world = new CalmWorld({});
+    world.network.distanceUs = () => 50_000;
+    return world.play(60, async () => {
+      const kv = await connectPlainly(world, "distant");
+      const took = async (bytes: number): Promise<number> => {
+        const sinceUs = world.nowUs;
+        await kv.put("a", "v".repeat(bytes));
+        return world.nowUs - sinceUs;
+      };
+      await took(100_000);
+      await took(100_000);
+      // To the leader, PROPOSE, WRITE, ACCEPT, REPLY_MACS and the answer.
+      expect(Math.round((await took(100_000)) / 50_000)).toBe(6);
+    });
+  });
+});
+
+describe("a small put with the default timeout", () => {
+  it.each<[string, Crowd]>([
+    ["a batch that takes longer", { ...THIN, clients: 1, valueBytes: 1_400_000, seconds: 18 }],
+    [
+      "such batches on lossy links",
+      { mbit: 20, rttMs: 100, lossRate: 0.005, clients: 2, valueBytes: 1_400_000, seconds: 30 },
+    ],
+  ])("does not time out behind %s", async (_, crowd) => {
+    const outcome = await crowded(crowd);
+    expect(outcome).toMatchObject({ leaderChanges: 0, failed: 0 });
+    expect(outcome.longestSmallMs).toBeGreaterThan(5_000);
+  });
+
+  it.each([
+    { liars: [0], decidedMsAgo: 0, seconds: 5 },
+    { liars: [0, 1], decidedMsAgo: 1e9, seconds: 30 },
+  ])(
+    "times out after $seconds s if replicas $liars report a batch that never ends",
+    ({ liars, decidedMsAgo, seconds }) => {
+      const world = new CalmWorld({});
+      return world.play(60, async () => {
+        let lost = false;
+        const lossy = altered(world.transport(0), (frame) => (lost && frame.length > 200 ? [] : [frame]));
+        const kv = await connectPlainly(
+          world,
+          "waiting",
+          reporting(lossy, liars, { place: "held", movedMsAgo: 0, decidedMsAgo }),
+        );
+        lost = true;
+        const sinceUs = world.nowUs;
+        await expect(kv.put("a", "v".repeat(200))).rejects.toMatchObject({ code: "UNKNOWN_OUTCOME" });
+        expect((world.nowUs - sinceUs) / SECOND_US).toBeCloseTo(seconds, 0);
+      });
+    },
+  );
+
+  it("reaches all replicas within a second, although the leader grants nothing and reports progress", () => {
+    const world = new CalmWorld({});
+    return world.play(60, async () => {
+      let ignores = false;
+      const deaf = altered(world.transport(0), (frame, { id }) =>
+        ignores && id === 0 && frame.length > 200 ? [] : [frame],
+      );
+      const kv = await connectPlainly(
+        world,
+        "ignored",
+        reporting(deaf, [0], { place: "queued", movedMsAgo: 0, decidedMsAgo: 0 }),
+      );
+      for (const value of ["1", "2"]) await kv.put("a", value);
+      ignores = true;
+      void kv.put("large", "v".repeat(200_000)).catch(() => undefined);
+      await world.scheduler.sleep(1_000);
+      const sinceUs = world.nowUs;
+      await kv.put("a", "v".repeat(200));
+      expect(world.nowUs - sinceUs).toBeLessThan(SECOND_US);
+    });
+  });
+});
+
+describe("a flood of large puts", () => {
+  it("is cut off by every replica after a second, with its backlog, although the other client is seldom heard", () => {
+    const world = new CalmWorld({});
+    return world.play(30, async () => {
+      const kv = await connectPlainly(world, "other");
+      for (const machine of world.machines) machine.diskUs = { min: 300_000, max: 300_000 };
+      // A backlog, from which admission learns the cluster's pace.
+      await world.writeRate(
+        await Promise.all([1, 2, 3].map((at) => connectPlainly(world, `early ${at}`))),
+        3 * SECOND_US,
+      );
+      const { channels, closed, put } = await rawClient(world, "flood");
+      const sinceUs = world.nowUs;
+      const other = kv.service.invokeOrdered(encodeCommand({ type: "get", key: utf8("a") }), {
+        onReply: () => undefined,
+      });
+      for (let sequence = 1; closed.length < channels.length && sequence < 400; sequence++) {
+        const frame = put(sequence, new Uint8Array(128 * 1024));
+        for (const channel of channels) channel.send(frame);
+        await world.scheduler.sleep(5_000);
+      }
+      expect(closed.map((atUs) => atUs - sinceUs < 1.3 * SECOND_US)).toEqual([true, true, true, true]);
+      await other;
+      await world.scheduler.sleep(SECOND_US);
+      expect(world.machines.map(({ replica }) => replica?.core.queue.pending)).toEqual([0, 0, 0, 0]);
+      expect(world.highestRegency).toBe(0);
+    });
+  });
+});

@@ -1,0 +1,27 @@
+/** The frames of uploads and progress reports (protocol/gateway/large-requests.ts). */
+import { expect, test } from "vitest";
+import { CLIENT_FRAME_BYTES_MAX } from "../../../../protocol/base/limits.ts";
+import { decodeClientFrame, decodeGatewayFrame } from "../../../../protocol/gateway/client-frames.ts";
+import { encodeGrant, encodeProgress, encodeUpload } from "../../../../protocol/gateway/large-requests.ts";
+
+const UPLOAD = { sequence: 7, frameBytes: CLIENT_FRAME_BYTES_MAX };
+const PROGRESS = { sequence: 7, place: "queued", movedMsAgo: 12, decidedMsAgo: 3_400 } as const;
+
+test.each([
+  ["UPLOAD", encodeUpload(UPLOAD), decodeClientFrame, UPLOAD],
+  ["GRANT", encodeGrant(7), decodeGatewayFrame, { sequence: 7 }],
+  ["PROGRESS", encodeProgress(PROGRESS), decodeGatewayFrame, PROGRESS],
+])("%s decodes to what was encoded, and is rejected with a byte more or less", (type, bytes, decode, fields) => {
+  expect(decode(bytes)).toEqual({ type, ...fields });
+  for (const wrong of [bytes.subarray(0, -1), Uint8Array.of(...bytes, 0)]) expect(decode(wrong)).toHaveProperty("code");
+});
+
+test("an UPLOAD larger than any frame is rejected", () => {
+  const bytes = encodeUpload({ sequence: 1, frameBytes: CLIENT_FRAME_BYTES_MAX + 1 });
+  expect(decodeClientFrame(bytes)).toMatchObject({ code: "REQUEST_TOO_LARGE" });
+});
+
+test("PROGRESS reports the greatest age for something that never happened", () => {
+  const bytes = encodeProgress({ ...PROGRESS, movedMsAgo: Number.POSITIVE_INFINITY });
+  expect(decodeGatewayFrame(bytes)).toMatchObject({ movedMsAgo: 0xffff_ffff });
+});
