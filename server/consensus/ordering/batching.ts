@@ -31,9 +31,8 @@ const RETURNS_KEPT = 7;
 const BATCH_WINDOWS = 3;
 /** On distant or slow links, a batch may fill this many send windows regardless of per-client shares. */
 const SHARED_WINDOWS = 2;
-/** Above this disk sync time, missing a batch is costly, so the leader waits `SYNC_WAIT_SHARE` of a sync for more requests. */
+/** Above this disk sync time there are no early proposals, because requests that miss one would wait for two instances. */
 const SLOW_SYNC_US = 500_000;
-const SYNC_WAIT_SHARE = 1 / 10;
 /** The links count as the bottleneck if ordering a batch this large takes `LINK_BOUND_TIMES` its execution time. */
 const BULK_BYTES_MIN = 64 * 1024;
 const LINK_BOUND_TIMES = 4;
@@ -148,8 +147,6 @@ export class Batching {
   }
 
   #waitUs(nowUs: number, waitedUs: number): number {
-    const syncUs = Math.min(this.#capacity.syncUs(), this.#instanceUs);
-    if (syncUs >= SLOW_SYNC_US) return this.#returning.back(nowUs) ? 0 : syncUs * SYNC_WAIT_SHARE;
     if (this.distance.far) return this.#waitForLoopUs(waitedUs);
     const waitUs = this.#waitForMostUs({ nowUs, waitedUs });
     return this.#linkBound ? Math.min(waitUs, LINK_BOUND_WAIT_US) : waitUs;
