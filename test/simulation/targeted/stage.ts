@@ -188,7 +188,7 @@ export class Stage {
         const view = this.cluster.view.id;
         this.lie(liar, among, { type: "STOP", view, regency, named: [] });
       }
-      this.deliver({ among, types: ["STOP", "FORWARD", "STATUS"] });
+      this.deliver({ among, types: ["SUSPECT", "STOP", "FORWARD", "STATUS"] });
     }
     throw new Stall(`regency ${regency} is never installed`);
   }

@@ -1,5 +1,6 @@
 /** A leader whose process is gone is replaced without a timeout, and a running one never is (protocol section 5, "A crashed leader"). */
 import { expect, test } from "vitest";
+import { Administrator, addressAt } from "../administration.ts";
 import type { Machine } from "../machine.ts";
 import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
 import type { WorldOptions } from "../world.ts";
@@ -113,4 +114,21 @@ test.each([BFT, CFT])("in mode $mode, a clean stop of the leader causes one lead
     await put();
     expect(new Set(wanted(world))).toEqual(new Set([1]));
   }),
+);
+
+test.each([BFT, CFT].flatMap((sizes) => SEEDS.map((seed) => ({ seed, ...sizes }))))(
+  "in mode $mode, a leader that closes its ports to switch views stays, even if its disk is slow (seed $seed)",
+  (options) =>
+    played(options, async (world, put) => {
+      const administrator = new Administrator(world);
+      machineOf(world, 0).diskUs = { min: 20_000, max: 100_000 };
+      for (let view = 1; view <= 3; view++) {
+        administrator.order({ type: "setAddress", id: 2, address: addressAt(`site-${view}`) });
+        await world.scheduler.sleep(3 * SECOND_US);
+        await put();
+        expect(world.view.id).toBe(view);
+      }
+      expect([...world.regencies]).toEqual([]);
+      expect(new Set(wanted(world))).toEqual(new Set([0]));
+    }),
 );
