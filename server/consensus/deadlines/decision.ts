@@ -1,6 +1,6 @@
 /**
  * The decision deadline (protocol section 5, "Deadlines"): while anything waits, the next decision is due within 2 T, plus the
- * time for the running batch and for this replica's disk.
+ * time for the running batch, the distance and this replica's disk.
  *
  * Invariants
  * 1. Only the time since the leader began to lead counts, so no leader is blamed for an earlier one.
@@ -27,7 +27,8 @@ export interface Waits {
 
 export interface Allowance {
   readonly transfer: Period | null;
-  readonly diskUs: number;
+  /** For the disk and the distance. */
+  readonly latencyUs: number;
   /** Until this time the leader may be fetching the waiting requests, or this replica may not know that they are ordered. */
   readonly requestsFromUs: number;
 }
@@ -81,6 +82,6 @@ export class DecisionDeadline {
     if (nowUs - sinceUs < limitUs) return false;
     if (!allowance || this.#timeout.isSilentFor(acting, nowUs, limitUs)) return true;
     const fromUs = Math.max(sinceUs, excusedUntilUs);
-    return nowUs - fromUs - overlapUs(allowance.transfer, fromUs, nowUs) - allowance.diskUs >= limitUs;
+    return nowUs - fromUs - overlapUs(allowance.transfer, fromUs, nowUs) - allowance.latencyUs >= limitUs;
   }
 }

@@ -14,7 +14,7 @@ import type { Ordering } from "../ordering/ordering.ts";
 import type { WakeTime } from "../ordering/wake-time.ts";
 import { fetchTimeUs } from "../queue/confirmation.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { diskAllowanceUs, transferOf } from "../state/allowance.ts";
+import { latencyAllowanceUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
@@ -98,7 +98,7 @@ export class LeaderWatch implements Listener {
           transfer && !catchUp.lags
             ? { fromUs: transfer.fromUs, untilUs: Math.min(transfer.untilUs, transferUntilUs) }
             : transfer,
-        diskUs: diskAllowanceUs(this.#context),
+        latencyUs: latencyAllowanceUs(this.#context),
         requestsFromUs: catchUp.behind ? nowUs : fetchedUs,
       },
     });

@@ -1,6 +1,6 @@
 /**
  * Computes the time that slow links and disks justify, for which no leader is blamed (protocol section 5, "Slow links and disks").
- * Invariant: it depends only on bytes received and on the local disk, never on a peer's claim.
+ * Invariant: it depends only on bytes received, measured round trips and the local disk, never on a peer's claim.
  */
 import { standsAlone } from "../../../protocol/ordering/administration.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
@@ -12,11 +12,18 @@ import type { Candidate, RunningInstance } from "./running-instance.ts";
 
 /** Disk syncs allowed per instance: a write may wait for the previous one, and a quorum's disks vary in speed. */
 const SYNCS = 3;
+/** Round trips allowed per instance: its own messages, and two consecutive retransmission timeouts of TCP. */
+const ROUND_TRIPS = 6;
 /** Clients may share the downlink. And 2% loss at a round trip of 400 ms slows TCP to an eighth of the default minimum rate. */
 const CONGESTED_TIMES = 8;
 
 export function diskAllowanceUs({ writes, nowUs }: CoreContext): number {
   return SYNCS * writes.syncUs(nowUs);
+}
+
+/** The time for this replica's disk, and for the distance between the members. */
+export function latencyAllowanceUs(context: CoreContext): number {
+  return diskAllowanceUs(context) + ROUND_TRIPS * roundTripUs(context);
 }
 
 /** The median round trip to the other members, which f of them cannot raise above that of a correct one. */

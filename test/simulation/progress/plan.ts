@@ -35,7 +35,7 @@ export type Plan = FaultyPlan | HealthyPlan;
 
 const HEALTHY_SHARE = 0.3;
 /** Loss can lower a link's rate below the minimum. A value is then at most what the link carries in this time. */
-const LOSSY_VALUE_US = 8_000_000;
+const LOSSY_VALUE_US = 4_000_000;
 /** Bounds the real time of a run. */
 const CROWD_BYTES_MAX = 9_000_000;
 
@@ -56,10 +56,12 @@ function drawHealthy(random: Random, cluster: Cluster): HealthyPlan {
 }
 
 function supported(plan: HealthyPlan): HealthyPlan {
-  const { links, load } = plan;
+  const { load } = plan;
+  // In the malicious fault model, TCP's pauses count as the leader's delays (docs/concepts/modes.md).
+  const links = plan.rotation > 0 ? { ...plan.links, lossRate: 0 } : plan.links;
   const rate = rateUnderLoss({ lossRate: links.lossRate, roundTripUs: links.rttMs * 1_000 });
   const most = Math.min(rate * LOSSY_VALUE_US, CROWD_BYTES_MAX / (load.clients * load.callers));
-  return { ...plan, load: { ...load, valueBytes: Math.floor(Math.min(load.valueBytes, most)) } };
+  return { ...plan, links, load: { ...load, valueBytes: Math.floor(Math.min(load.valueBytes, most)) } };
 }
 
 function drawFaulty(random: Random, cluster: Cluster): FaultyPlan {
