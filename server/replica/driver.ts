@@ -225,9 +225,9 @@ export class Driver {
   get collector(): CollectorHint {
     const { id: view, faultModel, rotation } = this.#parts.cluster.view;
     const { regency, leads, behind, queue } = this.core;
-    const able = this.recovered && !behind && !this.draining && !this.space.diskFull;
+    const able = this.recovered && !behind && !this.draining && !this.space.diskFull && rotation === 0;
     // If the leader is in cautious mode or its queue is nearly full, clients must send their requests to the other replicas as well.
-    const collects = leads && able && !queue.cautious && !queue.crowded && faultModel !== "malicious" && rotation === 0;
+    const collects = leads && able && !queue.cautious && !this.intake.floods.crowded && faultModel !== "malicious";
     return { view, regency, collects, direct: collects && this.core.wantsDirect, full: this.space.refusesSome };
   }
 

@@ -42,7 +42,7 @@ import type { Authenticity } from "./authenticity.ts";
 import { Bodies, withoutBody } from "./bodies.ts";
 import { BusyAllowance } from "./busy-allowance.ts";
 import { FairTasks } from "./fair-tasks.ts";
-import { type BacklogQueue, dropBacklog } from "./flood-backlog.ts";
+import { type BacklogQueue, FloodBacklog } from "./flood-backlog.ts";
 import type { IntakeStage, Judged, OpenIntakeStage, Outcome } from "./intake-stage/contract.ts";
 import { ReadPauses } from "./read-pauses.ts";
 import { Repetitions } from "./repetitions.ts";
@@ -159,6 +159,7 @@ export class Intake {
   readonly watches: Watches;
   readonly bodies: Bodies;
   readonly grants: UploadGrants;
+  readonly floods = new FloodBacklog(() => this.#replica.core.queue);
   readonly pauses: ReadPauses;
   readonly revocations: Revocations;
   readonly #parts: IntakeParts;
@@ -166,8 +167,6 @@ export class Intake {
   readonly #stage: IntakeStage;
   readonly #emptyDigest: Digest;
   readonly #turnedAway = new WeakMap<ClientConnection, number>();
-  /** The clients that were cut off since the last turn. */
-  readonly #flooders = new Set<Digest>();
   readonly #allowance = new BusyAllowance();
   readonly #repetitions = new Repetitions();
   readonly #reads = new FairTasks<Task>((client) => this.pauses.endUs(client));
@@ -221,7 +220,7 @@ export class Intake {
     this.watches.closed(connection);
     this.grants.closed(connection);
     if (!connection.flooded) return;
-    this.#flooders.add(connection.client);
+    this.floods.cutOff(connection);
     this.#replica.schedule();
   }
 
@@ -354,7 +353,9 @@ export class Intake {
     if (kind === "unordered") return this.#reads.room(account, bytes);
     const bytesMax = bytes > SMALL_REQUEST_BYTES ? this.#parts.heap?.inFlightBytesMax : undefined;
     const lot = lotOf(name, Math.floor(this.#parts.clock.wallMs() / LOTS_MS));
-    return this.#replica.core.queue.room({ client, bytes, cost, lot, bytesMax, lone }, sourceOf(kind));
+    const room = this.#replica.core.queue.room({ client, bytes, cost, lot, bytesMax, lone }, sourceOf(kind));
+    if (!room) this.floods.refused(account);
+    return room;
   }
 
   #admit(received: Received): void {
@@ -499,10 +500,7 @@ export class Intake {
     this.watches.turn();
     this.revocations.turn();
     this.grants.turn();
-    if (this.#flooders.size > 0) {
-      dropBacklog(this.#replica.core.queue, this.#flooders);
-      this.#flooders.clear();
-    }
+    this.floods.turn();
     this.#readsLeft = READS_TURN_COST;
     this.#reads.run(
       () => this.#readsLeft > 0,

@@ -116,7 +116,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "8: the pending requests of a flood are dropped",
     foundBy: "test/simulation/tests/uploads.test.ts",
     file: "server/requests/intake.ts",
-    find: "this.#flooders.add(connection.client);",
+    find: "this.floods.cutOff(connection);",
     replace: "",
   },
   {
