@@ -1,6 +1,6 @@
 /**
  * Serves the log to replicas that are behind (protocol sections 4.7 and 6): a range of batches with a proof, or one
- * batch by its digest. While an answer for a replica is being prepared, its further requests are dropped, and it retries them.
+ * batch by its digest. While an answer for a replica is being prepared, its further requests of that kind are dropped, and it retries them.
  */
 
 import type { Digest } from "../../protocol/base/bytes.ts";
@@ -90,7 +90,7 @@ export class LogServer {
   readonly #journal: Journal;
   readonly #port: LogServerPort;
   readonly #source: LogSource;
-  readonly #serving = new Set<ReplicaId>();
+  readonly #serving = { history: new Set<ReplicaId>(), batch: new Set<ReplicaId>() };
 
   constructor(journal: Journal, port: LogServerPort) {
     this.#journal = journal;
@@ -115,7 +115,7 @@ export class LogServer {
 
   history(to: ReplicaId, from: number, upTo: number): void {
     const last = this.#port.lastFor(to);
-    if (from <= last) this.#serve(to, () => this.segment(from, Math.min(upTo, last), last));
+    if (from <= last) this.#serve(this.#serving.history, to, () => this.segment(from, Math.min(upTo, last), last));
   }
 
   segment(from: number, upTo: number, proofUpTo = Number.POSITIVE_INFINITY): Promise<MessageOf<"HISTORY">> {
@@ -123,21 +123,21 @@ export class LogServer {
   }
 
   batch(to: ReplicaId, instance: number, digest: Digest): void {
-    this.#serve(to, async () => {
+    this.#serve(this.#serving.batch, to, async () => {
       const record = await this.#journal.read(instance);
       if (record?.digest !== digest) return null;
       return { type: "BATCH", ...this.#port.place(), instance, digest, batch: record.batch };
     });
   }
 
-  #serve(to: ReplicaId, work: () => Promise<Message | null>): void {
-    if (this.#serving.has(to)) return;
-    this.#serving.add(to);
+  #serve(serving: Set<ReplicaId>, to: ReplicaId, work: () => Promise<Message | null>): void {
+    if (serving.has(to)) return;
+    serving.add(to);
     work()
       .then((message) => {
         if (message) this.#port.send(to, message);
       })
       .catch((error: unknown) => this.#port.failed(error))
-      .finally(() => this.#serving.delete(to));
+      .finally(() => serving.delete(to));
   }
 }

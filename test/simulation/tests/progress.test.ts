@@ -45,6 +45,13 @@ describe("a leader that ignores a small put is replaced within the longest wait"
   });
 });
 
+it("a follower keeps up in crash mode although the leader sends it no batches", async () => {
+  const rules = [{ peers: 0b100, group: "batches", action: "drop", delayMs: 0, share: 1 } as const];
+  const load = { ...SMALL_PUTS, clients: 9, pauseMs: 100, signed: true };
+  const plan = faultyLeader({ rules, load, answers: "unreachable" });
+  expect((await judge({ ...plan, mode: "cft", n: 3, rttMs: 2 })).failure).toBeNull();
+});
+
 describe("a correct leader stays", () => {
   it.each<[string, Partial<HealthyPlan>]>([
     ["in crash mode at 300 ms", { mode: "cft", n: 3, links: { rttMs: 300, lossRate: 0, mbit: null } }],
