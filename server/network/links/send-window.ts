@@ -7,6 +7,8 @@ const KIB = 1024;
 const QUEUE_US = 100_000;
 /** Round trips of data in the window. Above 1, so that it grows about as fast as TCP's on high-latency links. */
 const ROUND_TRIPS = 1.5;
+/** A longer round trip is due to a queue or a lost packet. It would inflate the window, and with it the batches. */
+const ROUND_TRIP_US_MAX = 800_000;
 const START_BYTES = 64 * KIB;
 const BYTES_MIN = 16 * KIB;
 const BYTES_MAX = 32 * KIB * KIB;
@@ -71,7 +73,7 @@ export class SendWindow {
     if (!sample) return;
     this.#inFlightBytes -= sample.bytes;
     const tookUs = Math.max(1, nowUs - sample.sentUs);
-    this.#roundTripUs = sample.probes ? tookUs : Math.min(this.#roundTripUs, tookUs);
+    this.#roundTripUs = Math.min(sample.probes ? ROUND_TRIP_US_MAX : this.#roundTripUs, tookUs);
     const factor = Math.min(GROWTH_MAX, (ROUND_TRIPS * this.#roundTripUs + QUEUE_US) / tookUs);
     const fitting = sample.inFlightBytes * factor + INCREASE_BYTES;
     // A fast sample never shrinks the window, because there may have been little to send.
