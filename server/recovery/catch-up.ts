@@ -149,14 +149,9 @@ export class CatchUp {
     return this.#claims.credible > this.#chain.lastDecided.instance + SMALL_GAP;
   }
 
-  /** True if this replica has been behind for too long to know which of its requests are still pending. */
+  /** True if the next instance is decided and can be fetched. This replica then cannot tell which of its requests still wait. */
   get lags(): boolean {
-    return this.behind || this.#isOverdue;
-  }
-
-  get #isOverdue(): boolean {
-    const heights = { decided: this.#chain.lastDecided.instance, credible: this.#claims.credible };
-    return this.#lag.isOverdue(heights, this.#context.nowUs);
+    return this.#claims.provable > this.#chain.lastDecided.instance;
   }
 
   get progress(): LogProgress | null {
@@ -288,7 +283,7 @@ export class CatchUp {
   #ask(): void {
     const { instance } = this.#chain.lastDecided;
     const { nowUs } = this.#context;
-    const overdue = this.#isOverdue;
+    const overdue = this.#lag.isOverdue({ decided: instance, credible: this.#claims.credible }, nowUs);
     const gap = this.highestClaim - instance;
     if (gap <= 0 || this.#chain.executionLags || this.#isBeyondReach(instance)) return;
     if (this.#awaitsClaims(instance, nowUs)) return;

@@ -67,6 +67,14 @@ export class Claims {
   }
 
   /**
+   * The highest instance whose decision correct members can prove, whatever the others do: by a certificate for the next one, or by
+   * the STATUS of W of them.
+   */
+  get provable(): number {
+    return Math.max(this.credible - 1, this.#sorted()[this.#view.quorum - 1] ?? 0);
+  }
+
+  /**
    * The highest instance up to which a member with a recent STATUS abstains. Claims too high for a correct one are
    * ignored.
    */

@@ -4,7 +4,7 @@
  *
  * Invariants
  * 1. Only the time since the leader began to lead counts, so no leader is blamed for an earlier one.
- * 2. A silent leader gets no extra time.
+ * 2. A silent leader gets extra time only for the distance, because lost packets silence a correct one too.
  */
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { LeaderTimeout } from "./leader-timeout.ts";
@@ -27,8 +27,8 @@ export interface Waits {
 
 export interface Allowance {
   readonly transfer: Period | null;
-  /** For the disk and the distance. */
-  readonly latencyUs: number;
+  readonly diskUs: number;
+  readonly distanceUs: number;
   /** Until this time the leader may be fetching the waiting requests, or this replica may not know that they are ordered. */
   readonly requestsFromUs: number;
 }
@@ -78,10 +78,11 @@ export class DecisionDeadline {
     return wanted ? "BATCH_OVERDUE" : null;
   }
 
-  #isLate({ nowUs, acting, allowance }: Waits, sinceUs: number, limitUs: number, excusedUntilUs: number): boolean {
+  #isLate({ nowUs, acting, allowance }: Waits, sinceUs: number, plainUs: number, excusedUntilUs: number): boolean {
+    const limitUs = plainUs + (allowance?.distanceUs ?? 0);
     if (nowUs - sinceUs < limitUs) return false;
     if (!allowance || this.#timeout.isSilentFor(acting, nowUs, limitUs)) return true;
     const fromUs = Math.max(sinceUs, excusedUntilUs);
-    return nowUs - fromUs - overlapUs(allowance.transfer, fromUs, nowUs) - allowance.latencyUs >= limitUs;
+    return nowUs - fromUs - overlapUs(allowance.transfer, fromUs, nowUs) - allowance.diskUs >= limitUs;
   }
 }

@@ -5,7 +5,8 @@
 
 import type { Batch } from "../../../protocol/ordering/batch.ts";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
-import { type Confirmed, Inclusion } from "../deadlines/inclusion.ts";
+import type { Allowance } from "../deadlines/decision.ts";
+import { Inclusion } from "../deadlines/inclusion.ts";
 import type { Period } from "../deadlines/period.ts";
 import { TIMES_T } from "../deadlines/timing.ts";
 import type { Caution } from "../forwarding/caution.ts";
@@ -14,11 +15,11 @@ import type { Ordering } from "../ordering/ordering.ts";
 import type { WakeTime } from "../ordering/wake-time.ts";
 import { fetchTimeUs } from "../queue/confirmation.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { latencyAllowanceUs, transferOf } from "../state/allowance.ts";
+import { diskAllowanceUs, distanceAllowanceUs, transferOf } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { LedInstance, Listener } from "../state/listener.ts";
 import type { Regency } from "../state/regency.ts";
-import type { Suspicion } from "../suspicion/suspicion.ts";
+import type { Suspicion, Waiting } from "../suspicion/suspicion.ts";
 import type { PreVote } from "./pre-vote.ts";
 import type { Synchronization } from "./synchronization.ts";
 
@@ -33,6 +34,8 @@ export interface Watched {
   readonly wakeTime: WakeTime;
   readonly catchUp: { readonly behind: boolean; readonly lags: boolean };
 }
+
+type RequestWaits = Pick<Waiting, "requestSinceUs" | "passedOver"> & Pick<Allowance, "requestsFromUs" | "transfer">;
 
 export class LeaderWatch implements Listener {
   readonly #context: CoreContext;
@@ -61,61 +64,59 @@ export class LeaderWatch implements Listener {
   // ---- requesting a leader change
 
   onTimers(): void {
-    const { nowUs, self, fetchUs } = this.#context;
-    const { queue, ordering, synchronization, vouching, wakeTime, catchUp } = this.#parts;
+    const { nowUs, self } = this.#context;
+    const { ordering, synchronization, vouching, wakeTime, catchUp } = this.#parts;
     const { acting } = ordering;
     if (this.#context.observes) return;
     if (ordering.obstructs) synchronization.leaveRegency();
-    const confirmed = queue.confirmed();
-    const transfer = this.#transfer;
-    // The leader may have to fetch the other large requests first.
-    const largestUs = confirmed.reduce((us, each) => Math.max(us, fetchTimeUs(each, fetchUs)), 0);
-    const { missed, transferUntilUs } = this.#inclusion.judge(confirmed, transfer, largestUs);
+    const { requestSinceUs, requestsFromUs, passedOver, transfer } = this.#judgeRequests();
     if (this.#leaving) return;
     const unproven = ordering.unprovenClients.length > 0;
-    const requestSinceUs = this.#requestSinceUs(confirmed);
-    const { sinceUs: decidedUs } = ordering.chain.running;
-    const fetchedUs = confirmed.reduce(
-      (us, each) =>
-        Math.min(us, Math.max(this.#waitsSinceUs(each), decidedUs) + (fetchTimeUs(each, fetchUs) && largestUs)),
-      confirmed.length > 0 ? Number.POSITIVE_INFINITY : 0,
-    );
     const reason = this.#suspicion.verdict({
       nowUs,
       synced: synchronization.delivered,
       acting,
       leading: acting === self,
       requestSinceUs,
-      passedOver: missed && !catchUp.lags,
+      passedOver,
       behind: catchUp.behind,
-      proposedSinceUs: ordering.proposedSinceUs,
+      proposedSinceUs: catchUp.lags ? null : ordering.proposedSinceUs,
       // Do not blame the leader for unauthenticated requests while too few members answer ASKs. The first release never answers.
       unprovenSinceUs: unproven && vouching.enoughAnswer ? ordering.proposedSinceUs : null,
       wantedSinceUs: wakeTime.lateSinceUs(),
       abstaining: ordering.permission.abstainingUntil > 0,
       allowance: {
-        transfer:
-          transfer && !catchUp.lags
-            ? { fromUs: transfer.fromUs, untilUs: Math.min(transfer.untilUs, transferUntilUs) }
-            : transfer,
-        latencyUs: latencyAllowanceUs(this.#context),
-        requestsFromUs: catchUp.behind ? nowUs : fetchedUs,
+        transfer,
+        diskUs: diskAllowanceUs(this.#context),
+        distanceUs: distanceAllowanceUs(this.#context),
+        requestsFromUs,
       },
     });
     if (reason) this.onLeaderFailed(reason);
   }
 
-  /** The leader has at least T after a request's confirmation. */
-  #waitsSinceUs({ arrivedUs, sinceUs }: Confirmed): number {
-    return Math.max(arrivedUs, sinceUs - this.#context.timeoutUs * (TIMES_T.decision - TIMES_T.grace.plain));
-  }
-
-  #requestSinceUs(confirmed: readonly Confirmed[]): number | null {
-    const { queue, ordering } = this.#parts;
+  #judgeRequests(): RequestWaits {
+    const { nowUs, timeoutUs, fetchUs } = this.#context;
+    const { queue, ordering, catchUp } = this.#parts;
+    const confirmed = queue.confirmed();
+    const transfer = this.#transfer;
+    // The leader may have to fetch the other large requests first.
+    const largestUs = confirmed.reduce((us, each) => Math.max(us, fetchTimeUs(each, fetchUs)), 0);
+    const { missed, transferUntilUs } = this.#inclusion.judge(confirmed, transfer, largestUs);
     // A leader that failed recently is suspected without confirmation from others, so that it is replaced quickly.
-    if (this.#suspicion.isOnProbation(ordering.acting)) return queue.oldestReadyUs;
-    if (confirmed.length === 0) return null;
-    return confirmed.reduce((us, each) => Math.min(us, this.#waitsSinceUs(each)), Number.POSITIVE_INFINITY);
+    let requestSinceUs = this.#suspicion.isOnProbation(ordering.acting) ? queue.oldestReadyUs : null;
+    let fetchedUs: number | null = null;
+    for (const each of confirmed) {
+      // The leader has at least T after a confirmation.
+      const sinceUs = Math.max(each.arrivedUs, each.sinceUs - timeoutUs * (TIMES_T.decision - TIMES_T.grace.plain));
+      const readyUs =
+        Math.max(sinceUs, ordering.chain.running.sinceUs) + (fetchTimeUs(each, fetchUs) > 0 ? largestUs : 0);
+      requestSinceUs = Math.min(requestSinceUs ?? sinceUs, sinceUs);
+      fetchedUs = Math.min(fetchedUs ?? readyUs, readyUs);
+    }
+    if (catchUp.lags) return { requestSinceUs, requestsFromUs: nowUs, passedOver: false, transfer };
+    const shared = transfer && { fromUs: transfer.fromUs, untilUs: Math.min(transfer.untilUs, transferUntilUs) };
+    return { requestSinceUs, requestsFromUs: fetchedUs ?? 0, passedOver: missed, transfer: shared };
   }
 
   /** The time allowed for transferring a batch. After a leader change, this includes the synchronizer's fetch of the SYNC's batch. */

@@ -21,9 +21,8 @@ export function diskAllowanceUs({ writes, nowUs }: CoreContext): number {
   return SYNCS * writes.syncUs(nowUs);
 }
 
-/** The time for this replica's disk, and for the distance between the members. */
-export function latencyAllowanceUs(context: CoreContext): number {
-  return diskAllowanceUs(context) + ROUND_TRIPS * roundTripUs(context);
+export function distanceAllowanceUs(context: CoreContext): number {
+  return ROUND_TRIPS * roundTripUs(context);
 }
 
 /** The median round trip to the other members, which f of them cannot raise above that of a correct one. */

@@ -183,7 +183,7 @@ class Run {
     const { network, scheduler, machines } = world;
     const suspicions: string[] = [];
     world.effectWatchers.push(({ name }, effect) => {
-      if (effect.type !== "suspect") return;
+      if (effect.type !== "suspect" || effect.reason.startsWith("HELD_")) return;
       suspicions.push(`${name} ${effect.reason}`);
       this.harm = Math.min(1, 0.5 + suspicions.length / 10);
     });
@@ -215,6 +215,8 @@ class Run {
       for (const each of [kv, ...(await Promise.all(crowd))]) await each.close();
       this.harm = Math.max(this.harm, Math.min(0.5, this.longestUs / (60 * SECOND_US)));
       await scheduler.sleep(SECOND_US);
+      // A follower outside the quorum may still be receiving.
+      while (!world.converged(machines)) await scheduler.sleep(SECOND_US);
       const pending = (): boolean => machines.some(({ replica }) => replica?.core.queue.pending !== 0);
       for (const untilUs = world.nowUs + 2 * SETTLING_US; pending(); await scheduler.sleep(SECOND_US)) {
         if (world.nowUs > untilUs)

@@ -219,7 +219,12 @@ describe("section 5, leaders in turn: each answers for its own turn", () => {
 });
 
 it("only a leader that is still heard gets the time for a large proposal", () => {
-  const allowance = { transfer: { fromUs: START_US, untilUs: START_US + 8 * T_US }, latencyUs: 0, requestsFromUs: 0 };
+  const allowance = {
+    transfer: { fromUs: START_US, untilUs: START_US + 8 * T_US },
+    diskUs: 0,
+    distanceUs: 0,
+    requestsFromUs: 0,
+  };
   const verdict = (ageUs: number, heardUs: number): string | null =>
     verdictAfter(ageUs, { proposedSinceUs: START_US, allowance }, (suspicion) =>
       suspicion.heard(0, START_US + heardUs),
