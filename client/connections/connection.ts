@@ -409,7 +409,7 @@ export class Connection {
         this.#options.events.onRequestState(this.#place.position, frame);
         return;
       case "GRANT":
-        this.uploads?.onGrant(frame.sequence);
+        this.uploads?.onGrant(frame);
         return;
       case "PROGRESS":
         this.#options.events.onProgress(this.#place.position, frame);

@@ -7,7 +7,7 @@
  * 2. The head fills the round trip of the grant, so an upload that need not queue loses no time.
  */
 import type { Capabilities } from "../../protocol/gateway/capabilities.ts";
-import { encodeParts, encodeUpload, PART_BYTES } from "../../protocol/gateway/large-requests.ts";
+import { encodeParts, encodeUpload, type Grant, OPEN_MS, PART_BYTES } from "../../protocol/gateway/large-requests.ts";
 import type { Channel, Clock } from "../base/ports.ts";
 
 /** An upload is fast if it takes at most a round trip, plus this time, plus its size at `FAST_BYTES_PER_MS`. */
@@ -55,6 +55,7 @@ export class Uploads {
   #headBytes = PART_BYTES;
   #fastBytes = 0;
   #doubtUntil = 0;
+  #openUntil = 0;
   readonly #unsent: Upload[] = [];
   readonly #unacknowledged: Upload[] = [];
 
@@ -74,7 +75,8 @@ export class Uploads {
       this.#channel.send(frame);
       return;
     }
-    const granted = !this.gateway.uploadGrants;
+    // Behind a waiting upload, only an UPLOAD could tell the gateway if that one is withdrawn.
+    const granted = !this.gateway.uploadGrants || (!this.queued && this.#clock.monotonicMs() < this.#openUntil);
     const parts = encodeParts(frame);
     this.#unsent.push({ request, bytes: frame.length, parts, sentAt: null, unacknowledged: 0, granted, held: false });
     this.#advance();
@@ -96,7 +98,8 @@ export class Uploads {
     this.#advance(request);
   }
 
-  onGrant(sequence: number): void {
+  onGrant({ sequence, open }: Grant): void {
+    this.#openUntil = open ? this.#clock.monotonicMs() + OPEN_MS : 0;
     const newest = this.#unsent[0]?.request.sequence === sequence ? this.#unsent[0] : undefined;
     const upload = newest ?? this.#unacknowledged.find(({ request }) => request.sequence === sequence);
     if (!upload || upload.granted) return;
@@ -166,6 +169,7 @@ export class Uploads {
   doubt(now: number): void {
     this.#wholeBytesMax = PART_BYTES;
     this.#headBytes = PART_BYTES;
+    this.#openUntil = 0;
     this.#doubtUntil = now + DOUBT_MS;
   }
 }

@@ -40,10 +40,17 @@ export class ProgressReports {
   }
 
   /** When the gateways are next asked about this request. */
-  dueAt({ lane, bytes, sentAt, calls }: InFlight): number {
+  dueAt({ lane, bytes, sentAt, resendAt, calls }: InFlight): number {
     if (isUnordered(lane)) return Number.POSITIVE_INFINITY;
-    const firstMs = bytes.length > PART_BYTES ? PAUSE_MS_MIN : (calls[0]?.ownMs || Number.POSITIVE_INFINITY) / 2;
-    return Math.max(sentAt + firstMs, this.#askedAt + this.pauseMs);
+    let at = sentAt + (calls[0]?.ownMs || Number.POSITIVE_INFINITY) / 2;
+    if (bytes.length > PART_BYTES) at = Math.min(at, Math.max(sentAt + PAUSE_MS_MIN, resendAt - 2 * PAUSE_MS_MIN));
+    return Math.max(at, this.#askedAt + this.pauseMs);
+  }
+
+  /** Whether a quorum has reported since this time. */
+  heardSince(since: number): boolean {
+    const { view, connections } = this.#replicas;
+    return connections.filter((_, position) => (this.from(position)?.at ?? NEVER) > since).length >= view.quorum;
   }
 
   askIfDue(entry: InFlight, now: number): void {

@@ -69,6 +69,8 @@ export class SlowLinks {
       return false;
     const { movedAt, pauseMs } = this.reports;
     if (now - Math.max(sentAt, movedAt) >= this.#allowedMs(entry)) return false;
+    if (bytes.length > PART_BYTES && now - sentAt < pauseMs + this.#silenceMs && !this.reports.heardSince(sentAt))
+      return true;
     const reportedAt = uploads.queued && report?.place === "queued" ? Math.max(report.at, movedAt) : movedAt;
     return now - Math.max(uploads.acknowledgedAt, reportedAt + pauseMs) < this.#silenceMs;
   }

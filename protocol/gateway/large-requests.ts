@@ -24,6 +24,7 @@ export const REPEAT = 23;
 export const UPLOAD = 24;
 
 export const PART_BYTES = 16 * 1024;
+export const OPEN_MS = 2_000;
 /** A smaller request fits into one packet, like a REPEAT. */
 export const REPEAT_BYTES_MIN = 1_400;
 
@@ -44,6 +45,8 @@ export interface Upload {
 export interface Grant {
   readonly type: "GRANT";
   readonly sequence: number;
+  /** The cluster is fast, so the client may upload without grants for `OPEN_MS`. */
+  readonly open: boolean;
 }
 
 /**
@@ -121,8 +124,8 @@ export function encodeUpload({ sequence, frameBytes }: Omit<Upload, "type">): Ui
   return writer.reset().u8(UPLOAD).u53(sequence).u32(frameBytes).finish();
 }
 
-export function encodeGrant(sequence: number): Uint8Array {
-  return writer.reset().u8(GRANT).u53(sequence).finish();
+export function encodeGrant({ sequence, open }: Omit<Grant, "type">): Uint8Array {
+  return writer.reset().u8(GRANT).u53(sequence).u8(Number(open)).finish();
 }
 
 export function encodeProgress({
@@ -169,9 +172,10 @@ export function readUpload(reader: Reader): Upload {
 
 /** @throws Malformed */
 export function readGrant(reader: Reader): Grant {
-  const sequence = reader.u53();
+  const [sequence, open] = [reader.u53(), reader.u8()];
   reader.end();
-  return { type: "GRANT", sequence };
+  if (open > 1) throw new Malformed("FRAME_ENUM");
+  return { type: "GRANT", sequence, open: open === 1 };
 }
 
 /** @throws Malformed */

@@ -19,6 +19,8 @@ import type { ClientConnection } from "../network/base/contract.ts";
 const WINDOW_BYTES_MIN = 1024 * 1024;
 /** The window grows to the bytes executed in about this time. It must exceed the life of a grant on the longest supported round trip. */
 const WINDOW_US = 6_000_000;
+/** A cluster that executes this much in `WINDOW_US` has links of about 100 Mbit/s or more. */
+const OPEN_BYTES_MIN = 24 * 1024 * 1024;
 /** A follower's window is smaller, and may be one request: its link must carry the proposals, and the other members fetch what it holds. */
 const FOLLOWER_SHARE = 1 / 8;
 /** The interval at which uploads must show progress. Longer than two TCP retransmission timeouts. */
@@ -170,7 +172,7 @@ export class UploadGrants {
       const granted = { connection, bytes: frameBytes, sinceUs: nowUs, seenBytes, lapsed: false };
       this.#uploading.set(connection, granted);
       this.#count(granted, 1);
-      connection.send(encodeGrant(sequence));
+      connection.send(encodeGrant({ sequence, open: this.#recentBytes(nowUs) >= OPEN_BYTES_MIN }));
     }
     if (this.#waiting.size > 0) this.#replica.wakeBy(this.#lookUs);
   }

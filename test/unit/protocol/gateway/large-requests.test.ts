@@ -5,11 +5,12 @@ import { decodeClientFrame, decodeGatewayFrame } from "../../../../protocol/gate
 import { encodeGrant, encodeProgress, encodeUpload } from "../../../../protocol/gateway/large-requests.ts";
 
 const UPLOAD = { sequence: 7, frameBytes: CLIENT_FRAME_BYTES_MAX };
+const GRANT = { sequence: 7, open: true };
 const PROGRESS = { sequence: 7, place: "queued", movedMsAgo: 12, decidedMsAgo: 3_400 } as const;
 
 test.each([
   ["UPLOAD", encodeUpload(UPLOAD), decodeClientFrame, UPLOAD],
-  ["GRANT", encodeGrant(7), decodeGatewayFrame, { sequence: 7 }],
+  ["GRANT", encodeGrant(GRANT), decodeGatewayFrame, GRANT],
   ["PROGRESS", encodeProgress(PROGRESS), decodeGatewayFrame, PROGRESS],
 ])("%s decodes to what was encoded, and is rejected with a byte more or less", (type, bytes, decode, fields) => {
   expect(decode(bytes)).toEqual({ type, ...fields });
