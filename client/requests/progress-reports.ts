@@ -30,9 +30,10 @@ export interface Report {
 export class ProgressReports {
   /** The current pause between questions, by which any report may be out of date. */
   pauseMs = PAUSE_MS_MIN;
+  reportedAt = NEVER;
   readonly #replicas: Replicas;
   readonly #reports = new WeakMap<Uploads, Report>();
-  readonly #asked = new WeakSet<Uploads>();
+  readonly #asked = new WeakMap<Uploads, number>();
   #askedAt = NEVER;
 
   constructor(replicas: Replicas) {
@@ -40,21 +41,22 @@ export class ProgressReports {
   }
 
   /** When the gateways are next asked about this request. */
-  dueAt({ lane, bytes, sentAt, resendAt, calls }: InFlight): number {
+  dueAt({ lane, bytes, route, sentAt, calls }: InFlight): number {
     if (isUnordered(lane)) return Number.POSITIVE_INFINITY;
-    let at = sentAt + (calls[0]?.ownMs || Number.POSITIVE_INFINITY) / 2;
-    if (bytes.length > PART_BYTES) at = Math.min(at, Math.max(sentAt + PAUSE_MS_MIN, resendAt - 2 * PAUSE_MS_MIN));
-    return Math.max(at, this.#askedAt + this.pauseMs);
+    let firstMs = (calls[0]?.ownMs || Number.POSITIVE_INFINITY) / 2;
+    // Its upload may be waiting at a replica that has got the request from another.
+    if (bytes.length > PART_BYTES && route.type !== "leader") firstMs = Math.min(firstMs, PAUSE_MS_MAX);
+    return Math.max(sentAt + firstMs, this.#askedAt + this.pauseMs);
   }
 
-  /** Whether a quorum has reported since this time. */
-  heardSince(since: number): boolean {
+  /** Whether a question from after `since` is open, or so many older ones that no quorum has answered. */
+  unanswered(since: number): boolean {
     const { view, connections } = this.#replicas;
-    return connections.filter((_, position) => (this.from(position)?.at ?? NEVER) > since).length >= view.quorum;
+    const open = connections.flatMap(({ uploads }) => (uploads && this.#asked.get(uploads)) ?? []);
+    return open.length > view.n - view.quorum || open.some((askedAt) => askedAt > since);
   }
 
-  askIfDue(entry: InFlight, now: number): void {
-    if (now < this.dueAt(entry)) return;
+  ask(entry: InFlight, now: number): void {
     this.#askedAt = now;
     const spanMs = Math.min(now - entry.sentAt, entry.calls[0]?.ownMs || Number.POSITIVE_INFINITY);
     this.pauseMs = Math.min(PAUSE_MS_MAX, Math.max(PAUSE_MS_MIN, spanMs / 4));
@@ -62,13 +64,14 @@ export class ProgressReports {
       const { uploads } = connection;
       if (!uploads?.gateway.uploadGrants || this.#asked.has(uploads) || entry.votes.at(position)?.status === "OK")
         continue;
-      if (connection.send(repeatOf(entry, "progress"))) this.#asked.add(uploads);
+      if (connection.send(repeatOf(entry, "progress"))) this.#asked.set(uploads, now);
     }
   }
 
   /** Returns false if the report is unsolicited. */
   take(uploads: Uploads, { sequence, place, movedMsAgo, decidedMsAgo }: RequestProgress, now: number): boolean {
     if (!this.#asked.delete(uploads)) return false;
+    this.reportedAt = now;
     this.#reports.set(uploads, { sequence, place, at: now, movedAt: now - movedMsAgo, decidedAt: now - decidedMsAgo });
     return true;
   }

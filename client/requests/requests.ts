@@ -392,11 +392,16 @@ export class Requests {
 
   onProgress(position: number, progress: RequestProgress): void {
     const uploads = this.#replicas.connections[position]?.uploads;
-    if (!uploads || !this.#slowLinks.reports.take(uploads, progress, this.#clock.monotonicMs())) return;
+    const now = this.#clock.monotonicMs();
+    if (!uploads || !this.#slowLinks.reports.take(uploads, progress, now)) return;
     const entry = this.#table.ordered.get(progress.sequence);
     if (!entry || entry.abandoned) return;
     if (progress.place === "held") uploads.withdraw(entry);
     this.timeouts.progressed(entry, this.#slowLinks.progressedAt(entry));
+    // A large request that waited for this answer need not wait for the timer too.
+    const waited =
+      entry.route.type === "leader" && entry.bytes.length > PART_BYTES && entry.resendAt <= now + SLOW_LINK_STEP_MS;
+    if (waited && !this.#waitsLonger(entry, now)) this.#repeat(entry, now);
   }
 
   connected(position: number): void {
@@ -491,7 +496,8 @@ export class Requests {
     this.#tickAt = Number.POSITIVE_INFINITY;
     let repeats = Math.ceil(this.#congestion.requests);
     this.timeouts.look(this.#table.ordered.values(), now);
-    if (this.timeouts.oldest) this.#slowLinks.reports.askIfDue(this.timeouts.oldest, now);
+    const { oldest } = this.timeouts;
+    if (oldest && now >= this.#slowLinks.reports.dueAt(oldest)) this.#slowLinks.reports.ask(oldest, now);
     for (const entry of this.#table.ordered.values()) {
       this.#expire(entry, now);
       if (entry.abandoned || entry.open === 0 || now < entry.resendAt || this.#waitsLonger(entry, now)) continue;

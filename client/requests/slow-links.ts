@@ -56,23 +56,28 @@ export class SlowLinks {
     });
   }
 
-  /** Whether a request that only the leader was sent is on its way there, or may be in or behind a batch that is moving. */
+  /**
+   * Whether a request that only the leader was sent is on its way there, or may be in or behind a batch that is moving. When the evidence
+   * for a large request runs out, asks for more and waits for the answers.
+   */
   awaitsLeader(entry: InFlight, now: number): boolean {
     const { route, bytes, sentAt } = entry;
     if (route.type !== "leader" || bytes.length < REPEAT_BYTES_MIN || now - sentAt >= PATIENCE_MS) return false;
+    const { reports } = this;
     const uploads = this.#replicas.connections[route.position]?.uploads;
-    const report = this.reports.from(route.position);
-    if (
-      !uploads ||
-      (report?.sequence === entry.sequence && report.place === "absent" && report.at > uploads.acknowledgedAt)
-    )
+    if (!uploads) return false;
+    const report = reports.from(route.position);
+    if (report?.sequence === entry.sequence && report.place === "absent" && report.at > uploads.acknowledgedAt)
       return false;
-    const { movedAt, pauseMs } = this.reports;
+    const { movedAt, pauseMs } = reports;
     if (now - Math.max(sentAt, movedAt) >= this.#allowedMs(entry)) return false;
-    if (bytes.length > PART_BYTES && now - sentAt < pauseMs + this.#silenceMs && !this.reports.heardSince(sentAt))
-      return true;
-    const reportedAt = uploads.queued && report?.place === "queued" ? Math.max(report.at, movedAt) : movedAt;
-    return now - Math.max(uploads.acknowledgedAt, reportedAt + pauseMs) < this.#silenceMs;
+    const seenAt = uploads.queued && report?.place === "queued" ? Math.max(report.at, movedAt) : movedAt;
+    const endsAt = Math.max(uploads.acknowledgedAt, seenAt + pauseMs) + this.#silenceMs;
+    if (now < endsAt) return true;
+    if (bytes.length <= PART_BYTES) return false;
+    // Answers that brought no evidence are not asked for again.
+    if (reports.reportedAt < Math.max(sentAt, endsAt)) reports.ask(entry, now);
+    return reports.unanswered(now - this.#silenceMs);
   }
 
   /** Whether a request that was sent to all replicas, or an earlier one, is still on its way to a correct one. */
