@@ -9,7 +9,7 @@ const QUEUE_US = 100_000;
 const ROUND_TRIPS = 1.5;
 /** A longer round trip is due to a queue or a lost packet. It would inflate the window, and with it the batches. */
 const ROUND_TRIP_US_MAX = 800_000;
-const START_BYTES = 64 * KIB;
+/** Also the initial window: on a link that clients have saturated, votes would wait for seconds behind a larger one. */
 const BYTES_MIN = 16 * KIB;
 const BYTES_MAX = 32 * KIB * KIB;
 /** The additive increase, with which links that share an uplink converge to equal shares. */
@@ -34,7 +34,7 @@ interface Sample {
 }
 
 export class SendWindow {
-  #bytes = START_BYTES;
+  #bytes = BYTES_MIN;
   readonly #inFlight: Sample[] = [];
   #inFlightBytes = 0;
   #roundTripUs = Number.POSITIVE_INFINITY;
