@@ -10,7 +10,7 @@ import { open } from "../../../client/open.ts";
 import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { clientIdOf } from "../../../protocol/crypto/identity.ts";
 import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
-import { longestWaitUs } from "../../../server/consensus/deadlines/timing.ts";
+import { longestWaitUs, SMALL_BYTES } from "../../../server/consensus/deadlines/timing.ts";
 import { Violation } from "../contract.ts";
 import { identityOf } from "../crypto.ts";
 import { type Failure, failureOf } from "../failures.ts";
@@ -178,17 +178,19 @@ class Run {
     };
   }
 
-  healthy({ links, load }: HealthyPlan): Promise<void> {
+  healthy({ links, load, rotation }: HealthyPlan): Promise<void> {
     const { world } = this;
     const { network, scheduler, machines } = world;
+    // The malicious fault model takes the delays of lost packets and full links for the leader's (docs/concepts/modes.md).
+    const mayChange = rotation > 0 && (links.lossRate > 0 || (links.mbit !== null && load.valueBytes >= SMALL_BYTES));
     const suspicions: string[] = [];
     world.effectWatchers.push(({ name }, effect) => {
-      if (effect.type !== "suspect" || effect.reason.startsWith("HELD_")) return;
+      if (mayChange || effect.type !== "suspect" || effect.reason.startsWith("HELD_")) return;
       suspicions.push(`${name} ${effect.reason}`);
       this.harm = Math.min(1, 0.5 + suspicions.length / 10);
     });
     world.onSample = () => {
-      if (world.highestRegency > 0)
+      if (world.highestRegency > 0 && !mayChange)
         scheduler.fail(new Violation("stable leader", `replaced for ${suspicions.join(", ")}`));
     };
     return world.play(900, async () => {

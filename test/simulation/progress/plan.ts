@@ -56,12 +56,10 @@ function drawHealthy(random: Random, cluster: Cluster): HealthyPlan {
 }
 
 function supported(plan: HealthyPlan): HealthyPlan {
-  const { load } = plan;
-  // In the malicious fault model, TCP's pauses count as the leader's delays (docs/concepts/modes.md).
-  const links = plan.rotation > 0 ? { ...plan.links, lossRate: 0 } : plan.links;
+  const { links, load } = plan;
   const rate = rateUnderLoss({ lossRate: links.lossRate, roundTripUs: links.rttMs * 1_000 });
   const most = Math.min(rate * LOSSY_VALUE_US, CROWD_BYTES_MAX / (load.clients * load.callers));
-  return { ...plan, links, load: { ...load, valueBytes: Math.floor(Math.min(load.valueBytes, most)) } };
+  return { ...plan, load: { ...load, valueBytes: Math.floor(Math.min(load.valueBytes, most)) } };
 }
 
 function drawFaulty(random: Random, cluster: Cluster): FaultyPlan {
