@@ -35,6 +35,12 @@ function journaled({ disk }: SimulatedReplica): string {
   return [...disk.instances.values()].map(({ batch }) => (holdsUpgrade(batch) ? "U" : ".")).join("");
 }
 
+/** In cft mode a suspicion needs a second follower, which the SUSPECT provides. bft mode ignores it. */
+function proposeToReplica1(cluster: CoreCluster, proposal: Message): void {
+  cluster.receive(replica(cluster, 1), 2, { type: "SUSPECT", view: 0, regency: 0 });
+  cluster.receive(replica(cluster, 1), 0, proposal);
+}
+
 describe.each(MODES)("in $mode mode", ({ mode, n }) => {
   test("9.2: an UPGRADE is alone in its batch, which says so, whatever waits beside it", () => {
     const cluster = clusterOf({ mode, n });
@@ -158,7 +164,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     const forged = upgradeTo(1, { seed: utf8("somebody else") });
     const batch = encodeBatch({ instance, timestampMs, requests: [forged.bytes], upgrades: true });
     const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance, batch, envelopes: [ENVELOPE] };
-    cluster.receive(replica(cluster, 1), 0, message);
+    proposeToReplica1(cluster, message);
     expect(cluster.suspicions).toEqual([{ at: 1, reason: "PROPOSE_UPGRADE" }]);
   });
 
@@ -188,7 +194,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     const cluster = clusterOf({ mode, n, level });
     const batch = encodeBatch({ instance: 1, timestampMs: Math.floor(cluster.nowUs / 1000), requests: [], outlined });
     const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [] };
-    cluster.receive(replica(cluster, 1), 0, message);
+    proposeToReplica1(cluster, message);
     expect(cluster.suspicions).toEqual(suspicions);
   });
 });
