@@ -4,41 +4,48 @@
  */
 import { assert } from "../../../protocol/base/errors.ts";
 
-/** Some have a value for each fault model. */
+const FORWARD = { plain: 1, malicious: 1 / 4 } as const;
+const FORWARD_AGAIN = 4;
+const SYNC = 1;
+const FETCH = 1 / 2;
+const UNPROVEN = 1 / 4;
+const SLOW_LEADER = 1 / 4;
+
+/** Some have a value for each fault model. Values that must agree are derived from one constant. */
 export const TIMES_T = {
   // ---- deadlines
 
   /** An account's oldest request is forwarded to all members. */
-  forward: { plain: 1, malicious: 1 / 4 },
+  forward: FORWARD,
   /** Every other small request is forwarded at this multiple of `forward` at the latest. */
   forwardAll: 3,
   /** A FORWARD is repeated, in case a broken link has lost it. */
-  forwardAgain: 4,
+  forwardAgain: FORWARD_AGAIN,
   /** A FORWARD stops counting, and a request with too few is dropped. */
-  forwardExpiry: 8,
+  forwardExpiry: 2 * FORWARD_AGAIN,
   /** The leader gives an urgent request priority. */
-  priority: { plain: 1 / 2, malicious: 1 / 8 },
+  priority: { plain: FORWARD.plain / 2, malicious: FORWARD.malicious / 2 },
   /** From a request's confirmation until the batches that pass it are counted. */
-  grace: { plain: 1, malicious: 1 / 4 },
+  grace: FORWARD,
   decision: 2,
-  sync: 1,
+  sync: SYNC,
   /** The leader's time for fetching an announced request, in addition to the transfer. */
-  fetch: 1 / 2,
+  fetch: FETCH,
   /** The next announcer is asked for a request. */
-  fetchAnswer: 1 / 4,
+  fetchAnswer: FETCH / 2,
   /** A synchronizer selects again without the members whose batch it cannot fetch. */
-  selection: 1 / 2,
+  selection: SYNC / 2,
   /** A member that has sent nothing for this long gets the initial T. */
   silence: 4,
 
   // ---- early reasons for a leader change
 
   /** A proposal is held for unauthenticated requests. */
-  unproven: 1 / 4,
+  unproven: UNPROVEN,
   /** The median delay of a slow leader's proposals. */
-  slowLeader: 1 / 4,
+  slowLeader: SLOW_LEADER,
   /** The most that counts against a leader's speed from before a request was confirmed. */
-  doubt: 1 / 8,
+  doubt: SLOW_LEADER / 2,
   /** Under rotating leaders: always allowed per instance; allowed while no other leader was measured; the budget for delays. */
   instanceMin: 1 / 50,
   instanceUncompared: 1 / 10,
@@ -51,11 +58,11 @@ export const TIMES_T = {
   /** A follower relays a request that the leader seems to have missed. */
   relay: 1 / 20,
   /** A cautious replica forwards a request that too few members have. */
-  unseen: 1 / 8,
+  unseen: UNPROVEN / 2,
   /** The leader's longest wait for a closed loop of clients. */
-  loopWait: 1 / 4,
+  loopWait: SLOW_LEADER,
   /** The leader's longest wait for others, before it starts a batch for a debtor. */
-  debtorWait: 1 / 8,
+  debtorWait: SLOW_LEADER / 2,
 } as const;
 
 /** A smaller request fits into one packet. It is forwarded whole, and gets the leader's next priority batch. */
