@@ -20,10 +20,15 @@ const LOCK_WAIT_MS_MAX = 600_000;
 export const SAMPLES: string = join(ROOT, "../shared/data/released");
 
 /** Oldest first. */
-export const RELEASES = ["3b6550c", "ec15e44a", "b39d6f0e"] as const;
+export const RELEASES = ["3b6550c", "ec15e44a", "b39d6f0e", "c5c64f63"] as const;
 export type Release = (typeof RELEASES)[number];
 
-const VERSIONS: Readonly<Record<Release, string>> = { "3b6550c": "0.1.0", ec15e44a: "0.1.0", b39d6f0e: "0.2.0" };
+const VERSIONS: Readonly<Record<Release, string>> = {
+  "3b6550c": "0.1.0",
+  ec15e44a: "0.1.0",
+  b39d6f0e: "0.2.0",
+  c5c64f63: "0.3.0",
+};
 
 export interface ReleasedPrograms {
   readonly kv: URL;

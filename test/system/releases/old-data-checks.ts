@@ -11,11 +11,15 @@ import type { Release } from "../../support/released-package.ts";
 import { dumpedKeys, linesOf, salvaged } from "../../support/salvage.ts";
 import { setDateOfPrograms } from "../../support/shifted-clock.ts";
 import { kv, type Ran } from "../../unit/cli/streams.ts";
+import { stampsOptionOf } from "./old-data.ts";
 
-/** An hour after the clusters of b39d6f0e stopped, and a week before their pending proposal expires. */
-const SOON_AFTER_THE_STOP = "2026-12-27T15:00:00Z";
+/** Soon after the stored clusters stopped, and a week before their pending proposal expires. */
+const SOON_AFTER_THE_STOP: Partial<Record<Release, string>> = {
+  b39d6f0e: "2026-12-27T15:00:00Z",
+  c5c64f63: "2026-12-29T15:00:00Z",
+};
 
-/** True for the samples of b39d6f0e, which several parties founded. */
+/** True for the samples since b39d6f0e, which several parties founded. */
 const hasPendingProposal = (cluster: TestCluster): boolean => existsSync(join(cluster.directory, "pending.json"));
 
 /** Runs in this process, unless it needs the shifted clock. */
@@ -88,8 +92,9 @@ export async function checkOldData(cluster: TestCluster, release: Release): Prom
   await checkSalvage(cluster, release);
   const file = (name: string): string => join(cluster.directory, name);
   const hasParties = hasPendingProposal(cluster);
-  if (hasParties) setDateOfPrograms(SOON_AFTER_THE_STOP);
-  const stamps = release === "b39d6f0e" ? ["--stamps"] : [];
+  const date = SOON_AFTER_THE_STOP[release];
+  if (hasParties && date) setDateOfPrograms(date);
+  const stamps = stampsOptionOf(release);
   const isWhole = async (): Promise<void> => {
     expect(await printed(cluster, "range", ...stamps)).toBe(readFileSync(file("entries.jsonl"), "utf8"));
     if (release === "3b6550c") return;

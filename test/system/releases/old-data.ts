@@ -21,7 +21,11 @@ const LOCK_PORT: Readonly<Record<Release, Record<Mode, number>>> = {
   "3b6550c": { bft: 31_899, cft: 31_999 },
   ec15e44a: { bft: 31_699, cft: 31_799 },
   b39d6f0e: { bft: 31_499, cft: 31_599 },
+  c5c64f63: { bft: 31_299, cft: 31_399 },
 };
+
+export const stampsOptionOf = (release: Release): string[] =>
+  release === "3b6550c" || release === "ec15e44a" ? [] : ["--stamps"];
 
 /** The stored cluster of a mode, on the ports that it was founded with; nothing runs yet. */
 export async function storedCluster(release: Release, mode: Mode): Promise<TestCluster> {
@@ -80,7 +84,7 @@ export async function writtenCluster(release: Release, mode: Mode): Promise<Test
   await kv("client", "grant", "--key-file", "alice.pub", "--read", "user/", "--write", "alice/");
   await kv("snapshot", "save", "backup.qsnap");
   await kv("put", "after-snapshot", "x");
-  const stamps = release === "b39d6f0e" ? ["--stamps"] : [];
+  const stamps = stampsOptionOf(release);
   save("entries.jsonl", await kv("range", ...stamps));
   if (release !== "3b6550c") save("history-user-7.jsonl", await kv("history", "user/7", ...stamps));
   await cluster.agreement();

@@ -85,6 +85,16 @@ async function hasPassiveMember(cluster: TestCluster): Promise<boolean> {
   return false;
 }
 
+/** After the level has risen, the released server refuses to start, and leaves the data alone. */
+async function refusesRollback(cluster: TestCluster, program: URL, error: string): Promise<void> {
+  expect(await cluster.kill(0, "SIGTERM")).toEqual({ code: 0, signal: null });
+  const refused = cluster.launch(0, { program });
+  expect((await refused.exited).code).not.toBe(0);
+  expect(refused.stderr).toContain(error);
+  await cluster.startOne(0);
+  await cluster.isBack(0);
+}
+
 export function testRollingUpgrade(release: Release, level: number, modes: readonly Mode[]): void {
   test.skipIf(MISSING !== null).for(modes)(
     `%s: replicas of ${release} are replaced one by one, may roll back until the level rises, and no write is lost${SKIPPED}`,
@@ -104,13 +114,17 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
 
       const kv = await cluster.connect();
       expect(await kv.level()).toBe(level);
-      const early = await cluster.kv([...PATIENCE, "view", "upgrade", "--yes"]);
-      expect(early).toMatchObject({ code: 2, stderr: expect.stringContaining("LEVEL_UNKNOWN") });
+      const levelRises = level < LEVEL_NEWEST;
+      if (levelRises) {
+        const early = await cluster.kv([...PATIENCE, "view", "upgrade", "--yes"]);
+        expect(early).toMatchObject({ code: 2, stderr: expect.stringContaining("LEVEL_UNKNOWN") });
+      }
 
       const sdks = release === RELEASES.at(-1) ? RELEASES : [release];
       const oldClients = sdks.map((sdk) => new ReleasedClient(releasedPrograms(sdk), cluster, sdk));
       const pace = SOAK ? { readers: 1, pauseMs: needsBusyLeader ? 0 : 10 } : { pauseMs: 200 };
-      const load = new Load({ connections: [kv], writers: 8, busy: needsBusyLeader, ...pace });
+      const strict = release === RELEASES.at(-1);
+      const load = new Load({ connections: [kv], writers: 8, busy: needsBusyLeader, strict, ...pace });
       if (needsBusyLeader && mode === "bft") {
         await annotate(`the upgrade begins with ${(await hasPassiveMember(cluster)) ? "a" : "no"} passive member`);
       }
@@ -129,19 +143,13 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       await everydayCommands(cluster, released.kv, "released-on-today");
       await backup(cluster, "released-on-today", { saves: released.kv });
 
-      expect(await succeeds(cluster, ["view", "upgrade", "--yes"])).toBe(`level ${LEVEL_NEWEST}\n`);
+      if (levelRises) expect(await succeeds(cluster, ["view", "upgrade", "--yes"])).toBe(`level ${LEVEL_NEWEST}\n`);
       for (const id of cluster.ids) await hasLevel(cluster, id);
       expect(await kv.level()).toBe(LEVEL_NEWEST);
       await load.progress(20);
       await everydayCommands(cluster, released.kv, "released-at-the-new-level");
       await backup(cluster, "at-the-new-level");
-      // There is no way back: the released server says so, and leaves the data alone.
-      expect(await cluster.kill(0, "SIGTERM")).toEqual({ code: 0, signal: null });
-      const refused = cluster.launch(0, { program: released.server });
-      expect((await refused.exited).code).not.toBe(0);
-      expect(refused.stderr).toContain(encrypts ? "LEVEL_UNKNOWN" : "STORAGE_FORMAT");
-      await cluster.startOne(0);
-      await cluster.isBack(0);
+      if (levelRises) await refusesRollback(cluster, released.server, encrypts ? "LEVEL_UNKNOWN" : "STORAGE_FORMAT");
       await load.stop();
       for (const { acknowledged, errors, lost } of await Promise.all(oldClients.map((old) => old.stop()))) {
         expect({ errors, lost }).toEqual({ errors: [], lost: [] });

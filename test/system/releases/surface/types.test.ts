@@ -20,6 +20,7 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   // Programs for 3b6550c make contexts without it. The library always sets it, and it reads as a boolean (first-programs.test.ts).
   ec15e44a: ["ExecutionContext.allRights may be absent"],
   b39d6f0e: [],
+  c5c64f63: [],
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
