@@ -20,7 +20,15 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   // Programs for 3b6550c make contexts without it. The library always sets it, and it reads as a boolean (first-programs.test.ts).
   ec15e44a: ["ExecutionContext.allRights may be absent"],
   b39d6f0e: [],
-  c5c64f63: [],
+  // These are reached only through the internal constructors, whose arguments (`KvParts`, `Session`) no program can obtain.
+  c5c64f63: [
+    "Kv() has fewer parameters",
+    "Kv() needs more arguments",
+    "Uploads.capable is gone",
+    "Uploads.negotiate is gone",
+    "Uploads.onCapabilities is gone",
+    "Uploads.progresses is gone",
+  ],
 };
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
