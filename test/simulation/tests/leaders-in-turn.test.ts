@@ -41,7 +41,7 @@ const proposals =
   (told) =>
     told.message.type === "PROPOSE" ? twist(told.message, told) : null;
 
-const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist])[] = [
+const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist, rotation?: number])[] = [
   ["silent", 2.7, proposals(() => [])],
   ["slow by 0.9 T", 1.1, proposals(() => [{ delayUs: 0.9 * T_US }])],
   ["slow by 0.1 T", 1.2, proposals(() => [{ delayUs: 0.1 * T_US }])],
@@ -67,6 +67,8 @@ const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist])[
     "serving one client only",
     1.1,
     proposals((propose, { clients }) => [selecting(propose, (client) => client === clients[0])]),
+    // A turn of 100 such batches ends before the inclusion deadline.
+    2 * ROTATION,
   ],
 ];
 
@@ -148,14 +150,17 @@ async function finish(world: World): Promise<void> {
 }
 
 describe("a leader that is, in its turn,", () => {
-  it.each(LEADERS)("%s is replaced within %s T, and every client finishes", async (_, boundT, twist) => {
-    const { world, beganUs } = worldWith(twist);
-    await world.run({ untilUs: 60 * T_US, done: () => world.highestRegency > 0 });
-    expect(world.highestRegency).toBe(1);
-    expect((world.nowUs - beganUs()) / T_US).toBeLessThanOrEqual(boundT);
-    expect((world.nowUs - beganUs()) / T_US).toBeGreaterThan(boundT / 4);
-    await finish(world);
-  });
+  it.each(LEADERS)(
+    "%s is replaced within %s T, and every client finishes",
+    async (_, boundT, twist, rotation = ROTATION) => {
+      const { world, beganUs } = worldWith(twist, { rotation });
+      await world.run({ untilUs: 60 * T_US, done: () => world.highestRegency > 0 });
+      expect(world.highestRegency).toBe(1);
+      expect((world.nowUs - beganUs()) / T_US).toBeLessThanOrEqual(boundT);
+      expect((world.nowUs - beganUs()) / T_US).toBeGreaterThan(boundT / 4);
+      await finish(world);
+    },
+  );
 });
 
 describe("leaders in turn", () => {

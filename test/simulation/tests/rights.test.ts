@@ -20,7 +20,7 @@ test("no command runs without the right to its keys, whatever breaks meanwhile",
 
 test("from level 2 on a client with limited rights learns and changes nothing of others", async () => {
   const counts: Record<string, number> = {};
-  for (let seed = 1; seed <= searched(6, 1); seed++) {
+  for (let seed = 1; seed <= searched(6, 3); seed++) {
     const plan = { ...drawPlan(seed), mallory: true, rights: true, storeUs: 0 };
     const report = await runSeed({ seed, plan });
     expect(report.failure, `seed ${seed}`).toBeNull();

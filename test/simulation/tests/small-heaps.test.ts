@@ -40,11 +40,13 @@ test("one that leads gets the requests from the others, and new keys are taken a
 
 test("a quorum of them refuses new keys and takes deletes", async () => {
   const { world, during } = await cluster();
+  const writesIn = (types: string[]): number => types.filter((type) => type !== "delete").length;
+  const usual = writesIn(await during(5));
   for (const { replica } of world.machines.slice(1)) if (replica) replica.space.memoryLow = true;
   // What was on its way is over after a second.
   await during(1);
   const types = await during(5);
   expect(types).toContain("delete");
   // The leader has room. So a new key can still get in, if the leader's reply is faster than the refusals of the others.
-  expect(types.filter((type) => type !== "delete").length).toBeLessThan(2);
+  expect(writesIn(types)).toBeLessThan(usual / 10);
 });
