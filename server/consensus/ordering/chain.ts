@@ -214,8 +214,10 @@ export class Chain {
       this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
       return;
     }
-    // Ask idle members first, because the leader's answer would queue behind its proposals.
-    const isBusy = (id: ReplicaId): number => Number(this.#context.arrivals.delivers(id, "PROPOSE", nowUs));
+    // Ask idle members first, because the leader's answer would queue behind its proposals, also while packet loss pauses them.
+    const paused = running.round.arrival === null ? null : this.acting;
+    const isBusy = (id: ReplicaId): number =>
+      Number(id === paused || this.#context.arrivals.delivers(id, "PROPOSE", nowUs));
     const idleFirst = sources.toSorted((a, b) => isBusy(a) - isBusy(b));
     const next = nextFetch(running.fetch, { digest, sources: idleFirst, self, nowUs }, (fetch) =>
       this.#isArriving(fetch),

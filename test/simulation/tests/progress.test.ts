@@ -56,6 +56,14 @@ describe("a correct leader stays", () => {
   it.each<[string, Partial<HealthyPlan>]>([
     ["in crash mode at 300 ms", { mode: "cft", n: 3, links: { rttMs: 300, lossRate: 0, mbit: null } }],
     ["at 400 ms with 2% loss", { links: { rttMs: 400, lossRate: 0.02, mbit: 20 } }],
+    [
+      "when lost packets pause its large proposals",
+      {
+        seed: 658,
+        links: { rttMs: 300, lossRate: 0.02, mbit: 5 },
+        load: { ...SMALL_PUTS, callers: 4, valueBytes: 167_200, pauseMs: 0 },
+      },
+    ],
     ["in its first turn of the malicious fault model at 400 ms", { rotation: 1_000 }],
   ])("%s", async (_, plan) => {
     const links = { rttMs: 400, lossRate: 0, mbit: null };
