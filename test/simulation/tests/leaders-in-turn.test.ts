@@ -41,14 +41,15 @@ const proposals =
   (told) =>
     told.message.type === "PROPOSE" ? twist(told.message, told) : null;
 
-const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist, rotation?: number])[] = [
-  ["silent", 2.7, proposals(() => [])],
-  ["slow by 0.9 T", 1.1, proposals(() => [{ delayUs: 0.9 * T_US }])],
-  ["slow by 0.1 T", 1.2, proposals(() => [{ delayUs: 0.1 * T_US }])],
+const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist, rotation: number])[] = [
+  ["silent", 2.7, proposals(() => []), ROTATION],
+  ["slow by 0.9 T", 1.1, proposals(() => [{ delayUs: 0.9 * T_US }]), ROTATION],
+  ["slow by 0.1 T", 1.2, proposals(() => [{ delayUs: 0.1 * T_US }]), ROTATION],
   [
     "slow by 0.2 T with every second proposal",
     1.4,
     proposals(({ instance }) => [{ delayUs: instance % 2 === 0 ? 0.2 * T_US : 0 }]),
+    ROTATION,
   ],
   [
     "slow to f correct ones only, and writes nothing itself",
@@ -57,11 +58,13 @@ const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist, r
       if (message.type === "WRITE") return [];
       return message.type === "PROPOSE" && to === 2 ? [{ delayUs: 0.15 * T_US }] : null;
     },
+    ROTATION,
   ],
   [
     "censoring one client",
     1.1,
     proposals((propose, { clients }) => [selecting(propose, (client) => client !== clients[0])]),
+    ROTATION,
   ],
   [
     "serving one client only",
@@ -150,17 +153,14 @@ async function finish(world: World): Promise<void> {
 }
 
 describe("a leader that is, in its turn,", () => {
-  it.each(LEADERS)(
-    "%s is replaced within %s T, and every client finishes",
-    async (_, boundT, twist, rotation = ROTATION) => {
-      const { world, beganUs } = worldWith(twist, { rotation });
-      await world.run({ untilUs: 60 * T_US, done: () => world.highestRegency > 0 });
-      expect(world.highestRegency).toBe(1);
-      expect((world.nowUs - beganUs()) / T_US).toBeLessThanOrEqual(boundT);
-      expect((world.nowUs - beganUs()) / T_US).toBeGreaterThan(boundT / 4);
-      await finish(world);
-    },
-  );
+  it.each(LEADERS)("%s is replaced within %s T, and every client finishes", async (_, boundT, twist, rotation) => {
+    const { world, beganUs } = worldWith(twist, { rotation });
+    await world.run({ untilUs: 60 * T_US, done: () => world.highestRegency > 0 });
+    expect(world.highestRegency).toBe(1);
+    expect((world.nowUs - beganUs()) / T_US).toBeLessThanOrEqual(boundT);
+    expect((world.nowUs - beganUs()) / T_US).toBeGreaterThan(boundT / 4);
+    await finish(world);
+  });
 });
 
 describe("leaders in turn", () => {
