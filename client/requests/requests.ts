@@ -53,6 +53,10 @@ export interface RequestsOptions {
   readonly router: Router;
 }
 
+function isUploadToLeader({ route, bytes }: InFlight): boolean {
+  return route.type === "leader" && bytes.length > PART_BYTES;
+}
+
 export class Requests {
   readonly queues: Readonly<Record<Lane, LaneQueue>> = {
     write: new LaneQueue("write"),
@@ -399,8 +403,7 @@ export class Requests {
     if (progress.place === "held") uploads.withdraw(entry);
     this.timeouts.progressed(entry, this.#slowLinks.progressedAt(entry));
     // A large request that waited for this answer need not wait for the timer too.
-    const waited =
-      entry.route.type === "leader" && entry.bytes.length > PART_BYTES && entry.resendAt <= now + SLOW_LINK_STEP_MS;
+    const waited = isUploadToLeader(entry) && entry.resendAt <= now + SLOW_LINK_STEP_MS;
     if (waited && !this.#waitsLonger(entry, now)) this.#repeat(entry, now);
   }
 
@@ -560,7 +563,7 @@ export class Requests {
 
   get #uploading(): boolean {
     const { oldest } = this.timeouts;
-    return oldest?.route.type === "leader" && oldest.bytes.length > PART_BYTES;
+    return oldest !== undefined && isUploadToLeader(oldest);
   }
 
   #expire(entry: InFlight, now: number): void {
