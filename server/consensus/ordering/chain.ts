@@ -19,7 +19,7 @@ import { PACED_BATCH_BYTES_MIN } from "../../../protocol/ordering/progress.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
 import { leaderOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
 import type { RequestQueue } from "../queue/request-queue.ts";
-import { excusedUs } from "../state/allowance.ts";
+import { excusedUs, fetchRetryUs } from "../state/allowance.ts";
 import type { CoreContext } from "../state/context.ts";
 import type { InputOf } from "../state/contract.ts";
 import type { Milestones } from "../state/milestones.ts";
@@ -219,13 +219,14 @@ export class Chain {
     const isBusy = (id: ReplicaId): number =>
       Number(id === paused || this.#context.arrivals.delivers(id, "PROPOSE", nowUs));
     const idleFirst = sources.toSorted((a, b) => isBusy(a) - isBusy(b));
-    const next = nextFetch(running.fetch, { digest, sources: idleFirst, self, nowUs }, (fetch) =>
+    const retryUs = fetchRetryUs(this.#context);
+    const next = nextFetch(running.fetch, { digest, sources: idleFirst, self, nowUs, retryUs }, (fetch) =>
       this.#isArriving(fetch),
     );
     if (!next) return;
     running.fetch = next;
     this.#context.send(next.source, { type: "FETCH_BATCH", view: view.id, regency, instance, digest });
-    this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
+    this.#context.emit({ type: "wake", atUs: nowUs + retryUs });
   }
 
   proposalArrived(from: ReplicaId, { instance, batch }: MessageOf<"PROPOSE">): void {
@@ -428,11 +429,12 @@ class LastBatch {
   ask({ instance, digest }: Position, regency: number, sources: readonly ReplicaId[]): void {
     const { nowUs, self, view, arrivals } = this.#context;
     const isArriving = ({ source, atUs }: BatchFetch): boolean => arrivals.delivers(source, "HISTORY", atUs);
-    const next = nextFetch(this.#fetch, { digest, sources, self, nowUs }, isArriving);
+    const retryUs = fetchRetryUs(this.#context);
+    const next = nextFetch(this.#fetch, { digest, sources, self, nowUs, retryUs }, isArriving);
     if (!next) return;
     this.#fetch = next;
     this.#context.send(next.source, { type: "FETCH_HISTORY", view: view.id, regency, from: instance, to: instance });
-    this.#context.emit({ type: "wake", atUs: nowUs + BATCH_FETCH_RETRY_US });
+    this.#context.emit({ type: "wake", atUs: nowUs + retryUs });
   }
 
   /** True if the answer contained the batch. */

@@ -8,7 +8,7 @@ import { overlapUs, type Period } from "../deadlines/period.ts";
 import { SMALL_BYTES } from "../deadlines/timing.ts";
 import type { CoreContext } from "./context.ts";
 import { lowerMedian } from "./median.ts";
-import type { Candidate, RunningInstance } from "./running-instance.ts";
+import { BATCH_FETCH_RETRY_US, type Candidate, type RunningInstance } from "./running-instance.ts";
 
 /** Disk syncs allowed per instance: a write may wait for the previous one, and a quorum's disks vary in speed. */
 const SYNCS = 3;
@@ -16,6 +16,8 @@ const SYNCS = 3;
 const ROUND_TRIPS = 6;
 /** Clients may share the downlink. And 2% loss at a round trip of 400 ms slows TCP to an eighth of the default minimum rate. */
 const CONGESTED_TIMES = 8;
+/** A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link take turns. */
+const SLOWEST_MEMBER_TIMES = 2;
 
 export function diskAllowanceUs({ writes, nowUs }: CoreContext): number {
   return SYNCS * writes.syncUs(nowUs);
@@ -23,6 +25,11 @@ export function diskAllowanceUs({ writes, nowUs }: CoreContext): number {
 
 export function distanceAllowanceUs(context: CoreContext): number {
   return ROUND_TRIPS * roundTripUs(context);
+}
+
+/** How long a member has to begin sending a batch. Asking the next one sooner would fill a distant link with copies. */
+export function fetchRetryUs(context: CoreContext): number {
+  return BATCH_FETCH_RETRY_US + distanceAllowanceUs(context) / 2;
 }
 
 /** The median round trip to the other members, which f of them cannot raise above that of a correct one. */
@@ -43,7 +50,8 @@ export function transferOf(context: CoreContext, { round, instance }: RunningIns
   const bytes = proposal ? proposedBytes(proposal.candidate, proposal.envelopes) : (arrival?.bytes ?? 0);
   if (bytes <= SMALL_BYTES) return { fromUs, untilUs: fromUs };
   const leastUs = arrivals.transferUs(bytes);
-  const arrivingUs = Math.min((proposal?.sinceUs ?? arrival?.lastUs ?? 0) - fromUs, CONGESTED_TIMES * leastUs);
+  const seenUs = proposal ? SLOWEST_MEMBER_TIMES * (proposal.sinceUs - fromUs) : (arrival?.lastUs ?? 0) - fromUs;
+  const arrivingUs = Math.min(seenUs, CONGESTED_TIMES * leastUs);
   const movingUs = leaderOf(view, round.regency, instance) === self ? nowUs - fromUs : arrivingUs;
   return { fromUs, untilUs: fromUs + Math.min(Math.max(leastUs, movingUs), arrivals.transferUsMax) };
 }

@@ -89,12 +89,12 @@ export const BATCH_FETCH_RETRY_US = 200_000;
 /** Asks the sources in turn. Null while an answer may still come. */
 export function nextFetch(
   last: BatchFetch | null,
-  wanted: { digest: Digest; sources: readonly ReplicaId[]; self: ReplicaId; nowUs: number },
+  wanted: { digest: Digest; sources: readonly ReplicaId[]; self: ReplicaId; nowUs: number; retryUs: number },
   isArriving: (fetch: BatchFetch) => boolean,
 ): BatchFetch | null {
-  const { digest, self, nowUs } = wanted;
+  const { digest, self, nowUs, retryUs } = wanted;
   const current = last?.digest === digest ? last : null;
-  if (current && (nowUs - current.atUs < BATCH_FETCH_RETRY_US || isArriving(current))) return null;
+  if (current && (nowUs - current.atUs < retryUs || isArriving(current))) return null;
   const sources = wanted.sources.filter((source) => source !== self);
   const asked = current ? current.asked + 1 : 0;
   const source = sources[asked % sources.length];

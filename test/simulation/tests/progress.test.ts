@@ -64,6 +64,14 @@ describe("a correct leader stays", () => {
         load: { ...SMALL_PUTS, callers: 4, valueBytes: 167_200, pauseMs: 0 },
       },
     ],
+    [
+      "when a fetched batch takes longer to arrive than the retry interval",
+      {
+        seed: 1021,
+        links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
+        load: { ...SMALL_PUTS, clients: 10, valueBytes: 125_400 },
+      },
+    ],
     ["in its first turn of the malicious fault model at 400 ms", { rotation: 1_000 }],
   ])("%s", async (_, plan) => {
     const links = { rttMs: 400, lossRate: 0, mbit: null };
