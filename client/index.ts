@@ -25,7 +25,14 @@
  * }
  * ```
  */
-export type { Administration, ClientList, ClientRights, GrantOptions, LeaderMove } from "./admin/administration.ts";
+export type {
+  Administration,
+  ClientList,
+  ClientRights,
+  EffectiveRights,
+  GrantOptions,
+  LeaderMove,
+} from "./admin/administration.ts";
 export {
   type AdministrationConnectOptions,
   type ConnectOptions,

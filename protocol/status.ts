@@ -16,6 +16,9 @@ const stepTimes = z.record(z.string().regex(/^\d{1,9}$/), z.number());
 
 const usageSchema = z.object({ party: z.string().max(128), quota: count.nullable(), used: count }).array();
 
+export const EXPIRY_WARNING_MS = 7 * 24 * 60 * 60 * 1000;
+export const EXPIRING_SHOWN = 10;
+
 /** The fields of `/status` that `kv` uses. Older releases leave out the optional ones. */
 const statusSchema = z.object({
   replica: count,
@@ -64,6 +67,15 @@ const statusSchema = z.object({
     .optional(),
   /** Usage per party; the empty name is for clients without a party. Null below level 7, and in an open cluster. */
   usage: usageSchema.max(1 + ADMINISTRATORS_MAX).nullish(),
+  /** The number of clients whose rights expire within `EXPIRY_WARNING_MS`, and some of them. */
+  expiring: z
+    .object({
+      count,
+      first: z
+        .array(z.object({ client: keySchema, name: z.string().max(128).nullable(), expiresMs: timeMs }))
+        .max(EXPIRING_SHOWN),
+    })
+    .nullish(),
   clientsMustEncrypt: z.boolean().optional(),
   /** Clients that connected without encryption in the last 7 days, and the last 20 of them. */
   plainClients: z

@@ -56,8 +56,10 @@ export interface Parties {
   readonly knowsNames: boolean;
 }
 
-/** Prefixes are quoted and escaped; the empty one is null. */
+/** The rights in force. Prefixes are quoted and escaped; the empty one is null. */
 export interface GrantLine extends Named, Pick<ClientRights, "state" | "expiresMs"> {
+  /** Its role in its party, in words. */
+  readonly role: string | null;
   readonly read: readonly (string | null)[];
   readonly write: readonly (string | null)[];
 }
@@ -69,6 +71,8 @@ export interface Grants {
   /** The first clients in name order; `count` is the total. */
   readonly clients: readonly GrantLine[];
   readonly count: number;
+  /** The prefixes whose rules restrict all writes, each with its kind. */
+  readonly rules: readonly string[];
 }
 
 /** An item of GET /api/proposals, which lists the newest first. GET /api/proposals/ID returns a `ProposalInfo`. */

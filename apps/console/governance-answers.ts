@@ -11,6 +11,7 @@ import { Governance } from "../../client/governance/governance.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
+import { shownName } from "../../protocol/governance/names.ts";
 import type { Grants, ProposalLine, Read, ReadProblem } from "./api.ts";
 
 const TIMEOUT_MS = 5_000;
@@ -76,21 +77,24 @@ function causeOf({ code, detail }: QuorateError): ReadProblem["cause"] {
 }
 
 async function grantsOf(governance: Governance): Promise<Grants> {
-  const [{ open, clients }, names] = await Promise.all([governance.clients(), governance.names()]);
+  const [{ open, clients, rules = [] }, names] = await Promise.all([governance.clients(), governance.names()]);
   // "~" sorts after every character of a name.
   const order = (id: string): string => `${names.get(id) ?? "~"} ${id}`;
   const first = clients.toSorted((a, b) => (order(a.id) < order(b.id) ? -1 : 1)).slice(0, GRANTS_MAX);
   const shown = (prefixes: readonly Uint8Array[]): (string | null)[] =>
     prefixes.map((prefix) => (prefix.length === 0 ? null : quotedBytes(prefix)));
-  const lines = first.map(({ id, state, expiresMs, read, write }) => ({
-    key: id,
-    name: names.get(id) ?? null,
-    state,
-    expiresMs,
-    read: shown(read),
-    write: shown(write),
-  }));
-  return { open, clients: lines, count: clients.length };
+  const lines = first.map((client) => {
+    const { id, state, effective } = client;
+    const { read, write, expiresMs } = state === "expired" ? client : (effective ?? client);
+    const role = effective?.isMain
+      ? `main client of ${effective.party}`
+      : effective?.parent
+        ? `added by ${shownName(names.get(effective.parent), effective.parent)}`
+        : null;
+    return { key: id, name: names.get(id) ?? null, state, role, expiresMs, read: shown(read), write: shown(write) };
+  });
+  const ruled = rules.map(({ prefix, kind }) => `${quotedBytes(prefix)} (${kind})`);
+  return { open, clients: lines, count: clients.length, rules: ruled };
 }
 
 async function proposalsOf(governance: Governance): Promise<ProposalLine[]> {

@@ -101,6 +101,7 @@ export function statusTable(cluster: ClusterStatus, options: { wide?: boolean; n
     ...leaderLines(cluster, wide),
     ...triedLines(cluster),
     ...proposalLines(cluster),
+    ...expiryLines(cluster),
     ...recoveryLines(cluster),
     ...alarmLines(cluster, nowMs),
   ].map((line) => `${line}\n`);
@@ -253,6 +254,25 @@ function proposalLines({ proposals = [] }: ClusterStatus): string[] {
   return lines.length === 0 ? [] : [`pending proposals: ${proposals.length} (kv proposal list)`, ...lines];
 }
 
+/** The report with the median count, so that a faulty replica can neither invent nor hide the warning. */
+function expiringIn({ replicas }: ClusterStatus): NonNullable<ReportedStatus["expiring"]> | undefined {
+  const reports = replicas.flatMap(({ status }) => status?.expiring ?? []).sort((a, b) => a.count - b.count);
+  return reports[reports.length >> 1];
+}
+
+function expiryLines(cluster: ClusterStatus): string[] {
+  const { count = 0, first = [] } = expiringIn(cluster) ?? {};
+  const lines = first.map(({ client, name, expiresMs }) =>
+    printableText(
+      `warning: the rights of client ${shownName(name, client)} expire at ${new Date(expiresMs).toISOString()}`,
+    ),
+  );
+  const more = count - first.length;
+  return more > 0
+    ? [...lines, `warning: the rights of ${more} more clients expire within 7 days; see kv client list`]
+    : lines;
+}
+
 function triedLines({ replicas }: ClusterStatus): string[] {
   return replicas.flatMap(({ replica, host, tried }) =>
     tried === undefined ? [] : [printableText(`replica ${replica} at ${host}: ${tried}`)],
@@ -298,7 +318,7 @@ export function statusLines(cluster: ClusterStatus, nowMs: number): string {
     const progress = status.recovery ? ` · ${recoveryText(status.recovery)}` : "";
     return `replica ${replica}: ${stateOf(status, lag)} · executed ${status.executed} · lag ${lag}${progress}${who}`;
   });
-  return [...lines, ...alarmLines(cluster, nowMs)].map((line) => `${time} ${line}\n`).join("");
+  return [...lines, ...expiryLines(cluster), ...alarmLines(cluster, nowMs)].map((line) => `${time} ${line}\n`).join("");
 }
 
 export function statusJson(cluster: ClusterStatus): string {
@@ -317,5 +337,5 @@ export function statusJson(cluster: ClusterStatus): string {
     const build = { version: status.version ?? null, commit: status.commit ?? null };
     return { ...who, reachable: true, ...where, state: stateOf(status, lag), historyDigest, ...build, ...more };
   });
-  return `${JSON.stringify({ ...cluster, needsProposals: undefined, replicas, leaderAdvice: leaderAdvice(cluster) ?? undefined })}\n`;
+  return `${JSON.stringify({ ...cluster, needsProposals: undefined, replicas, expiring: expiringIn(cluster), leaderAdvice: leaderAdvice(cluster) ?? undefined })}\n`;
 }

@@ -1,12 +1,12 @@
 /** `kv client list`: the clients with their rights and names, read with one key. */
 
 import { Command } from "commander";
-import type { ClientList, ClientRights } from "../../client/admin/administration.ts";
+import type { ClientList, ClientRights, EffectiveRights } from "../../client/admin/administration.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { helpTail } from "../input/globals.ts";
 import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
-import { type Io, writeOut } from "../terminal/io.ts";
+import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { escaped, prefixJson, printable, tableText, timeText } from "../terminal/text.ts";
 import { ADMIN_KEY_OPTION, administered, administratorFiles } from "../view/administrators.ts";
 
@@ -22,11 +22,12 @@ export function listCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
+          "The table shows the rights in force, including shared prefixes. A client's ROLE in its party is main, added or member.\n" +
           "One administrator key is enough. Without one, the command uses the client key, which must have read access to every key.\n" +
           "Replicas whose release does not support level 6 require as many administrator keys as the threshold.",
         json:
           '{"open":false,"clients":[{"id","name" or null,"state":"founding"|"granted"|"expired"|"revoked","keys","read","write",' +
-          '"expires"}]}; prefixes have the same format as in kv client grant',
+          '"expires","effective":{"party","isMain","parent","read","write","expires"}}],"rules"}; "effective" has the rights in force; prefixes have the same format as in kv client grant',
         examples: ["kv client list", "kv client list -o json"],
       }),
     )
@@ -36,6 +37,7 @@ export function listCommand(io: Io): Command {
       if (invocation.format === "json") await writeOut(io, `${JSON.stringify(listJson(list))}\n`);
       else if (list.open) await writeOut(io, "this cluster is open: every client may read and write every key\n");
       else await writeOut(io, listTable(list));
+      writeErr(io, notesOn(list, invocation.format !== "json"));
     });
 }
 
@@ -54,17 +56,35 @@ async function listOf(invocation: Invocation, adminKey: readonly string[] | unde
   }
 }
 
-function listJson({ open, clients, names }: NamedList): object {
+function notesOn({ rules = [], changing = [] }: NamedList, withRules: boolean): string {
+  const ruled = rules.map(({ prefix, kind }) => `${prefixCell(prefix)} (${kind})`).join(", ");
+  return [
+    ...(withRules && rules.length > 0 ? [`note: rules restrict every client's writes under ${ruled}\n`] : []),
+    ...changing.map(
+      (party) => `warning: ${party} keeps changing a client's rights, so it is listed with the most that it can have\n`,
+    ),
+  ].join("");
+}
+
+const expiryJson = (expiresMs: number | null): string | null => (expiresMs === null ? null : timeText(expiresMs));
+
+function effectiveJson({ read, write, expiresMs, ...role }: EffectiveRights): object {
+  return { ...role, read: read.map(prefixJson), write: write.map(prefixJson), expires: expiryJson(expiresMs) };
+}
+
+function listJson({ open, clients, names, rules }: NamedList): object {
   return {
     open,
-    clients: clients.map(({ id, state, keys, read, write, expiresMs }) => ({
+    rules: rules?.map((rule) => ({ ...rule, prefix: prefixJson(rule.prefix) })),
+    clients: clients.map(({ id, state, keys, read, write, expiresMs, effective }) => ({
       id,
       name: names.get(id) ?? null,
       state,
       keys: keys && hex(keys),
       read: read.map(prefixJson),
       write: write.map(prefixJson),
-      expires: expiresMs === null ? null : timeText(expiresMs),
+      expires: expiryJson(expiresMs),
+      effective: effective && effectiveJson(effective),
     })),
   };
 }
@@ -74,17 +94,28 @@ export function prefixCell(prefix: Uint8Array): string {
   return printable(prefix).replace(/ |^[*-]$/g, escaped) || "*";
 }
 
-/** Names come last, and only if there are any, so the other columns keep their positions for scripts. */
+/** Names and roles come last, and only if there are any, so the other columns keep their positions for scripts. */
 function listTable({ clients, names }: NamedList): string {
   const shown = (list: ClientRights["read"]): string => (list.length === 0 ? "-" : list.map(prefixCell).join(" "));
   const named = clients.some(({ id }) => names.has(id));
-  const rows = clients.map(({ id, state, read, write, expiresMs }) => [
-    id,
-    state,
-    shown(read),
-    shown(write),
-    expiresMs === null ? "never" : timeText(expiresMs),
-    ...(named ? [names.get(id) ?? "-"] : []),
-  ]);
-  return tableText(["ID", "STATE", "READ", "WRITE", "EXPIRES", ...(named ? ["NAME"] : [])], rows);
+  const hasParties = clients.some(({ effective }) => effective?.party);
+  const rows = clients.map((client) => {
+    const { id, state, effective } = client;
+    const { read, write, expiresMs } = state === "expired" ? client : (effective ?? client);
+    const role = effective?.isMain ? "main" : effective?.parent ? "added" : effective?.party ? "member" : "-";
+    const expires = expiryJson(expiresMs) ?? "never";
+    return [
+      id,
+      state,
+      shown(read),
+      shown(write),
+      expires,
+      ...(named ? [names.get(id) ?? "-"] : []),
+      ...(hasParties ? [role] : []),
+    ];
+  });
+  return tableText(
+    ["ID", "STATE", "READ", "WRITE", "EXPIRES", ...(named ? ["NAME"] : []), ...(hasParties ? ["ROLE"] : [])],
+    rows,
+  );
 }

@@ -2,8 +2,9 @@
 
 import { Argument, Command, InvalidArgumentError, Option } from "commander";
 import type { ClientRights } from "../../client/admin/administration.ts";
+import { quotedBytes } from "../../client/base/text.ts";
 import { systemCause } from "../../files/system-cause.ts";
-import { fromHex, hex } from "../../protocol/base/bytes.ts";
+import { bytesOf, fromHex, hex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { jsonExcess } from "../../protocol/base/json-limits.ts";
 import { CLIENTS_MAX } from "../../protocol/base/limits.ts";
@@ -12,6 +13,7 @@ import { fileText } from "../../protocol/config/file-text.ts";
 import { clientIdOf, PUBLIC_KEYS_BYTES, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../protocol/crypto/node.ts";
 import { shownName } from "../../protocol/governance/names.ts";
+import { canonicalPrefixes } from "../../protocol/store/key-ranges.ts";
 import { withKv } from "../cluster/session.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
 import { helpTail } from "../input/globals.ts";
@@ -20,7 +22,7 @@ import { integerIn } from "../input/numbers.ts";
 import { readInput } from "../input/piped-files.ts";
 import { revokeOwnClient } from "../party/own-clients.ts";
 import { type Invocation, invocationOf, reading } from "../proposal/connection.ts";
-import { keyMeant, mayName } from "../proposal/keys.ts";
+import { clientsMeant, keyMeant, mayName } from "../proposal/keys.ts";
 import { nameOption, PROPOSED_JSON, type ProposeOptions, parseName, settingCommand } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
 import { usageError } from "../terminal/exit.ts";
@@ -82,12 +84,16 @@ function withRights(command: Command): Command {
 }
 
 /** @throws CommandExit (usage) */
-function prefixesOf(options: GrantCommandOptions): { read: Uint8Array[]; write: Uint8Array[] } {
+function prefixesOf(
+  options: GrantCommandOptions,
+  { mayBeEmpty = false } = {},
+): { read: Uint8Array[]; write: Uint8Array[] } {
   const prefixes = (texts: readonly string[] = [], name: string): Uint8Array[] =>
     texts.map((text) => argumentIn(text, options, name));
   const read = [...prefixes(options.read, "--read"), ...(options.readHex ?? [])];
   const write = [...prefixes(options.write, "--write"), ...(options.writeHex ?? [])];
-  if (read.length + write.length === 0) throw usageError("specify at least one prefix with --read or --write");
+  if (read.length + write.length === 0 && !mayBeEmpty)
+    throw usageError("specify at least one prefix with --read or --write");
   return { read, write };
 }
 
@@ -127,7 +133,7 @@ function grantCommand(io: Io): Command {
     .argument("[client]", "name or id of a client that already has a grant, instead of its public keys", (word) =>
       word.toLowerCase(),
     )
-    .option("--add", "keep the client's current rights and their expiry")
+    .option("--add", "keep the client's current rights and, without --expires, their expiry")
     .addOption(nameOption("the client"))
     .option("--id <id>", "the client's id; the command checks that it matches the keys")
     .option("--keys <hex>", "the client's public keys, as printed by kv id")
@@ -145,6 +151,7 @@ function grantCommand(io: Io): Command {
         examples: [
           "kv client grant --key-file alice.pub --read shared/ --write alice/ --read alice/",
           "kv client grant alice --add --write shared/ --propose",
+          "kv client grant ops/contractor --add --expires 30d",
           "kv client grant --keys HEX --read '' --expires 30d",
           "kv client grant --key-file alice.pub --name alice/app --write shared/ --propose",
         ],
@@ -157,22 +164,45 @@ function grantCommand(io: Io): Command {
       if (options.id !== undefined && options.id.toLowerCase() !== id) {
         throw usageError(`--id does not match these keys, whose id is ${id}; check whose keys they are`);
       }
-      const named = prefixesOf(options);
       const kept = options.add ? present : undefined;
+      const named = prefixesOf(options, { mayBeEmpty: kept !== undefined && options.expires !== undefined });
+      const keptMs = kept && keptExpiryMs(kept, options);
       const [read, write] = [
         [...(kept?.read ?? []), ...named.read],
         [...(kept?.write ?? []), ...named.write],
       ];
       const { name, expires } = options;
-      const expiresMs =
-        expires === undefined ? (kept?.expiresMs ?? undefined) : (await clusterTimeMs(invocation, options)) + expires;
+      const expiresMs = expires === undefined ? keptMs : (await clusterTimeMs(invocation, options)) + expires;
       const shown = { id, keys: hex(keys), read: read.map(prefixJson), write: write.map(prefixJson) };
       await submitChange(invocation, options, {
         kind: "setting",
         change: () => ({ type: "grant", keys, read, write, expiresMs, name }),
-        outcome: { json: { ...shown, expires: expiresMs ? timeText(expiresMs) : null }, text: `granted ${id}` },
+        outcome: {
+          json: { ...shown, expires: expiresMs ? timeText(expiresMs) : null },
+          text: `granted ${id} (${rightsText({ read, write, expiresMs: expiresMs ?? null })})`,
+        },
       });
     });
+}
+
+/** An added client also keeps its parent's expiry, because the grant ends that dependency. @throws CommandExit (usage) */
+function keptExpiryMs(
+  { state, expiresMs: own, effective }: ClientRights,
+  { expires }: GrantCommandOptions,
+): number | undefined {
+  const expiresMs = effective?.expiresMs ?? own ?? undefined;
+  if (state !== "expired" || expires !== undefined) return expiresMs;
+  throw usageError(
+    `the client's rights expired at ${timeText(own ?? 0)}; to renew them, add --expires; to replace them, omit --add`,
+  );
+}
+
+function rightsText({ read, write, expiresMs }: Pick<ClientRights, "read" | "write" | "expiresMs">): string {
+  const words = (prefixes: readonly Uint8Array[]): string =>
+    canonicalPrefixes(prefixes.map(latin1))
+      .map((prefix) => (prefix === "" ? "every key" : quotedBytes(bytesOf(prefix))))
+      .join(", ") || "nothing";
+  return `read ${words(read)}; write ${words(write)}; expires ${expiresMs === null ? "never" : timeText(expiresMs)}`;
 }
 
 const idOf = (keys: Uint8Array): string => hex(clientIdOf(nodeCrypto, publicKeysFrom(keys)));
@@ -186,13 +216,13 @@ async function granteeOf(
   if (word === undefined) {
     const keys = keysOf(options);
     const list = options.add && (await reading(invocation, options, (governance) => governance.clients()));
-    return { keys, present: list?.clients.find(({ id, state }) => id === idOf(keys) && state !== "expired") };
+    return { keys, present: list?.clients.find(({ id, state }) => id === idOf(keys) && state !== "revoked") };
   }
   if ((options.keys ?? options.keyFile) !== undefined) throw usageError("specify either the client's name or its keys");
   const found = await clientMeant(invocation, options, word);
   if (!found.keys)
     throw usageError(`${word} has all rights from cluster.json; to narrow them, pass its keys with --keys`);
-  return { keys: found.keys, present: found.state === "expired" ? undefined : found };
+  return { keys: found.keys, present: found };
 }
 
 /** `--sign-only` also works offline, and then uses this machine's clock. */
@@ -215,29 +245,55 @@ function revokeCommand(io: Io): Command {
       "after",
       helpTail({
         notes:
-          "A party's main client can permanently revoke itself and the clients named PARTY/LABEL without approval. Only administrators\n" +
+          "A party's name means all of its main clients.\n" +
+          "A party's main client can permanently revoke the clients named PARTY or PARTY/LABEL without approval. Only administrators\n" +
           "can revoke other clients, including those in cluster.json. Requests that the client has already sent may still be executed\n" +
           "before the revocation.",
-        json: `{"id","revoked":true}; ${PROPOSED_JSON}`,
+        json: `{"id","revoked":true}, and "ids" if there are several; ${PROPOSED_JSON}`,
         examples: ["kv client revoke ID", "kv client revoke alice/shop", "kv client revoke bob/app --propose"],
       }),
     )
     .action(async (client: string, options: ProposeOptions, command: Command) => {
       const invocation = invocationOf(io, command);
       const own = await revokeOwnClient(invocation, options, client);
-      const id = own ?? (mayName(client) ? (await clientMeant(invocation, options, client)).id : client);
-      const outcome = { json: { id, revoked: true }, text: `revoked ${id}` };
+      const ids = own ?? (mayName(client) ? await clientsToRevoke(invocation, options, client) : [client]);
+      const [id = client, ...others] = ids;
+      const outcome = {
+        json: { id, revoked: true, ...(others.length > 0 && { ids }) },
+        text: ids.map((each) => `revoked ${each}`).join("\n"),
+      };
       if (own)
         return await writeOut(io, `${invocation.format === "json" ? JSON.stringify(outcome.json) : outcome.text}\n`);
-      await submitChange(invocation, options, { kind: "setting", change: () => ({ type: "revoke", id }), outcome });
+      if (others.length > 0 && options.signOnly !== undefined)
+        throw usageError(
+          `--sign-only supports only one change; use --propose, or revoke each of these: ${ids.join(", ")}`,
+        );
+      await submitChange(invocation, options, {
+        kind: "setting",
+        change: () => ({ type: "revoke", id, others }),
+        outcome,
+      });
     });
 }
 
-async function clientMeant(invocation: Invocation, options: ProposeOptions, word: string): Promise<ClientRights> {
+async function knownClients(
+  invocation: Invocation,
+  options: ProposeOptions,
+): Promise<{ clients: ClientRights[]; names: ReadonlyMap<string, string> }> {
   const [names, { clients }] = await reading(invocation, options, (governance) =>
     Promise.all([governance.names(), governance.clients()]),
   );
-  const keys = clients.filter(({ state }) => state !== "revoked").map(({ id }) => id);
+  return { clients: clients.filter(({ state }) => state !== "revoked"), names };
+}
+
+async function clientsToRevoke(invocation: Invocation, options: ProposeOptions, word: string): Promise<string[]> {
+  const { clients, names } = await knownClients(invocation, options);
+  return clientsMeant(word, { keys: clients.map(({ id }) => id), names, what: "client with rights" });
+}
+
+async function clientMeant(invocation: Invocation, options: ProposeOptions, word: string): Promise<ClientRights> {
+  const { clients, names } = await knownClients(invocation, options);
+  const keys = clients.map(({ id }) => id);
   const meant = keys.includes(word) ? word : keyMeant(word, { keys, names, what: "client with rights" });
   return clients.find(({ id }) => id === meant) as ClientRights;
 }

@@ -1,4 +1,4 @@
-/** `kv party add`, `replace` and `remove`: one change for a party's replica, administrator, client and names. */
+/** `kv party add`, `replace`, `remove` and `successor`: one change for a party's replica, administrator, client and names. */
 
 import { Command, Option } from "commander";
 import type { Governance } from "../../client/governance/governance.ts";
@@ -7,6 +7,7 @@ import { ADMINISTRATORS_MAX } from "../../protocol/base/limits.ts";
 import { helpTail } from "../input/globals.ts";
 import { integerIn } from "../input/numbers.ts";
 import { invocationOf, reading } from "../proposal/connection.ts";
+import { submitJoint, withJointOptions } from "../proposal/joint.ts";
 import {
   dropOldClientsOption,
   forceOption,
@@ -16,11 +17,13 @@ import {
   withWait,
 } from "../proposal/options.ts";
 import { submitChange } from "../proposal/submit.ts";
+import { usageError } from "../terminal/exit.ts";
 import { type Io, writeErr } from "../terminal/io.ts";
 import { ADMIN_KEY_OPTION } from "../view/administrators.ts";
 
 interface PartyOptions extends ProposeOptions {
   readonly threshold?: number;
+  readonly successor?: string;
   readonly clients?: JoiningParty["clients"];
 }
 
@@ -55,6 +58,36 @@ function withJoining(command: Command): Command {
     .addOption(dropOldClientsOption());
 }
 
+const lowerCase = (word: string): string => word.toLowerCase();
+
+function successorOption(): Option {
+  return new Option(
+    "--successor <party>",
+    "the party that will own its keys (needs level 8; default: they have no owner)",
+  ).argParser(lowerCase);
+}
+
+function successorCommand(io: Io): Command {
+  return withJointOptions(new Command("successor"))
+    .description("give the keys of a removed party to another party (needs level 8)")
+    .argument("<name>", "the removed party", lowerCase)
+    .argument("[successor]", "the party that will own its keys and leases", lowerCase)
+    .option("--none", "delete the party's successor, so that its keys have no owner")
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "No key is rewritten. The keys count towards the successor's quota. To write them, its clients need the usual rights.",
+        json: `{"applied":true,"steps":[…]}; ${PROPOSED_JSON}`,
+        examples: ["kv party successor dave alice --propose"],
+      }),
+    )
+    .action((party: string, successor: string | undefined, { none }: { readonly none?: true }, command: Command) => {
+      if ((successor === undefined) === (none === undefined)) throw usageError("specify either a successor or --none");
+      return submitJoint(io, command, { type: "successor", party, successor: successor ?? null });
+    });
+}
+
 async function joining(path: string, { clients }: PartyOptions): Promise<JoiningParty> {
   const { readParty } = await import("../party/read-party.ts");
   return { file: readParty(path).file, clients };
@@ -68,11 +101,15 @@ export function partyChangeCommands(io: Io): Command[] {
   const replace = partyChange("replace", "replace a party with a new one", {
     notes: `${JOINS}\n${LEAVES}`,
     examples: ["kv party replace dave erin.party.json --propose"],
-  }).argument("<name>", "the party to remove");
+  })
+    .argument("<name>", "the party to remove")
+    .addOption(successorOption());
   const remove = partyChange("remove", "remove a party: its replica, its administrator and its clients", {
     notes: `If too few replicas would remain for the current f, f is lowered first.\n${LEAVES}`,
-    examples: ["kv party remove dave --propose"],
-  }).argument("<name>", "the party to remove");
+    examples: ["kv party remove dave --propose", "kv party remove dave --successor alice --propose"],
+  })
+    .argument("<name>", "the party to remove")
+    .addOption(successorOption());
   return [
     withJoining(add).action(async (path: string, options: PartyOptions, command: Command) => {
       const party = await joining(path, options);
@@ -80,11 +117,23 @@ export function partyChangeCommands(io: Io): Command[] {
     }),
     withJoining(replace).action(async (name: string, path: string, options: PartyOptions, command: Command) => {
       const party = await joining(path, options);
-      await changeParties(io, command, { type: "replaceParty", name, party, threshold: options.threshold });
+      await changeParties(io, command, {
+        type: "replaceParty",
+        name,
+        party,
+        threshold: options.threshold,
+        successor: options.successor,
+      });
     }),
     remove.action((name: string, options: PartyOptions, command: Command) =>
-      changeParties(io, command, { type: "removeParty", name, threshold: options.threshold }),
+      changeParties(io, command, {
+        type: "removeParty",
+        name,
+        threshold: options.threshold,
+        successor: options.successor,
+      }),
     ),
+    successorCommand(io),
   ];
 }
 

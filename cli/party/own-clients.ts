@@ -4,7 +4,7 @@ import { QuorateError } from "../../protocol/base/errors.ts";
 import { OFFER_PREFIX } from "../../protocol/governance/rules.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import type { Invocation } from "../proposal/connection.ts";
-import { keyMeant } from "../proposal/keys.ts";
+import { clientsMeant } from "../proposal/keys.ts";
 import type { ProposeOptions } from "../proposal/options.ts";
 import { ask } from "../terminal/ask.ts";
 import { writeErr } from "../terminal/io.ts";
@@ -13,12 +13,12 @@ import { administratorFiles } from "../view/administrators.ts";
 
 const NO_MAIN_CLIENT = ["KEY_FILE_UNREADABLE", "REFUSED", "NOT_PERMITTED", "LEVEL_TOO_LOW"];
 
-/** Returns the revoked client's id, or null if the caller should revoke it with administrator keys instead. */
+/** Returns the ids of the revoked clients, or null if the caller should revoke them with administrator keys instead. */
 export async function revokeOwnClient(
   invocation: Invocation,
   options: ProposeOptions,
   word: string,
-): Promise<string | null> {
+): Promise<string[] | null> {
   const { io, globals, cluster } = invocation;
   if (options.propose || options.signOnly !== undefined || options.adminKey) return null;
   if (administratorFiles(cluster, undefined) && (await knownView(cluster)).administratorThreshold === 1) return null;
@@ -28,26 +28,29 @@ export async function revokeOwnClient(
   });
   if (!me?.clients.some(({ id, name }) => name === word || (word.length >= 8 && id.startsWith(word)))) return null;
   const names = new Map(me.clients.map(({ id, name }) => [id, name]));
-  const id = keyMeant(word, { keys: [...names.keys()], names, what: "client of this party" });
-  if (id === me.id && !options.yes) {
-    const effect =
-      "the clients that it added lose their rights, and only administrators can authorize a new main client";
-    await ask(io, [`this permanently revokes the main client of ${me.party}: ${effect}`]);
+  const ids = clientsMeant(word, { keys: [...names.keys()], names, what: "client of this party" });
+  const mains = ids.filter((id) => names.get(id) === me.party);
+  if (mains.length > 0 && !options.yes) {
+    const which =
+      mains.length > 1 ? `all ${mains.length} main clients` : ids[0] === me.id ? "the main client" : "a main client";
+    const effect = `the clients that ${mains.length > 1 ? "they" : "it"} added lose their rights, and only administrators can authorize a new main client`;
+    await ask(io, [`this permanently revokes ${which} of ${me.party}: ${effect}`]);
   }
   await withKv(globals, io, async (kv) => {
-    if (id !== me.id) await kv.revokeClient(id);
-    for (const key of await offeredBy(kv, id))
+    // Below level 8 another main client cannot be revoked this way.
+    for (const id of ids) if (id !== me.id) await kv.revokeClient(id);
+    for (const key of await offeredBy(kv, ids))
       writeErr(io, `warning: its offer of ${key} remains open; to delete it, run kv offer KEY --cancel\n`);
-    if (id === me.id) await kv.revokeClient(id);
+    if (ids.includes(me.id)) await kv.revokeClient(me.id);
   });
-  return id;
+  return ids;
 }
 
-async function offeredBy(kv: BytesKv, client: string): Promise<string[]> {
+async function offeredBy(kv: BytesKv, clients: readonly string[]): Promise<string[]> {
   const keys: string[] = [];
   try {
     for await (const { keyBytes, writer } of kv.namespace(OFFER_PREFIX).range({ keysOnly: true, stamps: true }))
-      if (writer === client) keys.push(printable(keyBytes));
+      if (writer && clients.includes(writer)) keys.push(printable(keyBytes));
   } catch (error) {
     if (!(error instanceof QuorateError && error.code === "NOT_PERMITTED")) throw error;
   }

@@ -5,7 +5,7 @@
 
 import { requireAdministrators } from "../../client/admin/statements.ts";
 import type { Governance } from "../../client/governance/governance.ts";
-import { type Review, requireApprovable, stepLines } from "../../client/governance/review.ts";
+import { effectLines, type Review, requireApprovable, stepLines } from "../../client/governance/review.ts";
 import type { ProposedChange } from "../../client/governance/steps.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
@@ -32,8 +32,8 @@ export async function reviewAndApply(
     return planned(governance, change);
   });
   const { warnings } = review;
-  const json = { steps: review.steps, ...(warnings.length > 0 ? { warnings } : {}) };
-  const text = linesText(stepLines(review));
+  const json = { steps: review.steps, effects: review.effects, ...(warnings.length > 0 ? { warnings } : {}) };
+  const text = linesText([...effectLines(review), ...stepLines(review)]);
   if (options.dryRun) return await printReview(invocation, text, { applied: false, ...json });
   writeReport(io, "stderr", text);
   requireApprovable(review, options);

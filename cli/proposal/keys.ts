@@ -1,7 +1,7 @@
 /** Resolves an id, a name or an id prefix that a user typed to a key, client or member. */
 
 import { QuorateError } from "../../protocol/base/errors.ts";
-import { isName, shownName } from "../../protocol/governance/names.ts";
+import { isName, isPartyName, shownName } from "../../protocol/governance/names.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
 import { usageError } from "../terminal/exit.ts";
 
@@ -30,6 +30,13 @@ export function keyMeant(
   if (others.length === 0) return first;
   const all = [first, ...others].map((key) => `${shownName(names.get(key), key)} ${key}`).join(", ");
   throw usageError(`${word} is ambiguous; specify all 64 digits of one of these: ${all}`);
+}
+
+/** Like `keyMeant`, but a party's name means all clients with exactly that name. @throws CommandExit (usage) */
+export function clientsMeant(word: string, among: Parameters<typeof keyMeant>[1]): string[] {
+  if (among.keys.includes(word)) return [word];
+  const named = among.keys.filter((key) => among.names.get(key) === word);
+  return named.length > 1 && isPartyName(word) && !BEGINNING.test(word) ? named : [keyMeant(word, among)];
 }
 
 /** @throws QuorateError REFUSED */

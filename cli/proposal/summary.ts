@@ -2,15 +2,19 @@
  * Summarizes a proposal's effect, directly above the prompt. A proposer can make the review arbitrarily long, but the summary is bounded,
  * and counts what it omits.
  */
+
 import type { ClientList, ClientRights } from "../../client/admin/administration.ts";
 import { rightsWords } from "../../client/governance/describe.ts";
 import type { Description, RightsWords } from "../../client/governance/description.ts";
+import { EFFECTS_UNKNOWN } from "../../client/governance/effects.ts";
 import type { Governance } from "../../client/governance/governance.ts";
 import { partyOfKey } from "../../client/governance/parties.ts";
 import type { Review } from "../../client/governance/review.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 
 const STEPS_MAX = 3;
+const EFFECTS_MAX = 6;
+const EFFECT_LENGTH_MAX = 200;
 /** Maximum characters shown for the prefixes of one right. */
 const PREFIXES_LENGTH_MAX = 60;
 
@@ -31,18 +35,45 @@ export async function summaryOf(review: Review, read: () => Promise<PresentAcces
     if (error instanceof QuorateError) return null;
     throw error;
   };
-  return summaryLines(review, review.steps.some(({ access }) => access) ? await read().catch(unknown) : null);
+  return summaryLines(
+    review,
+    !knowsEffects(review) && review.steps.some(({ access }) => access) ? await read().catch(unknown) : null,
+  );
 }
 
-/** `present` is null if the current rights are unknown. Grants come first, so that truncation cannot hide them. */
-export function summaryLines({ title, steps, warnings, risks }: Review, present: PresentAccess | null): string[] {
+function knowsEffects({ effects }: Review): boolean {
+  return !effects.some(({ code }) => code === EFFECTS_UNKNOWN);
+}
+
+/** `present` is null if the current rights are unknown. */
+export function summaryLines(review: Review, present: PresentAccess | null): string[] {
+  const findings = review.warnings.length + review.risks.length;
+  return [
+    review.title,
+    ...(knowsEffects(review) ? shortEffects(review) : grantLines(review, present)),
+    ...(findings > 0 ? [`  read the ${findings === 1 ? "warning" : `${findings} warnings`} above`] : []),
+  ];
+}
+
+function shortEffects({ effects }: Review): string[] {
+  const hidden = effects.length - EFFECTS_MAX;
+  const short = (text: string): string =>
+    text.length > EFFECT_LENGTH_MAX
+      ? `${text.slice(0, EFFECT_LENGTH_MAX).replace(/[\ud800-\udbff]$/, "")}... (the rest is NOT SHOWN)`
+      : text;
+  return [
+    ...effects.slice(0, EFFECTS_MAX).map(({ text }) => `  ${short(text)}`),
+    ...(hidden > 0 ? [`  NOT SHOWN: ${hidden} more effects; review them above`] : []),
+  ];
+}
+
+/** Offline, and with replicas of earlier releases, only the grants are known. They come first, so that truncation cannot hide them. */
+function grantLines({ steps }: Review, present: PresentAccess | null): string[] {
   const changes = steps
     .flatMap(({ access, ...step }, index) => (access ? [{ access, index, ...step }] : []))
     .sort((a, b) => Number(b.type === "grant") - Number(a.type === "grant"));
   const hidden = changes.length - STEPS_MAX;
-  const findings = warnings.length + risks.length;
   return [
-    title,
     ...changes
       .slice(0, STEPS_MAX)
       .flatMap((step) => [
@@ -51,7 +82,6 @@ export function summaryLines({ title, steps, warnings, risks }: Review, present:
         `  after:  ${rightsAfter(step.access, present)}`,
       ]),
     ...(hidden > 0 ? [`  NOT SHOWN: ${hidden} more of the steps that change rights; review them above`] : []),
-    ...(findings > 0 ? [`  read the ${findings === 1 ? "warning" : `${findings} warnings`} above`] : []),
   ];
 }
 

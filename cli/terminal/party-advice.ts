@@ -3,7 +3,7 @@
 const PROPOSABLE = [
   "view (?:add|remove|replace|set-f|set-address|rotate-key|upgrade|set-administrators)",
   "client (?:grant|limit|encryption)",
-  "party (?:add|replace|remove)",
+  "party (?:add|replace|remove|successor)",
   "rule (?:set|delete|quota)",
   "name set",
   "leader move",

@@ -10,6 +10,7 @@ import { CLIENTS_MAX, HISTORY_LIMITS, UPGRADE_VALID_MS } from "../../protocol/ba
 import type { Identity } from "../../protocol/crypto/identity.ts";
 import { isName, NAME_RULE } from "../../protocol/governance/names.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
+import type { RuleKind } from "../../protocol/governance/rules.ts";
 import { encodeStep, STATEMENTS } from "../../protocol/governance/statements.ts";
 import type { Statement } from "../../protocol/ordering/administration.ts";
 import { signStatement } from "../../protocol/ordering/administration.ts";
@@ -61,6 +62,23 @@ export interface ClientRights {
   readonly write: readonly Uint8Array[];
   /** When the rights expire, in milliseconds since 1970. Null means never. */
   readonly expiresMs: number | null;
+  /** What the client may do now. Only `Governance.clients` sets it, and not with replicas of release 0.3.0 or earlier. */
+  readonly effective?: EffectiveRights;
+}
+
+/** A client's rights in force, as `Kv.whoami` reports them to the client itself. Rules restrict its writes further. */
+export interface EffectiveRights {
+  /** The party that owns what the client writes, or null. */
+  readonly party: string | null;
+  /** Whether it may add and revoke its party's clients. */
+  readonly isMain: boolean;
+  /** The id of the main client that added it, or null. */
+  readonly parent: string | null;
+  /** The prefixes, including shared ones. Empty if the rights have expired. */
+  readonly read: readonly Uint8Array[];
+  readonly write: readonly Uint8Array[];
+  /** When the client's or its parent's rights expire. Null means never. */
+  readonly expiresMs: number | null;
 }
 
 /** The clients that a cluster knows. */
@@ -68,6 +86,10 @@ export interface ClientList {
   /** True if every client has all rights. Then the list contains no client. */
   readonly open: boolean;
   readonly clients: readonly ClientRights[];
+  /** The rules in force. Set whenever `ClientRights.effective` is. */
+  readonly rules?: readonly { readonly prefix: Uint8Array; readonly kind: RuleKind; readonly shared: boolean }[];
+  /** The parties that kept changing a client's rights during the call. Such a client is listed with all rights of its parent. */
+  readonly changing?: readonly string[];
 }
 
 /** The result of `moveLeader`. */

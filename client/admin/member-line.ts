@@ -15,6 +15,7 @@ import {
   authStatement,
   CLOSE_CODES,
   decodeGatewayFrame,
+  EXPIRED_REASON,
   encodeAuth,
   encodeSealed,
   type Hello,
@@ -244,7 +245,11 @@ export class MemberLine {
 }
 
 function problemOf({ code, reason }: ChannelClosed): MemberProblem {
-  if (code === CLOSE_CODES.NOT_A_CLIENT) return { problem: "does not know this key", cause: "refused" };
+  if (code === CLOSE_CODES.NOT_A_CLIENT)
+    return {
+      problem: reason === EXPIRED_REASON ? "says that this key has expired" : "does not know this key",
+      cause: "refused",
+    };
   if (code === CLOSE_CODES.UNAUTHENTICATED) return OTHER_KEY;
   if (code !== 0) return { problem: `closed the connection (${code})`, cause: "unreachable" };
   // Without a connection, the reason comes from the local operating system or WebSocket library.

@@ -27,6 +27,7 @@ import {
   CLOSE_CODES,
   type CollectedReply,
   decodeGatewayFrame,
+  EXPIRED_REASON,
   type Hello,
   REVOKED_REASON,
   type Reply,
@@ -61,12 +62,13 @@ export interface ConnectionFault {
 const NO_CAPABILITIES: Capabilities = { sealedRequests: false, largeRequests: false, uploadGrants: false };
 const UNEXPECTED = "it sent an unexpected frame";
 const SILENT: ConnectionFault = { code: "TIMEOUT", message: "does not answer", definite: false };
-/** The fault for an unauthorized client. Gateways do not say whether its grant is missing, revoked or expired. */
+/** The fault for an unauthorized client. Its grant is missing or revoked or, with a gateway of an earlier release, expired. */
 export const NO_GRANT: ConnectionFault = {
   code: "REFUSED",
   message: "this identity is not authorized as a client",
   definite: true,
 };
+export const EXPIRED: ConnectionFault = { ...NO_GRANT, message: "the rights of this identity have expired" };
 export const FOREIGN: ConnectionFault = mismatch("it belongs to another cluster");
 
 function mismatch(what: string): ConnectionFault {
@@ -525,6 +527,7 @@ function faultOf({ code, reason }: ChannelClosed): ConnectionFault {
     case 0:
       return { code: "QUORUM_UNAVAILABLE", message: `cannot be reached${why}`, definite: false };
     case CLOSE_CODES.NOT_A_CLIENT:
+      if (reason === EXPIRED_REASON) return EXPIRED;
       if (["", "NOT_A_CLIENT", REVOKED_REASON].includes(reason)) return NO_GRANT;
       return { code: "REFUSED", message: `this identity is not authorized as a client${why}`, definite: true };
     case CLOSE_CODES.UNAUTHENTICATED:

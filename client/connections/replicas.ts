@@ -12,7 +12,7 @@ import type { Member, ReplicaId, View } from "../../protocol/ordering/view.ts";
 import { afterAwake } from "../base/clock.ts";
 import type { Clock, Scheduled, Transport } from "../base/ports.ts";
 import { QuorumNews } from "../base/quorum-news.ts";
-import { Connection, type ConnectionEvents, type ConnectionFault, FOREIGN, NO_GRANT } from "./connection.ts";
+import { Connection, type ConnectionEvents, type ConnectionFault, EXPIRED, FOREIGN, NO_GRANT } from "./connection.ts";
 import type { Credentials } from "./credentials.ts";
 import { SlowLinkBudget } from "./slow-link-budget.ts";
 
@@ -22,6 +22,10 @@ const CLOCK_TOLERANCE_MS = 5_000;
 const NO_GRANT_TEXT =
   "this key is not authorized as a client: it has no grant, or its grant was revoked or has expired; " +
   "ask an administrator for rights: kv client grant";
+
+const EXPIRED_TEXT =
+  "this key is not authorized as a client: its rights have expired; " +
+  "ask an administrator to renew them (kv client grant --expires), or the main client that added it (kv client add)";
 
 const SUSPECT_MS = 10_000;
 /** Four heartbeat checks to detect a dead connection (heartbeat.ts), and two to reconnect. */
@@ -148,7 +152,7 @@ export class Replicas {
 
   get #whyNoQuorum(): string {
     const { have, need } = this.reach;
-    if (this.#lacksGrant) return NO_GRANT_TEXT;
+    if (this.#whyNoGrant) return this.#whyNoGrant;
     if (have < need) return this.#unavailable("QUORUM_UNAVAILABLE", need).message;
     const ids = this.#connections.filter(({ answers, serves }) => answers && !serves).map(({ member }) => member.id);
     return `too few replicas can serve requests: replica ${ids.join(", ")} cannot reach a quorum or must catch up; see kv status`;
@@ -378,14 +382,16 @@ export class Replicas {
     return new QuorateError("CLUSTER_MISMATCH", message, { have: this.readyCount, need });
   }
 
-  /** Whether at least one correct replica reports that the client has no grant. */
-  get #lacksGrant(): boolean {
-    return this.#connections.filter(({ fault }) => fault === NO_GRANT).length >= this.#view.weakQuorum;
+  /** Null unless at least one correct replica reports that the client has no rights. */
+  get #whyNoGrant(): string | null {
+    const isConfirmed = (...faults: ConnectionFault[]): boolean =>
+      this.#connections.filter(({ fault }) => fault && faults.includes(fault)).length >= this.#view.weakQuorum;
+    return isConfirmed(EXPIRED) ? EXPIRED_TEXT : isConfirmed(EXPIRED, NO_GRANT) ? NO_GRANT_TEXT : null;
   }
 
   #unavailable(code: ErrorCode, need: number): QuorateError {
     const { have, missing } = this.reach;
-    if (code === "REFUSED" && this.#lacksGrant) return new QuorateError(code, NO_GRANT_TEXT, { have, need });
+    if (code === "REFUSED" && this.#whyNoGrant) return new QuorateError(code, this.#whyNoGrant, { have, need });
     return new QuorateError(code, `${have} of the ${need} required replicas are connected${missing}`, { have, need });
   }
 }

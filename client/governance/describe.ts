@@ -131,6 +131,9 @@ function upgradeWords(level: number): Words {
             `afterwards ${MAIN_CLIENT}`,
           ]
         : []),
+      ...(level === SINCE.mainRevocations
+        ? ["afterwards a party's main clients may revoke each other, and quotas also bound its history and sessions"]
+        : []),
     ],
     fault: level > LEVEL_NEWEST ? `this release supports levels up to ${LEVEL_NEWEST}; install a later one` : null,
   };

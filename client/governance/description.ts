@@ -50,6 +50,8 @@ export interface DescriptionContext {
   readonly names: Pick<ReadonlyMap<string, string>, "get" | "has">;
   /** Views that earlier steps of the same proposal would create. */
   readonly later?: readonly View[];
+  /** True if the step is not executed yet, so that advice is useful. */
+  readonly reviews?: boolean;
   /** The current state that the steps affect. Null if it could not be read. */
   readonly present?: Present | null | undefined;
 }

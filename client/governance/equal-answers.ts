@@ -4,7 +4,8 @@
  * Guarantees:
  * 1. Q members of the client's newest view gave the page after the call began, and each was in that view. So it is
  *    true, and includes every statement whose result a client had seen by then.
- * 2. Only a member's latest answer counts. Members are asked again only after Q of them answered without agreeing.
+ * 2. With `settle`, which is for data that one party can change at any rate, the page may instead be made from Q different ones.
+ * 3. Only a member's latest answer counts. Members are asked again only after Q of them answered without agreeing.
  */
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { decode } from "../../protocol/base/codec.ts";
@@ -20,6 +21,8 @@ import type { Session, WaitOptions } from "../session/session.ts";
 
 const PAUSE_MS_MIN = 20;
 const PAUSE_MS_MAX = 500;
+/** How long Q different pages are given to become equal, before they are settled. */
+const SETTLE_MS = 300;
 /** The `detail.reason` of a REFUSED error when too many members do not support these reads. */
 export const OLDER_RELEASE = "OLDER_RELEASE";
 
@@ -30,26 +33,36 @@ export interface Asking {
   readonly clock: Clock;
 }
 
+export interface PollOptions<P> extends WaitOptions {
+  readonly bytesMax?: number;
+  /** Combines different pages. What `confirming` of them say is true. */
+  readonly settle?: (pages: readonly P[], confirming: number) => P;
+  /** Called for each member that does not support the read. */
+  readonly onUnsupported?: (() => void) | undefined;
+}
+
 type Vote<P> =
   | { readonly type: "page"; readonly bytes: string; readonly page: P }
   | { readonly type: "forbidden" | "unsupported" | "newer" | "none"; readonly problem: string };
 
 /** @throws QuorateError NOT_PERMITTED, REFUSED (`OLDER_RELEASE`), QUORUM_UNAVAILABLE, ABORTED */
-export function equalAnswer<Q, P>(asking: Asking, read: Read<Q, P>, question: Q, wait: WaitOptions): Promise<P> {
-  return new Promise((resolve, reject) => new Poll(asking, read, question, wait, { resolve, reject }).start());
+export function equalAnswer<Q, P>(asking: Asking, read: Read<Q, P>, question: Q, wait: PollOptions<P>): Promise<P> {
+  return new Promise((resolve, reject) => new Poll<Q, P>(asking, read, question, wait, { resolve, reject }).start());
 }
 
 class Poll<Q, P> {
   readonly #asking: Asking;
   readonly #read: Read<Q, P>;
   readonly #body: Uint8Array;
-  readonly #wait: WaitOptions;
+  readonly #wait: PollOptions<P>;
   readonly #caller: { resolve(page: P): void; reject(error: unknown): void };
   readonly #votes = new Map<ReplicaId, Vote<P>>();
   readonly #asked = new Set<ReplicaId>();
   readonly #undo: (() => void)[] = [];
   #view: View;
   #tick: Scheduled | null = null;
+  /** Since when Q members have given pages. */
+  #answeredMs: number | null = null;
   #following = false;
   #ended = false;
 
@@ -57,7 +70,7 @@ class Poll<Q, P> {
     asking: Asking,
     read: Read<Q, P>,
     question: Q,
-    wait: WaitOptions,
+    wait: PollOptions<P>,
     caller: { resolve(page: P): void; reject(error: unknown): void },
   ) {
     this.#asking = asking;
@@ -87,10 +100,23 @@ class Poll<Q, P> {
         this.#votes.clear();
         this.#asked.clear();
       }
+      if (this.#settled()) return;
       if (this.#count("newer") > 0) this.#follow();
       if (changed || this.#votes.size >= newest.quorum) this.#askAll();
       this.#lookAfter(Math.min(2 * pauseMs, PAUSE_MS_MAX));
     });
+  }
+
+  #settled(): boolean {
+    const { settle } = this.#wait;
+    const pages = [...this.#votes.values()].flatMap((vote) => (vote.type === "page" ? [vote.page] : []));
+    if (!settle || pages.length < this.#view.quorum) return false;
+    const nowMs = this.#asking.clock.monotonicMs();
+    this.#answeredMs ??= nowMs;
+    if (nowMs - this.#answeredMs < SETTLE_MS) return false;
+    this.#end();
+    this.#caller.resolve(settle(pages, this.#view.f + 1));
+    return true;
   }
 
   /** Tries to follow a member's claim of a newer view. A false claim changes nothing. */
@@ -114,7 +140,7 @@ class Poll<Q, P> {
       path: this.#read.path,
       body: this.#body,
       timeoutMs: this.#wait.timeoutMs,
-      bytesMax: ANSWER_BYTES_MAX,
+      bytesMax: this.#wait.bytesMax ?? ANSWER_BYTES_MAX,
     };
     this.#asked.add(member.id);
     const answer = await members.ask(reachedAt(session.known, view, member), request);
@@ -122,6 +148,7 @@ class Poll<Q, P> {
     const vote = this.#voteOf(answer);
     this.#asked.delete(member.id);
     this.#votes.set(member.id, vote);
+    if (vote.type === "unsupported") this.#wait.onUnsupported?.();
     if (vote.type === "page" && this.#equalTo(vote) >= view.quorum) {
       this.#end();
       this.#caller.resolve(vote.page);
@@ -135,6 +162,7 @@ class Poll<Q, P> {
       return { type: cause === "refused" ? "forbidden" : cause === "unsupported" ? "unsupported" : "none", problem };
     }
     if (answer.status === 403) return { type: "forbidden", problem: "refuses this key" };
+    if (answer.status === 404) return { type: "unsupported", problem: "runs an older release" };
     if (answer.status === 503) return { type: "none", problem: "is not ready" };
     const body = answer.status === 200 ? decoded(() => decode(this.#read.answer, answer.body)) : null;
     if (body === null || isRejection(body)) return { type: "none", problem: "sent an unexpected response" };

@@ -1,26 +1,36 @@
 /** Encodes a write, rule or quota that administrators approve jointly as an APPLY statement (docs/internals/rules.md, "Joint writes"). */
 import { bytesOf, EMPTY, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { TXN_LIST_MAX } from "../../protocol/base/limits.ts";
 import { JOINT_WRITE_BYTES_MAX, type JointOperation, type JointWrite } from "../../protocol/governance/joint-write.ts";
 import type { Step } from "../../protocol/governance/proposal.ts";
-import { QUOTA_PREFIX, RULE_PREFIX, type RuleKind, ruleValue } from "../../protocol/governance/rules.ts";
+import {
+  QUOTA_PREFIX,
+  RULE_PREFIX,
+  type RuleKind,
+  ruleValue,
+  SUCCESSOR_PREFIX,
+} from "../../protocol/governance/rules.ts";
 import { encodeStep } from "../../protocol/governance/statements.ts";
 import { isOneKey, type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
-import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import { boundOf, numberOf } from "../base/arguments.ts";
 import { bytes, type Codec, utf8 } from "../base/codecs.ts";
 import type { Key } from "../base/kv-types.ts";
 import { Scope } from "../commands/scope.ts";
 import type { Condition, Operation } from "../commands/txn-types.ts";
 import { comparisonOf } from "../kv/transaction.ts";
-import { guardedBy, idOf, type Present, rangeOf } from "./present.ts";
+import { rangeOf } from "./after-steps.ts";
+import { guardedBy, idOf, type Present } from "./present.ts";
+import { keysIn } from "./settling.ts";
 
 type Value = string | Uint8Array;
 
 /**
  * A change of keys that the administrators make together; it needs level 7. Unless `compare` is false, the proposal is void if one
  * of its keys changes first. A `kind` or `bytes` of null deletes the rule or quota, and the party `*` means the default quota.
+ * `successor` needs level 8, and gives the keys of a removed party to another one.
  */
 export type JointChange =
   | { readonly type: "compact"; readonly revision: bigint }
@@ -33,6 +43,7 @@ export type JointChange =
           readonly shared?: boolean | undefined;
         }
       | { readonly type: "quota"; readonly party: string; readonly bytes: number | null }
+      | { readonly type: "successor"; readonly party: string; readonly successor: string | null }
     ));
 
 const TEXT_OR_BYTES: Codec<Value> = {
@@ -42,27 +53,42 @@ const TEXT_OR_BYTES: Codec<Value> = {
 const scope = new Scope(TEXT_OR_BYTES);
 
 /** Without `present`, no comparisons are added. @throws QuorateError INVALID_ARGUMENT, KEY_EMPTY, KEY_TOO_LARGE, TXN_TOO_LARGE */
-export function jointStep(change: JointChange, present?: Present | null): Step {
+export function jointStep(change: JointChange, present?: Present | null, level: number = SINCE.rules): Step {
   if (change.type === "compact") return encodeStep("apply", { type: "compact", revision: numberOf(change.revision) });
   const operations = operationsOf(change);
   const conditions = change.type === "write" ? (change.if ?? []).map((each) => comparisonOf(scope, each)) : [];
   const pinned = operations.map(rangeOf);
   // Under an `owned` rule the last writer owns a key, so the keys under a new rule must not change after approval.
-  if (change.type === "rule" && change.kind === "owned" && !present?.rules.includes(latin1(boundOf(change.prefix))))
+  if (
+    change.type === "rule" &&
+    change.kind === "owned" &&
+    !present?.rulePrefixes.includes(latin1(boundOf(change.prefix)))
+  )
     pinned.push(rangeOfPrefix(latin1(boundOf(change.prefix))));
   const guarded = guardedBy(conditions);
   for (const range of change.compare === false ? [] : pinned) {
     const found = present?.of(range);
-    if (found && !found.more && !guarded.has(idOf(range))) conditions.push(unchanged(range, found.modRevision));
+    if (!found || found.more || guarded.has(idOf(range))) continue;
+    const comparison = unchanged(range, found.modRevision);
+    conditions.push(comparison);
+    if (level >= SINCE.keyCounts && !isOneKey(range))
+      conditions.push({
+        ...comparison,
+        target: KEY_COUNT_TARGET,
+        relation: RELATIONS.indexOf("="),
+        number: keysIn(found),
+      });
   }
   const step = encodeStep("apply", { type: "txn", conditions, operations } satisfies JointWrite);
   if (step.body.length <= JOINT_WRITE_BYTES_MAX && Math.max(conditions.length, operations.length) <= TXN_LIST_MAX)
     return step;
-  const most = `${JOINT_WRITE_BYTES_MAX} bytes, ${TXN_LIST_MAX} operations and as many comparisons`;
-  throw new QuorateError(
-    "TXN_TOO_LARGE",
-    `a joint write is limited to ${most}; this one has ${step.body.length} bytes`,
-  );
+  const excess =
+    step.body.length > JOINT_WRITE_BYTES_MAX
+      ? `${JOINT_WRITE_BYTES_MAX} bytes; this one has ${step.body.length}`
+      : operations.length > TXN_LIST_MAX
+        ? `${TXN_LIST_MAX} operations; this one has ${operations.length}`
+        : `${TXN_LIST_MAX} comparisons; this one needs ${conditions.length}`;
+  throw new QuorateError("TXN_TOO_LARGE", `a joint write is limited to ${excess}`);
 }
 
 function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointOperation[] {
@@ -71,6 +97,7 @@ function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointO
   ];
   if (change.type === "quota")
     return setting(QUOTA_PREFIX + latin1(boundOf(change.party)), change.bytes?.toString() ?? null);
+  if (change.type === "successor") return setting(SUCCESSOR_PREFIX + latin1(boundOf(change.party)), change.successor);
   if (change.type === "rule") {
     const { prefix, kind, shared = false } = change;
     return setting(RULE_PREFIX + latin1(boundOf(prefix)), kind && ruleValue({ kind, shared }));
@@ -87,7 +114,7 @@ function operationsOf(change: Exclude<JointChange, { type: "compact" }>): JointO
   });
 }
 
-/** A condition that the keys are unchanged. It does not detect deletions in a range. */
+/** A condition that the keys are unchanged. In a range, only a count detects deletions. */
 function unchanged({ from, to }: KeyRange, modRevision: number): Comparison {
   const isKey = isOneKey({ from, to });
   const relation = RELATIONS.indexOf(isKey ? "=" : "<");

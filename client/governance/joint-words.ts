@@ -1,21 +1,33 @@
 /** Describes an APPLY statement (a joint write), with the guarantees of describe.ts. The unsigned `now` fields show the current values. */
 import { bytesOf, hex, latin1, prefixEnd } from "../../protocol/base/bytes.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import type { JointOperation, JointWrite } from "../../protocol/governance/joint-write.ts";
 import { partyOf, shownName } from "../../protocol/governance/names.ts";
-import { EVERY_PARTY, QUOTA_PREFIX, quotaIn, RULE_PREFIX, ruleIn, ruleValue } from "../../protocol/governance/rules.ts";
+import {
+  EVERY_PARTY,
+  QUOTA_PREFIX,
+  quotaIn,
+  RULE_PREFIX,
+  ruleIn,
+  ruleValue,
+  SUCCESSOR_PREFIX,
+  successorFault,
+} from "../../protocol/governance/rules.ts";
 import { type KeyRange, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { rangeText } from "../../protocol/store/refusal-text.ts";
-import { type Comparison, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
+import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../protocol/store/store-commands.ts";
 import { formatBytes, quotedBytes } from "../base/text.ts";
+import { rangeOf } from "./after-steps.ts";
 import type { DescriptionContext, Field, Words } from "./description.ts";
-import { guardedBy, idOf, rangeOf } from "./present.ts";
+import { guardedBy, idOf } from "./present.ts";
+import { ruleWarnings } from "./rule-warnings.ts";
 
 const TITLE_KEY_BYTES_MAX = 64;
 const LISTED_MAX = 8;
 
 const text = (key: string): string => quotedBytes(bytesOf(key));
 const keysText = (range: KeyRange): string => rangeText(range, text);
-const listed = (items: readonly string[]): string =>
+export const listed = (items: readonly string[]): string =>
   items.slice(0, LISTED_MAX).join(", ") + (items.length > LISTED_MAX ? ` and ${items.length - LISTED_MAX} more` : "");
 
 export function jointWriteWords(context: DescriptionContext, write: JointWrite): Words {
@@ -23,7 +35,7 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
   const { conditions, operations } = write;
   const meanings = operations.map((operation) => meaningOf(context, operation));
   const ranges = operations.map(rangeOf);
-  const guarded = guardedBy(conditions);
+  const guarded = guardedBy(conditions, context.present);
   const unguarded = ranges.filter((range) => !guarded.has(idOf(range))).map(keysText);
   const others =
     operations.length < 2 ? "" : `, and ${operations.length - 1} more change${operations.length > 2 ? "s" : ""}`;
@@ -34,18 +46,30 @@ export function jointWriteWords(context: DescriptionContext, write: JointWrite):
     title: `${meanings[0]?.title ?? "write nothing"}${others}${ofPolicy}`,
     fields: [...conditions.map(conditionField), ...operations.flatMap((operation) => fieldsOf(context, operation))],
     notes: meanings.flatMap(({ notes = [] }) => notes),
-    warnings:
-      unguarded.length === 0
+    warnings: [
+      ...(unguarded.length === 0
         ? []
-        : [`no comparison guards ${listed(unguarded)}, so changes made in the meantime would be overwritten`],
+        : [`no comparison guards ${listed(unguarded)}, so changes made in the meantime would be overwritten`]),
+      ...(context.reviews
+        ? operations.flatMap((operation) => ruleWarnings(operation, conditions, context.present))
+        : []),
+    ],
     fault: meanings.find(({ fault }) => fault)?.fault ?? (isRepeated ? "it changes a key twice" : null),
   };
+}
+
+export function levelOfJointWrite(write: JointWrite): number {
+  if (write.type === "compact") return SINCE.rules;
+  if (write.conditions.some(({ target }) => target === KEY_COUNT_TARGET)) return SINCE.keyCounts;
+  const setsSuccessor = (operation: JointOperation): boolean =>
+    operation.type === "put" && latin1(operation.key).startsWith(SUCCESSOR_PREFIX);
+  return write.operations.some(setsSuccessor) ? SINCE.successors : SINCE.rules;
 }
 
 /** An unused operand is signed too, so it is shown unless empty. */
 function conditionField(comparison: Comparison): Field {
   const { number, bytes } = comparison;
-  const target = TARGETS[comparison.target] ?? `field ${comparison.target}`;
+  const target = [...TARGETS, "number of keys"][comparison.target] ?? `field ${comparison.target}`;
   const relation = RELATIONS[comparison.relation] ?? `relation ${comparison.relation}`;
   const usesBytes = target === "value" || target === "lease";
   const operands = [
@@ -64,9 +88,11 @@ function fieldsOf(context: DescriptionContext, operation: JointOperation): Field
   const now =
     operation.type === "deleteRange"
       ? keysIn(context, range)
-      : found?.writers.length
-        ? `${value}, by ${whoWrote(context, found.writers[0]?.id)}`
-        : "absent";
+      : found?.changingKeys !== undefined
+        ? "unknown, because the key keeps changing"
+        : found?.writers.length
+          ? `${value}, by ${whoWrote(context, found.writers[0]?.id)}`
+          : "absent";
   return [
     { label: operation.type === "deleteRange" ? "delete range" : operation.type, value: keysText(range) },
     ...(found ? [{ label: "now", value: now }] : []),
@@ -79,7 +105,8 @@ function whoWrote({ names }: DescriptionContext, id: Uint8Array | undefined): st
 }
 
 function keysIn(context: DescriptionContext, range: KeyRange): string {
-  const { writers = [], more = false } = context.present?.of(range) ?? {};
+  const { writers = [], more = false, changingKeys } = context.present?.of(range) ?? {};
+  if (changingKeys !== undefined) return `${more ? "more than" : "about"} ${changingKeys} keys, which keep changing`;
   const counts = writers
     .toSorted((a, b) => b.keys - a.keys)
     .map(({ id, keys }) => `${keys} by ${whoWrote(context, id)}`);
@@ -93,12 +120,14 @@ function meaningOf(context: DescriptionContext, operation: JointOperation): Word
   const isKey = operation.type !== "deleteRange";
   if (isKey && key.startsWith(RULE_PREFIX)) return ruleWords(context, key.slice(RULE_PREFIX.length), value);
   if (isKey && key.startsWith(QUOTA_PREFIX)) return quotaWords(context, key.slice(QUOTA_PREFIX.length), value);
+  if (isKey && key.startsWith(SUCCESSOR_PREFIX))
+    return successorWords(context, key.slice(SUCCESSOR_PREFIX.length), value);
   const isShort = key.length + (isKey ? 0 : (range.to?.length ?? 0)) <= TITLE_KEY_BYTES_MAX;
   return { title: `${value === null ? "delete" : "put"} ${isShort ? keysText(range) : "keys with long names"}` };
 }
 
 function reachesPolicy({ from, to }: KeyRange): boolean {
-  return [RULE_PREFIX, QUOTA_PREFIX].some(
+  return [RULE_PREFIX, QUOTA_PREFIX, SUCCESSOR_PREFIX].some(
     (prefix) => from < (prefixEnd(prefix) as string) && (to === null || to > prefix),
   );
 }
@@ -108,8 +137,10 @@ function ruleWords(context: DescriptionContext, prefix: string, value: string | 
   const rule = ruleIn(prefix, value);
   if (typeof rule === "string") return { title: "set an invalid rule", fault: rule };
   const { present } = context;
-  const found = present?.rules.includes(prefix) ? undefined : present?.of(rangeOfPrefix(prefix));
-  const other = present?.rules.find((each) => each !== prefix && (each.startsWith(prefix) || prefix.startsWith(each)));
+  const found = present?.rulePrefixes.includes(prefix) ? undefined : present?.of(rangeOfPrefix(prefix));
+  const other = present?.rulePrefixes.find(
+    (each) => each !== prefix && (each.startsWith(prefix) || prefix.startsWith(each)),
+  );
   const notes = [
     rule.shared && "every party's main client may read and write these keys",
     found?.writers.length &&
@@ -123,12 +154,28 @@ function ruleWords(context: DescriptionContext, prefix: string, value: string | 
   };
 }
 
-function quotaWords({ present, names, chain }: DescriptionContext, party: string, value: string | null): Words {
+function successorWords(context: DescriptionContext, party: string, successor: string | null): Words {
+  if (successor === null) return { title: `delete the successor of ${text(party)}` };
+  const fault = successorFault(party, successor);
+  if (fault !== null) return { title: "set an invalid successor", fault };
+  const notes = [
+    `while ${party} is not a party, the keys and leases of its clients belong to ${successor}, and count towards its quota; no grant changes`,
+    ...(partiesIn(context).includes(successor) ? [] : [`there is no party ${successor} now`]),
+  ];
+  return { title: `make ${successor} the successor of ${party}`, notes };
+}
+
+function partiesIn({ names, chain }: DescriptionContext): string[] {
+  return chain.newest.administrators.map((key) => partyOf(names.get(hex(key)) ?? ""));
+}
+
+function quotaWords(context: DescriptionContext, party: string, value: string | null): Words {
+  const { present, names } = context;
   const bytes = quotaIn(party, value ?? "0");
   if (typeof bytes === "string") return { title: `change an invalid quota`, fault: value === null ? null : bytes };
   const which = party === EVERY_PARTY ? "the default quota" : `the quota of ${party}`;
   if (value === null) return { title: `delete ${which}` };
-  const parties = chain.newest.administrators.map((key) => partyOf(names.get(hex(key)) ?? ""));
+  const parties = partiesIn(context);
   const strangers = (present?.clients ?? [])
     .filter(({ id, write }) => write.length > 0 && !parties.includes(partyOf(names.get(id) ?? "?")))
     .map(({ id }) => shownName(names.get(id), id));

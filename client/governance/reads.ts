@@ -2,13 +2,12 @@
  * Reads names, clients, the audit log and the outcomes of administrators' statements (protocol section 11). Each page comes from a quorum of matching
  * answers and has its own timeout. Pages are read sequentially, so a long list is not a snapshot.
  */
-import { bytesOf, hex } from "../../protocol/base/bytes.ts";
+
+import { bytesOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import {
-  CLIENTS_READ,
-  NAMES_READ,
   PRESENT_READ,
   type PresentPage,
   type PresentQuestion,
@@ -29,11 +28,12 @@ import {
   statementDigest,
 } from "../../protocol/ordering/administration.ts";
 import { decodeBatch } from "../../protocol/ordering/batch.ts";
-import { decodeListingPage } from "../../protocol/ordering/grants.ts";
-import { type ClientList, type ClientRights, clientRightsOf } from "../admin/administration.ts";
+import type { ClientList } from "../admin/administration.ts";
 import type { CallOptions } from "../base/kv-types.ts";
-import type { Session } from "../session/session.ts";
+import type { Session, WaitOptions } from "../session/session.ts";
+import { type Access, AccessReads } from "./access-reads.ts";
 import { type Asking, equalAnswer } from "./equal-answers.ts";
+import { type SettledPresent, settlePresent } from "./settling.ts";
 
 const LOG_ENTRIES = 100;
 const UNNUMBERED = new Set<Statement["type"]>(["reconfigure", "invite", "list"]);
@@ -87,39 +87,31 @@ export interface GovernanceReadsOptions extends Asking {
 /** All methods throw the errors of `equalAnswer`. */
 export class GovernanceReads {
   readonly #options: GovernanceReadsOptions;
+  readonly #access: AccessReads;
 
   constructor(options: GovernanceReadsOptions) {
+    this.#access = new AccessReads(options);
     this.#options = options;
   }
 
   /** Names by signing key or client id, in hex. Empty below level 6. */
-  async names(options: CallOptions = {}): Promise<Map<string, string>> {
-    const names = new Map<string, string>();
-    for (let after: Uint8Array | null = null; ; ) {
-      const page: { names: { key: Uint8Array; name: string }[]; more: boolean } = await this.#read(
-        NAMES_READ,
-        { after },
-        options,
-      );
-      for (const { key, name } of page.names) names.set(hex(key), name);
-      if (!page.more) return names;
-      after = page.names.at(-1)?.key ?? null;
-    }
+  names(options: CallOptions = {}): Promise<Map<string, string>> {
+    return this.#access.names(this.#waitOf(options));
   }
 
   async clients(options: CallOptions = {}): Promise<ClientList> {
-    const clients: ClientRights[] = [];
-    for (let after: Uint8Array | null = null; ; ) {
-      const page = decodeListingPage(await this.#read(CLIENTS_READ, { after }, options));
-      const nowMs = this.#options.session.clusterMs;
-      for (const client of page.clients) clients.push(clientRightsOf(client, nowMs));
-      if (page.next === null) return { open: page.open, clients };
-      after = page.next;
-    }
+    const { state: _, ...list } = await this.access(options);
+    return list;
   }
 
-  present(question: PresentQuestion, options: CallOptions = {}): Promise<PresentPage> {
-    return this.#read(PRESENT_READ, question, options);
+  access(options: CallOptions = {}, names?: ReadonlyMap<string, string>): Promise<Access> {
+    return this.#access.access(this.#waitOf(options), names);
+  }
+
+  present(question: PresentQuestion, options: CallOptions = {}): Promise<SettledPresent> {
+    const settle = (pages: readonly PresentPage[], confirming: number): SettledPresent =>
+      settlePresent(question, pages, confirming);
+    return equalAnswer(this.#options, PRESENT_READ, question, { ...this.#waitOf(options), settle });
   }
 
   /** RECONFIGURE, INVITE and LIST consume no statement number, so they are always "open". */
@@ -181,8 +173,12 @@ export class GovernanceReads {
     return this.#options.session.known.chain;
   }
 
-  #read<Q, P>(read: Read<Q, P>, question: Q, { timeoutMs = this.#options.timeoutMs, signal }: CallOptions): Promise<P> {
-    return equalAnswer(this.#options, read, question, { timeoutMs, signal });
+  #read<Q, P>(read: Read<Q, P>, question: Q, options: CallOptions): Promise<P> {
+    return equalAnswer(this.#options, read, question, this.#waitOf(options));
+  }
+
+  #waitOf({ timeoutMs = this.#options.timeoutMs, signal }: CallOptions): WaitOptions {
+    return { timeoutMs, signal };
   }
 }
 

@@ -27,7 +27,9 @@ import { quoted, timeText } from "../base/text.ts";
 import { reconfigurationsIn } from "./absence.ts";
 import { accessChangeOf, accessWarnings } from "./access.ts";
 import { describeStatement, descriptionLines } from "./describe.ts";
-import type { Description, DescriptionContext, Finding } from "./description.ts";
+import type { Description, DescriptionContext, Field, Finding } from "./description.ts";
+import { effectsOf, keysToConfirm } from "./effects.ts";
+import { levelOfJointWrite } from "./joint-words.ts";
 import {
   concentrations,
   type NamedView,
@@ -57,6 +59,10 @@ export interface Review {
   readonly dropsOldClients: boolean;
   /** A one-line summary, derived from the steps. */
   readonly title: string;
+  /** The difference between now and afterwards: seats and rights gained and lost, and keys that change their owner. */
+  readonly effects: readonly Finding[];
+  /** The new keys, which approvers should confirm with their owners. */
+  readonly keysToConfirm: readonly Field[];
   readonly steps: readonly Description[];
   /** The highest level that a step raises the cluster to, or null. */
   readonly raisesLevelTo: number | null;
@@ -100,6 +106,7 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
   const canName = (dryRun.level ?? SINCE.names) >= SINCE.names;
   const others = context.pending.filter((other) => other.id !== id);
   const access = accessWarnings(crypto, { steps: proposal.steps, before, after: dryRun, level: context.level, others });
+  const proposed = { steps: proposal.steps, before, after: dryRun, present: context.present };
   return {
     id,
     number,
@@ -110,6 +117,8 @@ export function reviewOf(proposal: Proposal, context: ReviewContext): Review {
       dryRun,
       partyTitle(crypto, { steps: proposal.steps, described: dryRun.steps, before, after: dryRun }),
     ),
+    effects: effectsOf(crypto, proposed),
+    keysToConfirm: keysToConfirm(crypto, proposed),
     steps: dryRun.steps,
     raisesLevelTo: dryRun.raisesLevelTo,
     parties: sharesOf(dryRun),
@@ -152,10 +161,18 @@ export function reviewLines(review: Review): string[] {
   return [
     `proposal ${id}`,
     ...(review.steps.length > 1 ? [review.title] : []),
+    ...effectLines(review),
     validityText({ number, notAfterMs }),
     ...(note === "" ? [] : [`the proposer says: ${note}`]),
     ...(dropsOldClients ? [DROPS_OLD_CLIENTS] : []),
     ...stepLines(review),
+  ];
+}
+
+export function effectLines({ effects, keysToConfirm: keys }: Review): string[] {
+  return [
+    ...effects.map(({ text }) => `effect: ${text}`),
+    ...keys.map(({ label, value }) => `key to confirm, ${label}: ${value}`),
   ];
 }
 
@@ -214,12 +231,13 @@ class DryRun implements NamedView {
   }
 
   take(step: Step): void {
-    const description = describeStatement({ ...this.#context, later: this.later }, step);
+    const description = describeStatement({ ...this.#context, reviews: true, later: this.later }, step);
     this.steps.push(description);
     if (description.fault !== null) return void this.#refuse("STEP_INVALID", description.fault);
-    this.#requireLevel(STATEMENTS[step.type].level);
+    if (step.type !== "apply") this.#requireLevel(STATEMENTS[step.type].level);
     if (step.type === "reconfigure") this.#reconfigure(decodeReconfiguration(step.body));
     if (step.type === "upgrade") this.#upgrade(decodeUpgrade(step.body));
+    if (step.type === "apply") this.#requireLevel(levelOfJointWrite(STATEMENTS.apply.decode(step.body)));
     const change = accessChangeOf(this.#context.crypto, step);
     if (change?.type === "revokeParty" || (change?.type === "grant" && change.name))
       this.#requireLevel(SINCE.partyAccess);

@@ -67,7 +67,8 @@ export interface JoiningParty {
 
 /**
  * What a proposal changes. `name` and `moveLeader` need level 6. When parties change, `threshold` defaults to the new quorum if it equalled
- * the old quorum, and is otherwise unchanged.
+ * the old quorum, and is otherwise unchanged. `successor` is the party that gets the keys of the one that leaves (level 8). `revoke` also revokes the
+ * clients in `others`.
  */
 export type ProposedChange =
   | JointChange
@@ -75,7 +76,7 @@ export type ProposedChange =
       GrantOptions,
       "keys" | "read" | "write" | "expiresMs"
     >)
-  | { readonly type: "revoke"; readonly id: string }
+  | { readonly type: "revoke"; readonly id: string; readonly others?: readonly string[] | undefined }
   | { readonly type: "limitClients"; readonly maxClients: number }
   | { readonly type: "limitHistory"; readonly limits: HistoryLimits }
   | { readonly type: "requireEncryption"; readonly required: boolean }
@@ -100,8 +101,14 @@ export type ProposedChange =
       readonly name: string;
       readonly party: JoiningParty;
       readonly threshold?: number | undefined;
+      readonly successor?: string | undefined;
     }
-  | { readonly type: "removeParty"; readonly name: string; readonly threshold?: number | undefined };
+  | {
+      readonly type: "removeParty";
+      readonly name: string;
+      readonly threshold?: number | undefined;
+      readonly successor?: string | undefined;
+    };
 
 export type MembershipChange = Extract<ProposedChange, { readonly type: Change["type"] }>;
 
@@ -130,9 +137,10 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
     case "compact":
     case "rule":
     case "quota":
-      return [jointStep(change, context.present)];
+    case "successor":
+      return [jointStep(change, context.present, context.level)];
     case "revoke":
-      return [revocationStep(change.id)];
+      return [change.id, ...(change.others ?? [])].map((id) => revocationStep(id));
     case "limitClients":
       return [limitStep(change.maxClients)];
     case "limitHistory":
@@ -159,11 +167,11 @@ export function stepsOf(crypto: Crypto, change: ProposedChange, context: StepCon
     case "administrators":
       return [...(change.names ?? []).map(nameStep), ...alone(change)];
     case "addParty":
-      return partySteps(crypto, context, { leaves: null, joins: change.party, threshold: change.threshold });
+      return partySteps(crypto, context, { ...change, leaves: null, joins: change.party });
     case "replaceParty":
-      return partySteps(crypto, context, { leaves: change.name, joins: change.party, threshold: change.threshold });
+      return partySteps(crypto, context, { ...change, leaves: change.name, joins: change.party });
     case "removeParty":
-      return partySteps(crypto, context, { leaves: change.name, joins: null, threshold: change.threshold });
+      return partySteps(crypto, context, { ...change, leaves: change.name, joins: null });
     default:
       return assertNever(change);
   }
@@ -224,7 +232,8 @@ class ViewSteps {
 interface PartyChange {
   readonly leaves: string | null;
   readonly joins: JoiningParty | null;
-  readonly threshold: number | undefined;
+  readonly threshold?: number | undefined;
+  readonly successor?: string | undefined;
 }
 
 /** A departing party's keys keep their names, so that the audit log still shows who signed. */
@@ -238,17 +247,29 @@ function partySteps(crypto: Crypto, context: StepContext, change: PartyChange): 
   const leaving = view.members.filter(({ signKey }) => goes(hex(signKey))).map(({ id }) => id);
   const members = memberChanges(view, leaving, joins && joiningMember(joins, view)).flatMap((each) => views.of(each));
   const rights = clients.open ? "none" : change.joins?.clients;
-  const successor = joins?.name === leaves && rights !== "none" ? clientIdOf(crypto, joins.client) : null;
+  const exempt = joins?.name === leaves && rights !== "none" ? clientIdOf(crypto, joins.client) : null;
   const keys = [...view.administrators.filter((key) => !goes(hex(key))), ...(joins ? [joins.admin.signKey] : [])];
   const usual = view.administratorThreshold === view.quorum ? views.view.quorum : view.administratorThreshold;
   const threshold = change.threshold ?? Math.min(usual, keys.length);
   const stay = !joins && keys.length === view.administrators.length && threshold === view.administratorThreshold;
   return [
     ...members,
-    ...(leaves === null ? [] : revocationSteps(context, leaves, successor)),
+    ...(leaves === null ? [] : revocationSteps(context, leaves, exempt)),
+    ...successorSteps(context, change, joins),
     ...(joins ? welcomeSteps(crypto, context, joins, rights) : []),
     ...(stay ? [] : views.of(administratorsChange(keys, threshold))),
   ];
+}
+
+/** @throws QuorateError INVALID_ARGUMENT */
+function successorSteps({ view, names }: StepContext, { leaves, successor }: PartyChange, joins: Party | null): Step[] {
+  if (leaves === null || successor === undefined) return [];
+  const others = [...view.administrators.map((key) => partyOfKey(names, hex(key))), joins?.name].filter(
+    (party) => party && party !== leaves,
+  );
+  if (!others.includes(successor))
+    throw invalid(`the successor must be one of the other parties: ${[...new Set(others)].sort().join(", ")}`);
+  return [jointStep({ type: "successor", party: leaves, successor })];
 }
 
 /** Below level 7, only the clients that the party has now can be revoked. */

@@ -13,12 +13,12 @@ import type { GovernanceReads, Outcome } from "./reads.ts";
 import { type Finding, type ReviewContext, reviewOf } from "./review.ts";
 import { administers, type Tallies, type Tally } from "./tally.ts";
 
-const LOOK_MS = 3_000;
+const LOOK_MS = 10_000;
 
 export interface Sources extends AbsenceSources {
   readonly session: Pick<Session, "chain" | "clusterMs">;
   readonly box: Pick<BallotBox, "read">;
-  readonly reads: Pick<GovernanceReads, "names" | "clients" | "standing" | "present">;
+  readonly reads: Pick<GovernanceReads, "names" | "clients" | "access" | "standing" | "present">;
   readonly tallies: Tallies;
   /** True if the parties founded the cluster together. */
   readonly chartered: boolean;
@@ -84,17 +84,19 @@ export class Survey {
   }
 
   /**
-   * Reads what these steps would replace, and which members are running. Unless `required`, the read is skipped if it is slow, since a
-   * client can keep changing the keys.
+   * Reads what these steps would replace, and which members are running. Unless `required`, the read is skipped if it is slow, since with
+   * replicas of earlier releases a party can delay it.
    */
   async look(steps: readonly Step[], wait: WaitOptions, { required = false } = {}): Promise<void> {
     const timeoutMs = required ? wait.timeoutMs : Math.min(wait.timeoutMs, LOOK_MS);
-    this.present = await readPresent(this.#sources, { steps, level: this.level }, { ...wait, timeoutMs }).catch(
-      (error: unknown) => {
-        if (required || !(error instanceof QuorateError) || error.code === "ABORTED") throw error;
-        return null;
-      },
-    );
+    this.present = await readPresent(
+      this.#sources,
+      { steps, level: this.level, names: this.names },
+      { ...wait, timeoutMs },
+    ).catch((error: unknown) => {
+      if (required || !(error instanceof QuorateError) || error.code === "ABORTED") throw error;
+      return null;
+    });
     this.absence =
       steps.length === 1 && steps[0]?.type === "move"
         ? await leaderMoveWarnings(this.#sources)
@@ -146,7 +148,9 @@ export class Survey {
       needed: this.#sources.session.chain.newest.administratorThreshold,
       steps,
       // Findings matter only while the proposal is open.
-      review: isOpen(state) ? review : { ...review, refusals: [], risks: [], warnings: [] },
+      review: isOpen(state)
+        ? review
+        : { ...review, refusals: [], risks: [], warnings: [], effects: [], keysToConfirm: [] },
     };
   }
 

@@ -115,8 +115,8 @@ export abstract class PartyCalls {
   }
 
   /**
-   * Revokes a client named `PARTY/LABEL` of this client's party, or this client itself, permanently: the key can never get rights again.
-   * Only a main client may do this. The revoked client's keys, and its leases that hold keys, remain.
+   * Revokes a client of this client's party, or this client itself, permanently: the key can never get rights again.
+   * Only a main client may do this, and to another main client only from level 8 on. The revoked client's keys, and its leases that hold keys, remain.
    * @throws QuorateError NOT_PERMITTED, INVALID_ARGUMENT, LEVEL_TOO_LOW, and the errors of `Kv.put`
    * @example
    * ```ts

@@ -118,7 +118,8 @@ const ADVICE: Readonly<Record<string, string>> = {
 export function refusedBy(call: Call, reason: string): QuorateError {
   const detail = { reason, ...(sentWrite(call) ? { requestId: sentWrite(call), outcome: "unknown" } : {}) };
   if (reason === "NOT_PERMITTED") {
-    const message = "this client does not have permission for this; ask an administrator for rights (kv client grant)";
+    const message =
+      "this client does not have permission for this, or its rights have expired or were revoked; ask an administrator for rights (kv client grant)";
     return new QuorateError("NOT_PERMITTED", message, detail);
   }
   if (reason === "NOT_ADMINISTRATOR") {

@@ -125,7 +125,7 @@ groups:
           summary: "{{ $labels.instance }} reports {{ $value }} alarms"
           todo: List the alarms with kv status or kv ui.
 
-      # The median, so that one faulty replica neither raises nor hides these two.
+      # The median, so that one faulty replica neither raises nor hides these three.
       - alert: QuorateQuotaNearlyFull
         expr: quantile by (job, party) (0.5, quorate_party_used_bytes / (quorate_party_quota_bytes > 0)) > 0.9
         for: 5m
@@ -133,6 +133,14 @@ groups:
         annotations:
           summary: "{{ $labels.party }} uses {{ $value | humanizePercentage }} of its quota in {{ $labels.job }}"
           todo: The party should delete keys, or propose a larger quota with kv rule quota PARTY SIZE --propose.
+
+      - alert: QuorateClientExpiring
+        expr: quantile by (job) (0.5, quorate_expiring_clients) >= 1
+        for: 10m
+        labels: { severity: warning }
+        annotations:
+          summary: "The rights of {{ $value }} clients expire within 7 days in {{ $labels.job }}"
+          todo: See which with kv status, and renew those that are still needed with kv client grant --add --expires.
 
       - alert: QuorateProposalPending
         expr: quantile by (job) (0.5, quorate_pending_proposals) >= 1

@@ -8,7 +8,7 @@ import { QuorateError } from "./errors.ts";
 
 /** The rules of release 0.1.0. */
 export const FOUNDING_LEVEL = 0;
-export const LEVEL_NEWEST: number = 7;
+export const LEVEL_NEWEST: number = 8;
 
 /** The first level at which each rule applies. The rows of released levels never change. */
 export const SINCE = {
@@ -54,6 +54,18 @@ export const SINCE = {
   /** Joint writes (APPLY), key rules, quotas, and clients that a party adds itself. */
   rules: 7,
   spaceReports: 7,
+  /** Old changes are removed as fast as new ones are added, in bytes too. */
+  historyCleanup: 8,
+  /** The deletions of a revoked lease are judged like any others. */
+  judgedRevocations: 8,
+  /** A comparison can count the keys of a range. */
+  keyCounts: 8,
+  /** A main client may revoke the other main clients of its party. */
+  mainRevocations: 8,
+  /** A party with a quota has bounds on its history, sessions and readers' leases. */
+  partyBounds: 8,
+  /** A removed party's keys can belong to a successor. */
+  successors: 8,
 } as const;
 
 /** The replicated state entry that holds the current level. It does not exist at level 0. */

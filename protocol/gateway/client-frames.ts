@@ -75,6 +75,8 @@ export const CLOSE_CODES = {
 
 /** The close reason sent with NOT_A_CLIENT when a connected client is revoked. */
 export const REVOKED_REASON = "REVOKED";
+/** The close reason sent with NOT_A_CLIENT to a key whose rights have expired. */
+export const EXPIRED_REASON = "EXPIRED";
 
 /**
  * Encoded by index, so only append. Statuses from `BUSY` on are advisory: they come from one replica and do not end an ordered

@@ -1,7 +1,8 @@
 /**
  * Queries for names, clients, the log of administrators' statements, and a statement's status (protocol section 11). An answer contains the
- * view id and a page of data that only statements change, so replicas return identical bytes even while clients write.
+ * view id and a page of data. Most pages change only through statements, so replicas return identical bytes whatever clients do.
  */
+
 import {
   bool,
   bytes,
@@ -17,8 +18,10 @@ import {
   union,
 } from "../base/codec.ts";
 import { ADMINISTRATORS_MAX, REPLICAS_MAX, RULES_MAX } from "../base/limits.ts";
+import { listedSchema } from "../ordering/grants.ts";
 import { key as storeKey, value } from "../store/commands.ts";
-import { NAME_LENGTH_MAX, NAMED_KEY_BYTES } from "./names.ts";
+import { rules, successors } from "../store/party-commands.ts";
+import { NAME_LENGTH_MAX, NAMED_KEY_BYTES, NAMES_MAX } from "./names.ts";
 import { RECORD_ENTRY_BYTES_MAX } from "./record.ts";
 
 export const NAMES_PAGE_MAX = 2_048;
@@ -28,6 +31,8 @@ export const RECORD_PAGE_BYTES = 256 * 1024;
 export const STANDING_STATEMENTS_MAX = 1_024;
 /** An upper bound on the size of an answer. */
 export const ANSWER_BYTES_MAX = 1024 * 1024;
+/** For a party's managed clients, which are not paged. */
+export const MANAGED_BYTES_MAX = 2 * ANSWER_BYTES_MAX;
 
 export interface Read<Q, P> {
   readonly path: string;
@@ -54,6 +59,44 @@ export const VIEW_NAMES_READ = read("view-names", record({}), list(naming, { max
 
 /** Lists the clients like a LIST statement, but with `number` and `nowMs` set to 0. */
 export const CLIENTS_READ = read("clients", record({ after: nullable(key) }), bytes({ max: ANSWER_BYTES_MAX }));
+
+const partyName = text({ max: NAME_LENGTH_MAX });
+
+/**
+ * A party can change its *managed* clients, those that it has added or revoked, at any rate. So the next two reads leave them out.
+ * `managing` lists the parties that have any.
+ */
+export const SETTLED_NAMES_READ = read(
+  "settled-names",
+  record({ after: nullable(key) }),
+  record({
+    names: list(naming, { max: NAMES_PAGE_MAX }),
+    more: bool,
+    managing: list(partyName, { max: ADMINISTRATORS_MAX }),
+  }),
+);
+
+export const SETTLED_CLIENTS_READ = read(
+  "settled-clients",
+  record({ after: nullable(key) }),
+  record({ listing: bytes({ max: ANSWER_BYTES_MAX }), managing: list(partyName, { max: ADMINISTRATORS_MAX }) }),
+);
+
+/** Rules and successors, without the usage that clients change. */
+export const POLICY_READ = read("policy", record({}), record({ level: u32, rules, successors }));
+
+/** The names of one party's managed clients. */
+export const MANAGED_NAMES_READ = read("managed-names", record({ party: partyName }), list(naming, { max: NAMES_MAX }));
+
+const managedClient = record({ client: listedSchema, parent: nullable(key) });
+export type ManagedClient = Infer<typeof managedClient>;
+
+/** The records of one party's managed clients. The rights are those given, not those in force. */
+export const MANAGED_CLIENTS_READ = read(
+  "managed-clients",
+  record({ party: partyName }),
+  list(managedClient, { max: NAMES_MAX }),
+);
 
 /** Reads up to `count` entries of the statement log that precede both `instance` and `position`. */
 export const RECORD_READ = read(

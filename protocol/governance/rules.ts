@@ -8,6 +8,8 @@ export const RESERVED_PREFIX = ".quorate/";
 export const RULE_PREFIX = `${RESERVED_PREFIX}rule/`;
 export const QUOTA_PREFIX = `${RESERVED_PREFIX}quota/`;
 export const OFFER_PREFIX = `${RESERVED_PREFIX}offer/`;
+/** From level 8 on, followed by the name of a removed party. The value is the party that owns its keys. */
+export const SUCCESSOR_PREFIX = `${RESERVED_PREFIX}successor/`;
 /** Used in place of a party's name for the default quota. */
 export const EVERY_PARTY = "*";
 
@@ -48,6 +50,12 @@ export function ruleIn(prefix: string, value: string): StoredRule | string {
 export function quotaIn(party: string, value: string): number | string {
   if (party !== EVERY_PARTY && !isPartyName(party)) return `a quota belongs to a party, or to ${EVERY_PARTY}`;
   return /^(?:0|[1-9]\d{0,14})$/.test(value) ? Number(value) : "a quota is a number of bytes with at most 15 digits";
+}
+
+/** Why this cannot be stored at `SUCCESSOR_PREFIX + party`, or null. */
+export function successorFault(party: string, successor: string): string | null {
+  if (!isPartyName(party) || !isPartyName(successor)) return "a successor and its predecessor are names of parties";
+  return party === successor ? "a party cannot be its own successor" : null;
 }
 
 export function isPolicyKey(key: string): boolean {

@@ -84,7 +84,7 @@ export function decodeListing(body: Uint8Array): Digest | null {
 const digestBytes = bytes({ min: 32, max: 32 });
 const prefixList = list(bytes({ max: KEY_BYTES_MAX }), { max: GRANT_PREFIXES_MAX });
 
-const listedSchema = union({
+export const listedSchema = union({
   /** The cluster file names this client, so it may do everything. */
   founding: [1, { id: digestBytes }],
   granted: [

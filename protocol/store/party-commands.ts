@@ -1,4 +1,4 @@
-/** The commands and results that level 7 adds for parties (docs/internals/rules.md). */
+/** The commands and results for parties, from level 7 on (docs/internals/rules.md). */
 import { bool, bytes, list, nullable, record, text, u53 } from "../base/codec.ts";
 import {
   ADDED_GRANT_BYTES_MAX,
@@ -20,9 +20,12 @@ export const PARTY_COMMANDS = {
   /** `grant` is the body of a GRANT, and `consent` the new key's signature on `consentBytes`. */
   addClient: [31, { grant: bytes({ max: ADDED_GRANT_BYTES_MAX }), name, consent: bytes({ min: 64, max: 64 }) }],
   revokeClient: [32, { client: clientId }],
+  /** What `ownerNamed` needs. From level 8 on. */
+  succession: [33, {}],
 } as const;
 
-const rules = list(record({ prefix: key, kind: text({ max: 16 }), shared: bool }), { max: RULES_MAX });
+export const successors = list(record({ party: name, successor: name }), { max: RULES_MAX });
+export const rules = list(record({ prefix: key, kind: text({ max: 16 }), shared: bool }), { max: RULES_MAX });
 /** Enough for a grant's prefixes, the shared prefixes, and those of the parent's grant. */
 const prefixes = list(key, { max: 2 * GRANT_PREFIXES_MAX + RULES_MAX });
 
@@ -67,4 +70,5 @@ export const PARTY_RESULTS = {
     },
   ],
   clientChanged: [32, {}],
+  succession: [33, { parties: list(name, { max: ADMINISTRATORS_MAX }), successors }],
 } as const;

@@ -42,6 +42,8 @@ const range = record({ from: key, to: nullable(key) });
 
 /** `target` is an index into this list. */
 export const TARGETS = ["value", "createRevision", "modRevision", "version", "lease"] as const;
+/** The target that compares the number of keys in the range. From level 8 on. */
+export const KEY_COUNT_TARGET: number = TARGETS.length;
 /** `relation` is an index into this list. */
 export const RELATIONS = ["=", "!=", "<", ">"] as const;
 
@@ -229,6 +231,7 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   rules: SINCE.rules,
   addClient: SINCE.rules,
   revokeClient: SINCE.rules,
+  succession: SINCE.successors,
 };
 
 /**

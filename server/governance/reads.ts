@@ -10,17 +10,22 @@ import { SINCE } from "../../protocol/base/levels.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, type PublicKeys } from "../../protocol/crypto/identity.ts";
 import type { SealedAnswer } from "../../protocol/gateway/sealed-request.ts";
-import { partyOf } from "../../protocol/governance/names.ts";
+import { type Naming, partyOf } from "../../protocol/governance/names.ts";
 import {
   CLIENTS_READ,
   encoded,
+  MANAGED_CLIENTS_READ,
+  MANAGED_NAMES_READ,
   NAMES_PAGE_MAX,
   NAMES_READ,
+  POLICY_READ,
   PRESENT_READ,
   RECORD_PAGE_BYTES,
   RECORD_PAGE_MAX,
   RECORD_READ,
   type Read,
+  SETTLED_CLIENTS_READ,
+  SETTLED_NAMES_READ,
   STANDING_READ,
   VIEW_NAMES_READ,
   WHOLE_RECORD_READ,
@@ -57,6 +62,24 @@ function withoutApply(bytes: Uint8Array): Uint8Array {
     : bytes;
 }
 
+type Wanted = (key: string) => boolean;
+
+function namesPage({ names }: Executor, after: Uint8Array | null, wanted?: Wanted): { names: Naming[]; more: boolean } {
+  const found = names.after(latin1(after ?? EMPTY), NAMES_PAGE_MAX + 1, wanted);
+  const page = found.slice(0, NAMES_PAGE_MAX).map(([key, name]) => ({ key: bytesOf(key), name }));
+  return { names: page, more: found.length > page.length };
+}
+
+function clientsPage({ grants }: Executor, after: Uint8Array | null, wanted?: Wanted): Uint8Array {
+  const result = grants.list(after ?? EMPTY, { nowMs: 0, number: 0 }, wanted);
+  assert(result.type === "listed", "the question has a client id or none");
+  return result.page;
+}
+
+function managingIn({ parties }: Executor): string[] {
+  return parties.parties.filter((party) => parties.managesClients(party));
+}
+
 export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readonly [string, Handler])[] {
   const overseer = (executor: Executor, keys: PublicKeys): boolean =>
     executor.view.administrators.some((key) => sameBytes(key, keys.signKey)) ||
@@ -90,22 +113,32 @@ export function readHandlers({ crypto, readable, nowMs }: ReadsOptions): (readon
   }
 
   return [
-    row(NAMES_READ, anybody, ({ names }, { after }) => {
-      const found = names.after(latin1(after ?? EMPTY), NAMES_PAGE_MAX + 1);
-      const page = found.slice(0, NAMES_PAGE_MAX).map(([key, name]) => ({ key: bytesOf(key), name }));
-      return { names: page, more: found.length > page.length };
-    }),
+    row(NAMES_READ, anybody, (executor, { after }) => namesPage(executor, after)),
+    row(SETTLED_NAMES_READ, anybody, (executor, { after }) => ({
+      ...namesPage(executor, after, (key) => !executor.parties.isManaged(key)),
+      managing: managingIn(executor),
+    })),
+    row(MANAGED_NAMES_READ, anybody, ({ parties, names }, { party }) =>
+      parties.managedBy(party).map((key) => ({ key: bytesOf(key), name: names.get(key) ?? "" })),
+    ),
     row(VIEW_NAMES_READ, anybody, ({ names, view }) =>
       [...view.members.map(({ signKey }) => signKey), ...view.administrators].flatMap((key) => {
         const name = names.get(latin1(key));
         return name === null ? [] : [{ key, name }];
       }),
     ),
-    row(CLIENTS_READ, overseer, ({ grants }, { after }) => {
-      const result = grants.list(after ?? EMPTY, { nowMs: 0, number: 0 });
-      assert(result.type === "listed", "the question has a client id or none");
-      return result.page;
-    }),
+    row(CLIENTS_READ, overseer, (executor, { after }) => clientsPage(executor, after)),
+    row(SETTLED_CLIENTS_READ, overseer, (executor, { after }) => ({
+      listing: clientsPage(executor, after, (client) => !executor.parties.isManaged(client)),
+      managing: managingIn(executor),
+    })),
+    row(MANAGED_CLIENTS_READ, overseer, ({ parties, grants }, { party }) =>
+      parties.managedBy(party).map((id) => {
+        const parent = grants.parentOf(id);
+        return { client: grants.recordOf(id), parent: parent === null ? null : bytesOf(parent) };
+      }),
+    ),
+    row(POLICY_READ, overseer, ({ level, rules, successors }) => ({ level, rules: rules?.rules ?? [], successors })),
     ...[RECORD_READ, WHOLE_RECORD_READ].map((read) =>
       row(read, overseer, ({ record, statements, level }, below) => {
         const count = Math.min(below.count, RECORD_PAGE_MAX);

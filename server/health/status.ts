@@ -28,6 +28,7 @@ import { abstentionIn } from "../recovery/claims.ts";
 import type { Heap } from "../replica/heap.ts";
 import type { Executor } from "../service/executor.ts";
 import type { SnapshotAccess } from "../snapshot/access.ts";
+import { expiringIn } from "./expiring.ts";
 import type { HostView, Stage } from "./host-view.ts";
 import type { LogNames } from "./log-names.ts";
 import type { Monitor } from "./monitor.ts";
@@ -211,6 +212,7 @@ export class Health implements AdminRoutes {
     metrics.clockErrorSeconds = 0 - clockCorrectionMs / 1_000;
     metrics.clientConnections = gateway.connections;
     metrics.history = historyOf(executor);
+    metrics.expiringClients = expiringIn(executor, Date.now()).count;
     metrics.watches = replica.intake.watches.count;
     for (const [result, count] of Object.entries(replica.intake.counts)) metrics.setRequests(result, count);
   }
@@ -311,6 +313,7 @@ const IDLE = {
   clientsMustEncrypt: false,
   history: null,
   usage: null,
+  expiring: null,
   watches: 0,
   mirrored: null,
   historyDigest: "",
@@ -344,6 +347,7 @@ function runningStatus({ replica, executor, gateway }: Running) {
     clientsMustEncrypt: executor.clientsMustEncrypt,
     history: historyOf(executor),
     usage: usageOf(executor),
+    expiring: expiringIn(executor, Date.now()),
     watches: replica.intake.watches.count,
     mirrored: replica.trees.status,
     historyDigest: hex(bytesOf(executor.applied.digest)),

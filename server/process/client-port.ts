@@ -11,6 +11,7 @@ import type { Certificate } from "../network/gateway/certificate.ts";
 import type { GatewayOptions } from "../network/gateway/gateway.ts";
 import { serverCrypto } from "../ports/sodium.ts";
 import type { Driver } from "../replica/driver.ts";
+import type { Executor } from "../service/executor.ts";
 import type { AtView } from "./replica-links.ts";
 
 /** The memory limit for replies that clients have not read yet. */
@@ -26,6 +27,7 @@ export function gatewayOptions(
     readonly connections: ConnectionAlarm;
     readonly plainClients: PlainClients;
     readonly certificate: Certificate | null;
+    readonly executor: () => Executor | null;
     readonly peers: () => readonly ReplicaId[];
     readonly sealed: (message: Uint8Array) => Promise<Uint8Array | null>;
   },
@@ -45,6 +47,7 @@ export function gatewayOptions(
     ...(config.workers > 0 ? { thread: { failed: (error) => replica.halt(error) } } : {}),
     events: {
       admit: (client) => replica.admits(client),
+      hasExpired: (client) => at.executor()?.parties.hasExpired(client, replica.core.time.nowMs) ?? false,
       accountOf: replica.core.queue.accounts.of,
       // Members are allowed too, because `kv recover` uses a replica's key.
       administers: (signKey) => views.administers(signKey) || views.isMember(signKey),

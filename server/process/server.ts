@@ -193,7 +193,18 @@ export async function startServer(
       const reports = { faults, connections, plainClients };
       const limits = { queuesBytesMax: unreadBytesMax(memory.limitBytes) };
       const peers = () => (host.stage.type === "replica" ? host.stage.links.connected() : []);
-      const at = { ...reports, view, views: host.views, listen: listenIn(view), keys, certificate, peers, sealed };
+      const executor = () => (host.stage.type === "replica" ? host.stage.executor : null);
+      const at = {
+        ...reports,
+        executor,
+        view,
+        views: host.views,
+        listen: listenIn(view),
+        keys,
+        certificate,
+        peers,
+        sealed,
+      };
       return waiting.until(() => network.openGateway({ ...gatewayOptions(config, replica, at), limits }));
     },
     ...application,

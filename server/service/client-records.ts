@@ -9,7 +9,7 @@
  * `client` has 32 bytes, and numbers in keys have 8 bytes, big-endian. So keys sort by client, session and sequence.
  */
 import { type Digest, EMPTY, latin1Part } from "../../protocol/base/bytes.ts";
-import { Malformed } from "../../protocol/base/errors.ts";
+import { assert, Malformed } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
 import type { ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import { CLIENT_SPACE, numberName, SEQUENCE_SPACE } from "./state.ts";
@@ -138,6 +138,21 @@ export function newExecuted(
     stored,
     live,
   };
+}
+
+/** The least recently used session other than `opened`. The lower number breaks a tie. */
+export function longestUnused(client: Client, opened: Session | null): Session {
+  let oldest: Session | null = null;
+  for (const session of client.sessions.values()) {
+    if (session === opened) continue;
+    const older =
+      oldest === null ||
+      session.lastInstance < oldest.lastInstance ||
+      (session.lastInstance === oldest.lastInstance && session.number < oldest.number);
+    if (older) oldest = session;
+  }
+  assert(oldest, "a client with too many sessions has one to evict");
+  return oldest;
 }
 
 function numberAt(key: string, at: number): number {

@@ -19,8 +19,9 @@
  * - A new session stays open even if its first request gets WINDOW_FULL or DEADLINE.
  * - Any request in a known session, even a duplicate, counts as a *use* of the client.
  */
+
 import { bytesOf, type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
-import { assert, Malformed } from "../../protocol/base/errors.ts";
+import { Malformed } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import {
   CACHED_REPLIES_BYTES_MAX,
@@ -52,12 +53,14 @@ import {
   type Client,
   ENDED,
   type Executed,
+  longestUnused,
   newClient,
   newExecuted,
   newSession,
   type Session,
 } from "./client-records.ts";
 import { ClientStore, type ClientStoreLimits } from "./client-store.ts";
+import { type BoundedParties, boundSessions } from "./party-sessions.ts";
 import { numberName, type ReplicatedState } from "./state.ts";
 
 /** These limits must be the same on every replica. */
@@ -182,6 +185,10 @@ export class ClientTable {
       else if (this.#hasTooMuch(most)) this.#store.evictHeavyClient(timestampMs);
       else return;
     }
+  }
+
+  endBatch(parties: BoundedParties, timestampMs: number): void {
+    if (this.#level() >= SINCE.partyBounds) boundSessions(this.#store, parties, timestampMs);
   }
 
   /**
@@ -414,21 +421,6 @@ export class ClientTable {
 
 function pastDeadline(request: Request, place: BatchPlace): boolean {
   return request.deadlineMs !== 0 && place.timestampMs > request.deadlineMs;
-}
-
-/** The least recently used session other than `opened`. The lower number breaks a tie. */
-function longestUnused(client: Client, opened: Session): Session {
-  let oldest: Session | null = null;
-  for (const session of client.sessions.values()) {
-    if (session === opened) continue;
-    const older =
-      oldest === null ||
-      session.lastInstance < oldest.lastInstance ||
-      (session.lastInstance === oldest.lastInstance && session.number < oldest.number);
-    if (older) oldest = session;
-  }
-  assert(oldest, "a client with too many sessions has one to evict");
-  return oldest;
 }
 
 function readTarget(request: Request): ResolveTarget | null {

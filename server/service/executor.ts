@@ -24,6 +24,7 @@ import type { Request } from "../../protocol/ordering/request.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../protocol/ordering/settings.ts";
 import { LOW_DISK } from "../../protocol/ordering/space-report.ts";
 import type { ReplicaId, View } from "../../protocol/ordering/view.ts";
+import type { StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { ADMINISTRATION_KEY, Administration, statementOf } from "./administration.ts";
 import { Charges } from "./charges.ts";
 import type { Answer, BatchPlace } from "./client-records.ts";
@@ -149,6 +150,7 @@ export class Executor {
       grants: this.#grants,
       names: this.#names,
       view: () => this.view,
+      level,
       maxClients,
       sharedPrefixes: () => this.#shared?.sharedPrefixes ?? NO_PREFIXES,
       revoked,
@@ -310,6 +312,14 @@ export class Executor {
     return this.#shared?.report() ?? null;
   }
 
+  get successors(): StoreResultOf<"succession">["successors"] {
+    return this.#shared?.succession().successors ?? [];
+  }
+
+  get parties(): Pick<Parties, "parties" | "isManaged" | "managedBy" | "managesClients" | "hasExpired"> {
+    return this.#parties;
+  }
+
   nameOf(client: Digest): string | null {
     return this.#names.get(client);
   }
@@ -376,6 +386,9 @@ export class Executor {
       place.index += 1;
     }
     for (const reply of replies) if (reply.request.kind !== "ordered") this.#chargeRepeatable(reply);
+    const [shared, keysOf] = [this.#shared, (party: string): string[] => this.#names.keysOf(party)];
+    if (shared)
+      this.#clients.endBatch({ parties: this.#parties.parties, quotaOf: shared.quotaOf, keysOf }, timestampMs);
     this.#service.endBatch?.();
     this.#level.endBatch();
     this.#applied = { instance, digest, timestampMs };

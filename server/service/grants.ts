@@ -35,6 +35,7 @@ import {
 import { covers, EVERY_KEY } from "../../protocol/store/key-ranges.ts";
 import type { MissingRight } from "../../protocol/store/refusal-text.ts";
 import type { Access } from "./contract.ts";
+import { firstAbove } from "./sorted-tree.ts";
 import { GRANT_SPACE, type ReplicatedState } from "./state.ts";
 
 const GRANTED = 1;
@@ -70,6 +71,8 @@ export class Grants {
   readonly #records = new Map<Digest, Held>();
   readonly #changed = new Set<Digest>();
   readonly #final = new Set<Digest>();
+  /** The clients whose grant has an expiry. */
+  readonly #temporary = new Set<Digest>();
   /** Incremented on each change, including while records are loaded. */
   changes = 0;
   #counted: number;
@@ -182,12 +185,14 @@ export class Grants {
   }
 
   /** One page of clients, by id. `number` is the highest statement number used. Added clients show their effective rights. */
-  list(body: Uint8Array, now: { nowMs: number; number: number }): AdministrationResult {
+  list(
+    body: Uint8Array,
+    now: { nowMs: number; number: number },
+    wanted = (_: Digest): boolean => true,
+  ): AdministrationResult {
     const after = decoded(() => decodeListing(body));
     if (isRejection(after)) return administrationRefused("INVALID_ARGUMENT", "the bytes are no client id");
-    const sorted = this.#sortedIds();
-    const from = sorted.findIndex((id) => after === null || id > after);
-    const ids = from < 0 ? [] : sorted.slice(from, from + GRANTS_PAGE_MAX + 1);
+    const ids = firstAbove(this.#sortedIds(), after ?? "", GRANTS_PAGE_MAX + 1, wanted);
     const clients: ListedClient[] = [];
     let bytes = 0;
     let next: Uint8Array | null = null;
@@ -202,6 +207,19 @@ export class Grants {
     }
     const page = encodeListingPage({ open: this.#founding === "open", ...now, clients, next });
     return { type: "listed", page: new Uint8Array(page) };
+  }
+
+  /** The client's record, in which an added client has the rights that it was given. */
+  recordOf(client: Digest): ListedClient {
+    return this.#listed(client, this.#records.get(client));
+  }
+
+  /** The grants that have not expired at `nowMs`, but will within `withinMs`; the earliest first. */
+  expiring(nowMs: number, withinMs: number): { readonly client: Digest; readonly expiresMs: number }[] {
+    return [...this.#temporary]
+      .map((client) => ({ client, expiresMs: this.expiryOf(client) }))
+      .filter(({ expiresMs }) => expiresMs > nowMs && expiresMs <= nowMs + withinMs)
+      .sort((a, b) => a.expiresMs - b.expiresMs);
   }
 
   all(): ListedClient[] {
@@ -279,6 +297,8 @@ export class Grants {
     if (this.isCounted(id)) this.#counted--;
     if (held === undefined) this.#records.delete(id);
     else this.#records.set(id, held);
+    if (held?.expiresMs) this.#temporary.add(id);
+    else this.#temporary.delete(id);
     if (this.isCounted(id)) this.#counted++;
   }
 

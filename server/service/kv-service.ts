@@ -105,9 +105,11 @@ export class KvService implements Service {
       level: this.#level,
       written: (key) => answers.delete(key),
       protectsHistory: () => this.#guard.protectsHistory,
+      shortensHistory: () => this.#guard.shortensHistory,
     });
     const { usage } = this.#store;
     this.#guard = new Guard({ store: this.#store, level: this.#level, leaseOwnerOf: (id) => this.#leases.ownerOf(id) });
+    usage.successors = () => this.#guard.policy.successors;
     const leased = new LeasedStore(this.#store, (writes) => this.#guard.check(writes));
     const count = usage.countLease.bind(usage);
     this.#leases = new Leases(this.#store.named, leased, this.#level, { access: this.#guard, count });
@@ -145,6 +147,8 @@ export class KvService implements Service {
       },
       renamed: (client) => store.usage.regroup(client),
       report: () => parties.report(),
+      succession: () => parties.succession(),
+      quotaOf: (party) => guard.quotaOf(party),
     };
   }
 

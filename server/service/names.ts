@@ -3,10 +3,12 @@
  *
  *   n key  -> the name
  */
+
 import { bytesOf, latin1, latin1Part } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
 import { decodeNaming, isName, NAMED_KEY_BYTES, NAMES_MAX, partyOf } from "../../protocol/governance/names.ts";
 import { type AdministrationResult, administrationRefused } from "../../protocol/ordering/administration.ts";
+import { firstAbove } from "./sorted-tree.ts";
 import { NAME_SPACE, type ReplicatedState } from "./state.ts";
 
 /** Approximate heap usage per name. */
@@ -38,12 +40,10 @@ export class Names {
     return this.#names;
   }
 
-  /** The first `count` keys above `key`, with their names. */
-  after(key: string, count: number): (readonly [key: string, name: string])[] {
+  /** The first `count` wanted keys above `key`, with their names. */
+  after(key: string, count: number, wanted = (_: string): boolean => true): (readonly [key: string, name: string])[] {
     this.#sorted ??= [...this.#names.keys()].sort();
-    const from = this.#sorted.findIndex((each) => each > key);
-    const keys = from < 0 ? [] : this.#sorted.slice(from, from + count);
-    return keys.map((each) => [each, this.#names.get(each) as string]);
+    return firstAbove(this.#sorted, key, count, wanted).map((each) => [each, this.#names.get(each) as string]);
   }
 
   /** The keys that have this party's name, sorted. */

@@ -3,20 +3,28 @@
  * "Parties" and "A party's own clients"). Stateless.
  *
  * Invariants
- * 1. An added client never has a right that its parent lacks, and has none unless its parent is a main client of its party.
- * 2. A party gives a name only to a key that has consented, and that has no name, rights, keys or leases.
- * 3. A client that its party has revoked never gets rights again.
+ * 1. A party gives a name only to a key that has consented, and that has no name, rights, keys or leases.
+ * 2. A client that its party has revoked never gets rights again.
  */
+
 import { bytesOf, copyOf, type Digest, latin1 } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
+import { SINCE } from "../../protocol/base/levels.ts";
 import { ADDED_CLIENTS_MAX, PARTY_NAMES_MAX } from "../../protocol/base/limits.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { clientIdOf, publicKeysFrom } from "../../protocol/crypto/identity.ts";
 import { consentBytes } from "../../protocol/governance/added-clients.ts";
-import { encodeNaming, isName, NAME_RULE, partyOf, shownName } from "../../protocol/governance/names.ts";
+import { encodeNaming, isName, NAME_RULE, shownName } from "../../protocol/governance/names.ts";
+import {
+  type PermissionSources,
+  type Permissions,
+  partiesNamed,
+  partyNamed,
+  permissionsOf,
+} from "../../protocol/governance/permissions.ts";
 import { ALL_RIGHTS, decodeGrant, type Grant, type Rights } from "../../protocol/ordering/grants.ts";
 import type { View } from "../../protocol/ordering/view.ts";
-import { canonicalPrefixes, commonPrefixes, prefixOf, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
+import { prefixOf, rangeOfPrefix } from "../../protocol/store/key-ranges.ts";
 import { missingRightText } from "../../protocol/store/refusal-text.ts";
 import { JOINT_WRITER } from "../../protocol/store/stamp.ts";
 import type { StoreCommandOf } from "../../protocol/store/store-commands.ts";
@@ -30,6 +38,7 @@ export interface PartiesOptions {
   readonly grants: Grants;
   readonly names: Names;
   readonly view: () => View;
+  readonly level: () => number;
   readonly maxClients: () => number;
   readonly sharedPrefixes: () => readonly string[];
   readonly revoked: (client: Digest) => void;
@@ -80,7 +89,7 @@ export class Parties implements PartyClients {
     if (party !== undefined) return party;
     const name = this.#names.get(client);
     if (name === null || client === JOINT_WRITER) return null;
-    return remembered(known, client, () => parties.find((each) => each === partyOf(name)) ?? null);
+    return remembered(known, client, () => partyNamed(parties, name));
   }
 
   accountOf(client: Digest): Digest {
@@ -88,13 +97,22 @@ export class Parties implements PartyClients {
   }
 
   partyLedBy({ client, timestampMs }: Caller): string | null {
-    const leads = !this.isOpen && this.#grants.rightsOf(client, timestampMs) && this.#isMain(client);
-    return leads ? this.partyOf(client) : null;
+    const permissions = this.isOpen ? null : this.#permissionsOf(client, timestampMs);
+    return permissions?.isMain ? permissions.party : null;
+  }
+
+  /** Whether the client's party can change its name or rights without the administrators. */
+  isManaged(client: Digest): boolean {
+    return (this.#grants.parentOf(client) !== null || this.#grants.isFinal(client)) && this.partyOf(client) !== null;
+  }
+
+  /** The party's keys for which `isManaged` holds, sorted. */
+  managedBy(party: string): Digest[] {
+    return this.#names.keysOf(party).filter((client) => this.isManaged(client));
   }
 
   managesClients(party: string): boolean {
-    const isOwn = (client: Digest): boolean => this.#grants.parentOf(client) !== null || this.#grants.isFinal(client);
-    return remembered(this.#current().managing, party, () => this.#names.keysOf(party).some(isOwn));
+    return remembered(this.#current().managing, party, () => this.managedBy(party).length > 0);
   }
 
   /** Every permission check starts here. Returns the same object while the rights are unchanged. */
@@ -104,16 +122,28 @@ export class Parties implements PartyClients {
     const parent = this.#grants.parentOf(client);
     const shared = this.#options.sharedPrefixes();
     if (parent === null && shared.length === 0) return own;
-    const ofParent = parent !== null && this.#isMain(parent) ? this.rightsOf(parent, nowMs) : null;
-    if (parent !== null && (ofParent === null || this.partyOf(parent) !== this.partyOf(client))) return null;
+    // The cache must not outlast the parent's expiry.
+    if (parent !== null && this.#grants.rightsOf(parent, nowMs) === null) return null;
     const derived = this.#current();
     if (derived.shared !== shared) derived.rights.clear();
     derived.shared = shared;
-    return remembered(derived.rights, client, () => {
-      if (ofParent) return common(own, ofParent);
-      if (!this.#isMain(client)) return own;
-      return { read: canonicalPrefixes([...own.read, ...shared]), write: canonicalPrefixes([...own.write, ...shared]) };
-    });
+    return remembered(derived.rights, client, () => this.#permissionsOf(client, nowMs).rights);
+  }
+
+  #permissionsOf(client: Digest, nowMs: number): Permissions {
+    const sources: PermissionSources = {
+      parties: this.parties,
+      sharedPrefixes: this.#options.sharedPrefixes(),
+      nameOf: (id) => this.nameOf(id),
+      parentOf: (id) => this.#grants.parentOf(id),
+      grantOf: (id) => this.#grants.rightsOf(id, nowMs),
+    };
+    return permissionsOf(sources, client);
+  }
+
+  /** Whether the client has no rights because its grant, or its parent's, has expired. */
+  hasExpired(client: Digest, nowMs: number): boolean {
+    return this.rightsOf(client, nowMs) === null && this.rightsOf(client, 0) !== null;
   }
 
   standingOf(caller: Caller): ClientStanding {
@@ -173,8 +203,10 @@ export class Parties implements PartyClients {
   revoke(caller: Caller, client: Digest): Refused | null {
     const party = this.partyLedBy(caller);
     if (party === null) return this.#notMain(caller, "revoke");
-    if (client !== caller.client && !this.nameOf(client)?.startsWith(`${party}/`)) {
-      const what = `client ${this.#shown(caller.client)} may revoke only itself and clients named ${party}/LABEL`;
+    const revokesMain = this.#options.level() >= SINCE.mainRevocations;
+    const isOwn = this.nameOf(client)?.startsWith(`${party}/`) || (revokesMain && this.nameOf(client) === party);
+    if (client !== caller.client && !isOwn) {
+      const what = `client ${this.#shown(caller.client)} may revoke only ${revokesMain ? `clients named ${party} or` : "itself and clients named"} ${party}/LABEL`;
       return refused("NOT_PERMITTED", `${what}, not ${this.#shown(client)}; use kv client revoke --propose`);
     }
     if (this.#grants.isFinal(client)) return null;
@@ -188,11 +220,6 @@ export class Parties implements PartyClients {
   /** The clients that `parent` added, sorted. */
   childrenOf(parent: Digest): Digest[] {
     return this.#names.keysOf(this.nameOf(parent) ?? "").filter((client) => this.#grants.parentOf(client) === parent);
-  }
-
-  #isMain(client: Digest): boolean {
-    const party = this.partyOf(client);
-    return party !== null && party === this.nameOf(client) && this.#grants.parentOf(client) === null;
   }
 
   #clientsOf(party: string): Digest[] {
@@ -239,7 +266,7 @@ export class Parties implements PartyClients {
     const before = this.#derived;
     if (before?.view === view && before.changes === changes) return before;
     const names = view.administrators.flatMap((key) => this.#names.get(latin1(key)) ?? []);
-    const found = [...new Set(names.map(partyOf))].sort();
+    const found = partiesNamed(names);
     const parties = before?.parties.join() === found.join() ? before.parties : found;
     const caches = { partyOf: new Map(), managing: new Map(), rights: new Map() };
     this.#derived = { view, changes, parties, shared: null, ...caches };
@@ -250,9 +277,4 @@ export class Parties implements PartyClients {
 function remembered<K, V>(cache: Map<K, V>, key: K, compute: () => V): V {
   const known = cache.get(key);
   return known === undefined ? (cache.set(key, compute()).get(key) as V) : known;
-}
-
-function common(a: Rights, b: Rights): Rights | null {
-  const rights = { read: commonPrefixes(a.read, b.read), write: commonPrefixes(a.write, b.write) };
-  return rights.read.length + rights.write.length === 0 ? null : rights;
 }

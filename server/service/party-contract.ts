@@ -1,7 +1,9 @@
 /**
  * The interfaces between the executor, which knows the parties, and the key-value service, which knows the rules (docs/internals/rules.md).
  */
+
 import type { Digest } from "../../protocol/base/bytes.ts";
+import { ALL_RIGHTS, type Rights } from "../../protocol/ordering/grants.ts";
 import type { ResultOf } from "../../protocol/store/commands.ts";
 import type { StoreCommandOf, StoreResultOf } from "../../protocol/store/store-commands.ts";
 
@@ -23,6 +25,8 @@ export interface PartyDirectory {
   readonly parties: readonly string[];
   nameOf(client: Digest): string | null;
   partyOf(client: Digest): string | null;
+  /** The rights in force, or null. */
+  rightsOf(client: Digest, nowMs: number): Rights | null;
   /** The client that is charged for this client's usage: its parent, or itself. */
   accountOf(client: Digest): Digest;
   /** The caller's party, if it is a main client. */
@@ -49,6 +53,9 @@ export interface SharedStore {
   readonly takesJointWrites: boolean;
   renamed(client: Digest): void;
   report(): RulesReport;
+  succession(): StoreResultOf<"succession">;
+  /** Null means unlimited. */
+  quotaOf(party: string): number | null;
 }
 
 /** The directory for a service that is not run directly by a replica. */
@@ -57,6 +64,7 @@ export const NO_PARTIES: PartyDirectory = {
   parties: [],
   nameOf: () => null,
   partyOf: () => null,
+  rightsOf: () => ALL_RIGHTS,
   accountOf: (client) => client,
   partyLedBy: () => null,
   managesClients: () => false,

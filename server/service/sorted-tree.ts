@@ -77,3 +77,15 @@ export function* merged<V>(
   }
   for (; !other.done; other = others.next()) yield other.value;
 }
+
+/** The first `count` wanted elements of a sorted list that are above `after`. */
+export function firstAbove(
+  sorted: readonly string[],
+  after: string,
+  count: number,
+  wanted: (key: string) => boolean,
+): string[] {
+  const found: string[] = [];
+  for (const key of sorted) if (key > after && wanted(key) && found.push(key) === count) break;
+  return found;
+}

@@ -6,3 +6,4 @@ export const ETCD_LEVEL = 4;
 export const SPEED_LEVEL = 5;
 export const HARDENING_LEVEL = 6;
 export const ISOLATION_LEVEL = 7;
+export const BOUNDS_LEVEL = 8;

@@ -87,6 +87,7 @@ export class Metrics {
   trees: readonly TreeGauges[] = [];
   usage: RulesReport["usage"] = [];
   pendingProposals = 0;
+  expiringClients = 0;
   #checkpoint = { instance: 0, bytes: 0, seconds: 0 };
   readonly #requests = new Map<string, number>();
   readonly #fetches = new Map<string, number>();
@@ -252,6 +253,7 @@ export class Metrics {
       ["quorate_history_seconds_max", "Retention limit: age of a change", () => this.history?.most.seconds ?? 0],
       ["quorate_history_changes_max", "Retention limit: number of changes", () => this.history?.most.changes ?? 0],
       ["quorate_history_bytes_max", "Retention limit: total size of changes", () => this.history?.most.bytes ?? 0],
+      ["quorate_expiring_clients", "Clients whose rights expire within 7 days", () => this.expiringClients],
       ["quorate_pending_proposals", "Proposals that can still be executed", () => this.pendingProposals],
       ["quorate_alarms", "Alarms in /status", () => this.alarms],
       ["quorate_transfer_active", "1 while state is being fetched from other replicas", () => (this.transfer ? 1 : 0)],

@@ -117,6 +117,7 @@ export interface ClientConnection {
 
 export interface GatewayEvents {
   admit(client: Digest): boolean;
+  hasExpired?(client: Digest): boolean;
   accountOf?(client: Digest): Digest;
   /** Whether the holder of this key may connect without being a client. False by default. */
   administers?(signKey: Uint8Array): boolean;

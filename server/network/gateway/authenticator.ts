@@ -4,13 +4,13 @@ import { QuorateError } from "../../../protocol/base/errors.ts";
 import { type Crypto, equalMacs } from "../../../protocol/crypto/contract.ts";
 import { isSmallOrder } from "../../../protocol/crypto/ed25519.ts";
 import { clientIdOf, type Identity, publicKeysFrom, sharedMacKey } from "../../../protocol/crypto/identity.ts";
-import { type Auth, authStatement, type CLOSE_CODES } from "../../../protocol/gateway/client-frames.ts";
+import { type Auth, authStatement, type CLOSE_CODES, EXPIRED_REASON } from "../../../protocol/gateway/client-frames.ts";
 
 export type Authenticate = (
   auth: Auth,
   nonce: Uint8Array,
   encrypted: boolean,
-) => { client: Digest; administers?: boolean } | { refused: keyof typeof CLOSE_CODES };
+) => { client: Digest; administers?: boolean } | { refused: keyof typeof CLOSE_CODES; reason?: string };
 
 /**
  * Verifies the AUTH's MAC for this replica and nonce. An administrator must also sign, because the MAC does not prove possession of the
@@ -22,6 +22,7 @@ export function authenticator(options: {
   replica: number;
   identity: Identity;
   admit(client: Digest): boolean;
+  hasExpired?(client: Digest): boolean;
   administers(signKey: Uint8Array): boolean;
 }): Authenticate {
   const { crypto, cluster, replica, identity, admit, administers } = options;
@@ -34,7 +35,8 @@ export function authenticator(options: {
     const admitted = admit(client);
     const signer = signature && administers(theirs.signKey) ? latin1(theirs.signKey) : null;
     const claims = signature !== null && signer !== null && (clientOf.get(signer) ?? client) === client;
-    if (!admitted && !claims) return { refused: "NOT_A_CLIENT" };
+    if (!admitted && !claims)
+      return { refused: "NOT_A_CLIENT", ...(options.hasExpired?.(client) && { reason: EXPIRED_REASON }) };
     try {
       const key = sharedMacKey(crypto, { cluster, mine: identity, theirs, purpose: "connect" });
       const statement = authStatement({ cluster, replica, nonce, client, session: auth.session, encrypted });

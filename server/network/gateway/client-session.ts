@@ -215,11 +215,11 @@ export class ClientSession implements ClientConnection, Receiver {
     this.close(CLOSE_CODES.NOT_A_CLIENT, PLAIN_REASON);
   }
 
-  fail(name: CloseName, fault: string): void {
+  fail(name: CloseName, fault: string, reason: string = name): void {
     if (this.closed) return;
     this.flooded = name === "FLOOD";
     this.#owner.fault(fault, this.remote, this);
-    this.close(CLOSE_CODES[name], name);
+    this.close(CLOSE_CODES[name], reason);
   }
 
   received(bytes: Uint8Array, isBinary: boolean): void {
@@ -415,7 +415,7 @@ export class ClientSessions implements Receivers<ClientSession> {
     session.held = this.floods.barred(session.account, this.#time.nowMs(), claimed !== session.account);
     if (session.held) return;
     const outcome = authenticate(auth, session.nonce, session.encrypted);
-    if ("refused" in outcome) session.fail(outcome.refused, outcome.refused);
+    if ("refused" in outcome) session.fail(outcome.refused, outcome.refused, outcome.reason);
     else if (!session.encrypted && this.events.admitPlain?.(outcome.client) === false) session.refusePlain();
     else {
       session.administers = outcome.administers ?? false;

@@ -42,7 +42,8 @@ export async function openGateway(options: GatewayOptions): Promise<Gateway> {
   const { crypto, cluster, replica, identity, view, events, listen, socketsMax = socketBudget().clients } = options;
   const admit = (client: Digest): boolean => events.admit(client);
   const administers = (signKey: Uint8Array): boolean => events.administers?.(signKey) ?? false;
-  const authenticate = authenticator({ crypto, cluster, replica, identity, admit, administers });
+  const hasExpired = (client: Digest): boolean => events.hasExpired?.(client) ?? false;
+  const authenticate = authenticator({ crypto, cluster, replica, identity, admit, hasExpired, administers });
   const limits = { ...GATEWAY_LIMITS, ...options.limits };
   const sessions = new ClientSessions({ crypto, cluster, replica, view, authenticate, events, limits, identity });
   const setting = `clientPort of replica ${replica}`;

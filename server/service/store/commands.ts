@@ -203,6 +203,7 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
   addClient: { access: noKeys, ...PARTY_COMMAND, grows: () => true },
   revokeClient: { access: noKeys, ...PARTY_COMMAND },
   rules: { access: () => POLICY, ...largeQuery(({ parties }) => ({ type: "rules", ...parties.report() })) },
+  succession: { access: noKeys, ...largeQuery(({ parties }) => parties.succession()) },
 
   level: { access: noKeys, ...smallQuery(({ level }) => ({ type: "level", level: level() })) },
   noop: { access: noKeys, ...largeQuery(noop) },

@@ -7,8 +7,8 @@
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { TXN_COMPARED_KEYS_MAX } from "../../../protocol/base/limits.ts";
-import { type Comparison, RELATIONS, TARGETS } from "../../../protocol/store/store-commands.ts";
-import type { Version } from "./contract.ts";
+import { type Comparison, KEY_COUNT_TARGET, RELATIONS, TARGETS } from "../../../protocol/store/store-commands.ts";
+import type { Scan, Version } from "./contract.ts";
 import type { Overlay } from "./overlay.ts";
 import { scanOf } from "./reads.ts";
 import { refuse, requireLease } from "./refusal.ts";
@@ -20,8 +20,8 @@ const SIGN = 0x80;
 const ABSENT = { createRevision: 0, modRevision: 0, version: 0, lease: "" } as const;
 
 /** Runs the stateless checks. @throws Refusal */
-export function requireComparison({ target, relation, bytes }: Comparison): void {
-  const name = TARGETS[target];
+export function requireComparison({ target, relation, bytes }: Comparison, level: number): void {
+  const name = target === KEY_COUNT_TARGET && level >= SINCE.keyCounts ? "count" : TARGETS[target];
   if (!name || !RELATIONS[relation]) refuse("INVALID_ARGUMENT", "a comparison has an unknown target or relation");
   if (name === "lease") requireLease(bytes);
 }
@@ -46,6 +46,8 @@ export class Comparisons {
 
   #holds(comparison: Comparison): boolean {
     const range = scanOf(comparison);
+    if (comparison.target === KEY_COUNT_TARGET)
+      return isRelated(comparison.relation, this.#count(range, comparison.number + 1), comparison.number);
     const holdsFor = this.#judgeOf(comparison);
     if (range.to === `${range.from}\0`) return holdsFor(this.#view.find(range.from));
     let isEmpty = true;
@@ -60,6 +62,15 @@ export class Comparisons {
       if (!holdsFor(version)) return false;
     }
     return !isEmpty || holdsFor(null);
+  }
+
+  #count(range: Scan, most: number): number {
+    let count = 0;
+    for (const [, version] of this.#view.scanAll(range)) {
+      this.#work.look();
+      if (version && ++count === most) break;
+    }
+    return count;
   }
 
   /** The returned predicate receives null for a missing key. Strings are compared bytewise. */

@@ -1,17 +1,21 @@
 /**
  * Enforces rules and quotas (docs/internals/rules.md). `check` sees the changes of every command before they are committed,
- * so no form of command can bypass it. Only deletions at the end of a lease are exempt.
+ * so no form of command can bypass it. Only deletions at the expiry of a lease are exempt.
  *
  * Invariants
  * 1. Changes are judged against the state before the command, and one forbidden change refuses the whole command.
  * 2. No quota refuses a deletion.
  */
+
 import { bytesOf, type Digest, latin1 } from "../../../protocol/base/bytes.ts";
 import type { ErrorCode } from "../../../protocol/base/errors.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { LEASES_MAX, LEASES_PER_CLIENT_MAX } from "../../../protocol/base/limits.ts";
 import { NAME_LENGTH_MAX, shownName } from "../../../protocol/governance/names.ts";
+import { historyShare, readerLeasesMax } from "../../../protocol/governance/party-bounds.ts";
+import { ownerNamed } from "../../../protocol/governance/permissions.ts";
 import { isPolicyKey, OFFER_PREFIX, type StoredRule, weightOf } from "../../../protocol/governance/rules.ts";
+import { prefixOf } from "../../../protocol/store/key-ranges.ts";
 import { keyText } from "../../../protocol/store/refusal-text.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
 import { type Caller, NO_PARTIES, type PartyDirectory } from "../party-contract.ts";
@@ -20,6 +24,7 @@ import type { KvStore } from "./kv-store.ts";
 import type { LeaseAccess, Sender } from "./leases.ts";
 import { Policy } from "./policy.ts";
 import { refuse } from "./refusal.ts";
+import type { Work } from "./work.ts";
 
 const LEASE_WEIGHT = weightOf({ keys: 0, keyBytes: 0, valueBytes: 0, leases: 1 });
 
@@ -43,8 +48,9 @@ export class Guard implements LeaseAccess {
   }
 
   get policy(): Policy {
-    if (this.#options.level() < SINCE.rules) return Policy.NONE;
-    this.#policy ??= Policy.of(this.#store);
+    const level = this.#options.level();
+    if (level < SINCE.rules) return Policy.NONE;
+    if (this.#policy?.level !== level) this.#policy = Policy.of(this.#store, level);
     return this.#policy;
   }
 
@@ -55,6 +61,18 @@ export class Guard implements LeaseAccess {
 
   get protectsHistory(): boolean {
     return this.quotaOf(null) !== null;
+  }
+
+  /** Whether a party uses more than half of its bounds on the history. */
+  get shortensHistory(): boolean {
+    if (this.policy.quotas.size === 0 || !this.#hasBounds) return false;
+    const isHalfFull = (party: string | null): boolean =>
+      historyShare(this.#store.usage.of(party), this.quotaOf(party) ?? Infinity) > 1 / 2;
+    return this.directory.parties.some(isHalfFull) || isHalfFull(null);
+  }
+
+  get #hasBounds(): boolean {
+    return this.#options.level() >= SINCE.partyBounds;
   }
 
   entryLoaded(): void {
@@ -72,6 +90,7 @@ export class Guard implements LeaseAccess {
     else if (policy.isActive) {
       const party = this.directory.partyOf(this.#caller.client);
       for (const write of writes) this.#checkRule(write, party);
+      if (party === null && writes.some(({ value }) => value)) this.#requireNoSuccessor();
       if (this.quotaOf(party) !== null) this.#checkQuota(writes, party);
     }
   }
@@ -88,7 +107,11 @@ export class Guard implements LeaseAccess {
   checkNewLease(): void {
     const party = this.directory.partyOf(this.#caller.client);
     this.#requireRoom(party, LEASE_WEIGHT);
-    if (party === null) return;
+    if (party === null) this.#requireNoSuccessor();
+    else this.#checkLeaseCount(party);
+  }
+
+  #checkLeaseCount(party: string): void {
     const { leases } = this.#store.usage.of(party);
     const most = Math.min(
       this.protectsHistory ? Math.floor(LEASES_MAX / this.directory.parties.length) : LEASES_MAX + 1,
@@ -96,6 +119,31 @@ export class Guard implements LeaseAccess {
     );
     if (leases >= most)
       refuse("QUOTA_EXCEEDED", `party ${party} has ${leases} leases, and may have ${most}; revoke some`);
+    const ofParty = Math.min(most, Math.floor((this.quotaOf(party) ?? Infinity) / LEASE_WEIGHT));
+    if (!this.#hasBounds || ofParty > LEASES_MAX || this.#writablePrefixes.length > 0) return;
+    const own = this.#store.usage.ofClient(this.#caller.client)?.leases ?? 0;
+    if (own >= readerLeasesMax(ofParty))
+      this.#refuse("QUOTA_EXCEEDED", `get a lease: it has ${own}, the most for a client without write rights`);
+  }
+
+  checkRevocation(keys: Iterable<string>, work: Work): void {
+    if (this.#options.level() < SINCE.judgedRevocations || !this.policy.isActive) return;
+    const party = this.directory.partyOf(this.#caller.client);
+    const writable = this.#writablePrefixes;
+    for (const key of keys) {
+      work.look();
+      const needed = key.startsWith(OFFER_PREFIX) ? key.slice(OFFER_PREFIX.length) : key;
+      if (prefixOf(writable, needed) === null)
+        this.#refuse(
+          "NOT_PERMITTED",
+          `revoke this lease: it has no right to write ${keyText(key)}; the lease can expire`,
+        );
+      this.#checkRule({ key, value: null, lease: "" }, party);
+    }
+  }
+
+  get #writablePrefixes(): readonly string[] {
+    return this.directory.rightsOf(this.#caller.client, this.#caller.timestampMs)?.write ?? [];
   }
 
   oversight({ client, allRights }: Sender): ((owner: Digest) => boolean) | null {
@@ -103,25 +151,27 @@ export class Guard implements LeaseAccess {
     const { isActive } = this.policy;
     if (allRights && !isActive) return () => true;
     const party = directory.partyOf(client);
-    if (allRights) return (owner) => (directory.partyOf(owner) ?? party) === party;
+    if (allRights) return (owner) => (this.#ownerOf(owner) ?? party) === party;
     const led = directory.partyLedBy(this.#caller);
     if (led === null || !(isActive || directory.managesClients(led))) return null;
-    return (owner) => directory.partyOf(owner) === led;
+    return (owner) => this.#ownerOf(owner) === led;
   }
 
   // ---- rules
 
   #checkRule(write: StoreWrite, party: string | null): void {
     const { key, value, lease } = write;
-    const rule = this.policy.finder.of(key);
+    const isReserved = this.policy.reserves(key);
+    const rule = isReserved ? null : this.policy.finder.of(key);
     const isOffer = rule === null && key.startsWith(OFFER_PREFIX);
     let why: string | null = null;
     if (rule) why = this.#objectionOf(rule, write, party);
     else if (isOffer) why = this.#objectionToOffer(write, party);
-    else if (isPolicyKey(key))
+    else if (isReserved && !isPolicyKey(key)) why = "successors change only by proposal; use kv party successor";
+    else if (isReserved)
       why = `rules and quotas change only by proposal; use kv rule set, delete or quota with --propose`;
     const needsOwnLease = lease !== "" && (rule !== null || isOffer);
-    if (needsOwnLease && this.#partyOf(this.#options.leaseOwnerOf(lease)) !== party)
+    if (needsOwnLease && this.#ownerOf(this.#options.leaseOwnerOf(lease)) !== party)
       why ??= "its lease belongs to another party, which could then delete it; write it without that lease";
     if (why === null) return;
     const where = rule ? ` (rule ${rule.kind} for ${keyText(rule.prefix)})` : "";
@@ -137,7 +187,7 @@ export class Guard implements LeaseAccess {
     }
     if (party === null) return "the client belongs to no party; administrators can name it PARTY/LABEL";
     if (!present || present.writer === this.#caller.client) return null;
-    const owner = this.#partyOf(present.writer);
+    const owner = this.#ownerOf(present.writer);
     if (owner === party || (value && this.#addresseeOf(key, owner) === party)) return null;
     return owner === null ? `it has no owner, so it changes only by proposal; use --propose` : `it belongs to ${owner}`;
   }
@@ -146,9 +196,9 @@ export class Guard implements LeaseAccess {
     if (party === null) return "the client belongs to no party";
     const key = offer.slice(OFFER_PREFIX.length);
     const owner =
-      this.policy.finder.of(key)?.kind === "owned" ? this.#partyOf(this.#store.authorOf(key)?.writer) : null;
+      this.policy.finder.of(key)?.kind === "owned" ? this.#ownerOf(this.#store.authorOf(key)?.writer) : null;
     if (!value) {
-      const allowed = [owner, this.#partyOf(this.#store.authorOf(offer)?.writer), this.#valueOfOffer(offer)];
+      const allowed = [owner, this.#ownerOf(this.#store.authorOf(offer)?.writer), this.#valueOfOffer(offer)];
       return allowed.includes(party) ? null : "only the key's owner and the two parties of an offer may delete it";
     }
     if (owner !== party)
@@ -157,11 +207,11 @@ export class Guard implements LeaseAccess {
     return refuse("INVALID_ARGUMENT", `the value of an offer must be the name of a party; kv rule list shows them`);
   }
 
-  /** The party to which the key is offered. Any later change of the key voids the offer. */
+  /** The party to which the key is offered. Any later change of the key voids the offer, and so does the removal of its party. */
   #addresseeOf(key: string, owner: string | null): string | null {
     const offer = OFFER_PREFIX + key;
     const writer = this.#store.authorOf(offer)?.writer;
-    if (writer !== JOINT_WRITER && (owner === null || this.#partyOf(writer) !== owner)) return null;
+    if (writer !== JOINT_WRITER && (owner === null || !writer || this.directory.partyOf(writer) !== owner)) return null;
     const isCurrent = (this.#store.find(offer)?.modRevision ?? 0) >= (this.#store.find(key)?.modRevision ?? 0);
     return isCurrent ? this.#valueOfOffer(offer) : null;
   }
@@ -180,13 +230,18 @@ export class Guard implements LeaseAccess {
     // A transaction may put a key and then delete it.
     const last = writes.length === 1 ? writes : new Map(writes.map((write) => [write.key, write])).values();
     let growth = 0;
+    // Clients without a party have nothing in common, so none may reuse another's space.
+    const isLone = party === null && this.#hasBounds;
     for (const { key, value } of last) {
       const weight = weightOf({ keys: 1, keyBytes: key.length, valueBytes: 0, leases: 0 });
       const before = this.#store.authorOf(key);
-      const isOwn = before?.writer && before.writer !== JOINT_WRITER && this.#partyOf(before.writer) === party;
-      growth += (value ? weight + value.length : 0) - (isOwn ? weight + before.valueBytes : 0);
+      const isOwn = isLone
+        ? before?.writer === this.#caller.client
+        : before?.writer && before.writer !== JOINT_WRITER && this.#ownerOf(before.writer) === party;
+      growth += (value ? weight + value.length : 0) - (isOwn && before ? weight + before.valueBytes : 0);
     }
     if (growth > 0) this.#requireRoom(party, growth, put);
+    if (this.#hasBounds) this.#checkHistoryBounds(writes, party, put);
     const limit = this.protectsHistory ? this.#store.exceededLimits(this.#caller.timestampMs) : null;
     if (limit === null) return;
     const { changes, changeBytes } = this.#store.usage.of(party);
@@ -195,6 +250,29 @@ export class Guard implements LeaseAccess {
     const why = `the history is full of recent changes, and ${party ?? "clients without a party"} made more than 1/${shares} of its limit`;
     const todo = "retry later, or raise the limits with kv retention set";
     this.#refuse("HISTORY_FULL", `write ${keyText(put.key)} now: ${why}; ${todo}`);
+  }
+
+  #checkHistoryBounds(writes: readonly StoreWrite[], party: string | null, put: StoreWrite): void {
+    let { changes, changeBytes, created } = this.#store.usage.of(party);
+    for (const { key, value } of writes) {
+      changes += 1;
+      changeBytes += key.length + (value?.length ?? 0);
+      if (value && !this.#store.authorOf(key))
+        created += weightOf({ keys: 1, keyBytes: key.length, valueBytes: 0, leases: 0 });
+    }
+    if (historyShare({ changes, changeBytes, created }, this.quotaOf(party) ?? Infinity) <= 1) return;
+    const why = `the recent changes and deleted keys of ${party ?? "clients without a party"} have reached the bound that follows from the quota`;
+    this.#refuse(
+      "HISTORY_FULL",
+      `write ${keyText(put.key)} now: ${why}; retry in 5 minutes, or propose a higher quota`,
+    );
+  }
+
+  /** A client of a removed party would use up the successor's quota. @throws Refusal */
+  #requireNoSuccessor(): void {
+    const successor = this.#ownerOf(this.#caller.client);
+    if (successor !== null)
+      this.#refuse("NOT_PERMITTED", `add data: its party was removed, and ${successor} is the successor`);
   }
 
   /** If `put` is omitted, the space is for a lease. */
@@ -209,8 +287,14 @@ export class Guard implements LeaseAccess {
     this.#refuse("QUOTA_EXCEEDED", `${put ? `write ${keyText(put.key)}` : "get a lease"}: ${why}`);
   }
 
-  #partyOf(client: Digest | null | undefined): string | null {
-    return client ? this.directory.partyOf(client) : null;
+  /** The party that owns this client's keys and leases. */
+  #ownerOf(client: Digest | null | undefined): string | null {
+    if (!client) return null;
+    const { directory } = this;
+    const { successors } = this.policy;
+    return (
+      directory.partyOf(client) ?? ownerNamed({ parties: directory.parties, successors }, directory.nameOf(client))
+    );
   }
 
   #refuse(code: ErrorCode, what: string): never {

@@ -29,10 +29,10 @@ export class KeyIndex {
     const { slot, revision, index, bytes } = place;
     const { createRevision, version, lease } = header;
     const writer = this.usage.numberOf(header.writer);
-    this.usage.countChange(writer, 1, bytes);
+    const existed = keys.versions.get(slot) > 0;
+    this.usage.countChange(writer, 1, bytes, existed ? 0 : header.key.length);
     this.setAuthor(slot, header.key, version === 0 ? 0 : writer, header.valueBytes);
     const previous = keys.changes.get(slot);
-    const existed = keys.versions.get(slot) > 0;
     if (existed) this.currentBytes -= previous === 0 ? keys.baseBytes.get(slot) : this.log.entryBytes(previous);
     if (version > 0) this.currentBytes += bytes;
     if (version === 0) keys.retire(slot);
@@ -68,7 +68,7 @@ export class KeyIndex {
     const { keys, log, usage } = this;
     for (const [slot, key] of keys.names.entries())
       usage.countKey(keys.writers.get(slot), 1, key.length, keys.valueBytes.get(slot));
-    for (let at = log.start; at < log.end; at++) usage.countChange(log.writer(at), 1, log.entryBytes(at));
+    for (let at = log.start; at < log.end; at++) this.#countChange(at, 1);
     usage.restored();
   }
 
@@ -78,14 +78,21 @@ export class KeyIndex {
     const at = log.start;
     const slot = log.slot(at);
     const deletes = log.deletes(at);
+    this.#countChange(at, -1);
     keys.baseRevisions.set(slot, deletes ? 0 : log.revision(at));
     keys.baseIndexes.set(slot, deletes ? 0 : log.index(at));
     this.setBase(slot, deletes ? 0 : log.entryBytes(at));
-    this.usage.countChange(log.writer(at), -1, log.entryBytes(at));
     log.drop();
     if (keys.changes.get(slot) !== at) return;
     if (deletes) keys.remove(slot);
     else keys.changes.set(slot, 0);
+  }
+
+  #countChange(at: number, sign: 1 | -1): void {
+    const { keys, log } = this;
+    const [slot, previous] = [log.slot(at), log.previous(at)];
+    const creates = previous === 0 ? keys.baseRevisions.get(slot) === 0 : log.deletes(previous);
+    this.usage.countChange(log.writer(at), sign, log.entryBytes(at), creates ? keys.key(slot).length : 0);
   }
 
   /** Sets the size of a key's base version, and returns the growth. */

@@ -80,6 +80,8 @@ export interface KvStoreOptions {
   readonly written: (key: string) => void;
   /** Whether recent changes are kept even if the history exceeds its limits. */
   readonly protectsHistory?: () => boolean;
+  /** Whether a party is near its bounds, so that only recent changes are kept. */
+  readonly shortensHistory?: () => boolean;
 }
 
 export class KvStore implements Store, StoreHistory {
@@ -89,6 +91,7 @@ export class KvStore implements Store, StoreHistory {
   readonly #level: () => number;
   readonly #written: (key: string) => void;
   readonly #protectsHistory: () => boolean;
+  readonly #shortensHistory: () => boolean;
   readonly #entries: CountedEntries;
   readonly #ages: Ages;
   readonly #stamps: Stamps;
@@ -113,10 +116,12 @@ export class KvStore implements Store, StoreHistory {
   /** The revision and the end of the log after the last batch. `endBatch` uses them to find the new changes. */
   #lastRevision = 0;
   #lastEnd = 1;
+  #lastBytes = 0;
   #compactions = 0;
   #compacting = false;
 
-  constructor({ state, level, written, protectsHistory = () => false }: KvStoreOptions) {
+  constructor({ state, level, written, protectsHistory = () => false, shortensHistory = () => false }: KvStoreOptions) {
+    this.#shortensHistory = shortensHistory;
     this.#protectsHistory = protectsHistory;
     this.#state = state;
     this.#level = level;
@@ -424,6 +429,7 @@ export class KvStore implements Store, StoreHistory {
     this.#keys.settle();
     this.#lastRevision = this.#revision;
     this.#lastEnd = this.#log.end;
+    this.#lastBytes = this.#log.bytes;
   }
 
   #requireKept(at: number): void {
@@ -506,7 +512,7 @@ export class KvStore implements Store, StoreHistory {
     this.listener.changed(changeIn(this.#keys.key(slot), revision, readChange(entry, revision)));
   }
 
-  /** Removes whole revisions, the oldest first, and stops after about `stepsMax` changes. */
+  /** Removes whole revisions, the oldest first, and stops after about `stepsMax` changes unless the history still grows above its size limit. */
   #removeOld(timestampMs: number, stepsMax: number): void {
     const madeBefore = (ageMs: number): number => this.#ages.before(timestampMs - ageMs, this.#revision);
     const grown = madeBefore(REMOVED_AGE_MS_MIN);
@@ -515,7 +521,11 @@ export class KvStore implements Store, StoreHistory {
     let last = { keptMs: 0, upTo: this.#revision };
     const log = this.#log;
     const end = log.start + stepsMax;
-    while (log.size > 0 && log.start < end) {
+    const targetBytes =
+      this.#level() < SINCE.historyCleanup
+        ? Infinity
+        : Math.max(this.#retention.bytes, 2 * this.#lastBytes - log.bytes);
+    while (log.size > 0 && (log.start < end || log.bytes > targetBytes)) {
       const revision = log.revision(log.start);
       const keptMs = this.#keptMs(revision);
       if (keptMs === null) break;
@@ -542,7 +552,9 @@ export class KvStore implements Store, StoreHistory {
     if (oldest <= this.#compacted) return 0;
     if (isNewest) return retainedMs(this.#retention);
     const keptMs = keptMsByLimits(this.#log, this.#retention, level);
-    return this.#protectsHistory() ? Math.max(keptMs, protectedMs(this.#retention)) : keptMs;
+    const recentMs = protectedMs(this.#retention);
+    if (keptMs > recentMs) return this.#shortensHistory() ? recentMs : keptMs;
+    return this.#protectsHistory() ? recentMs : keptMs;
   }
 
   #raise(revision: number): void {

@@ -61,6 +61,8 @@ export interface LeaseLimits {
 export interface LeaseAccess {
   /** @throws Refusal if the sender of the command may not have another lease */
   checkNewLease(): void;
+  /** @throws Refusal if the sender may not delete one of a lease's keys */
+  checkRevocation(keys: Iterable<string>, work: Work): void;
   /** The other owners whose leases the sender may use and list. Null if there are none. */
   oversight(sender: Sender): ((owner: Digest) => boolean) | null;
 }
@@ -308,10 +310,11 @@ export class Leases {
 
   /**
    * Deletes as many keys as one command may; the rest are deleted at the end of this and later batches.
-   * @throws Refusal if the batch has deleted too many keys
+   * @throws Refusal if the batch has deleted too many keys, or the sender may not delete one
    */
   #end(id: string, work: Work): StoreResult {
     const lease = this.#table.get(id) as Lease;
+    this.#access.checkRevocation(this.#store.keysOf(id), work);
     const { revision, deleted, more } = this.#deleteKeys(lease, DELETED_KEYS_MAX, () => work.remove());
     if (more) this.#table.move(lease, OVER);
     else this.#table.remove(lease);

@@ -1,9 +1,9 @@
-/** Executes `whoami`, `rules`, `addClient` and `revokeClient` (docs/internals/rules.md). */
+/** Executes `whoami`, `rules`, `succession`, `addClient` and `revokeClient` (docs/internals/rules.md). */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import { type StoredRule, weightOf } from "../../../protocol/governance/rules.ts";
 import { NO_COMMAND } from "../../../protocol/store/commands.ts";
 import { canonicalPrefixes, commonPrefixes } from "../../../protocol/store/key-ranges.ts";
-import type { StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
+import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../../protocol/store/store-commands.ts";
 import type { Caller, PartyClients, RulesReport } from "../party-contract.ts";
 import type { Guard } from "./guard.ts";
 import type { Usage } from "./usage.ts";
@@ -29,6 +29,12 @@ export class PartyCommands {
       quotas: [...policy.quotas].map(([party, bytes]) => ({ party, bytes })),
       usage: [...directory.parties, null].map((party) => this.#usageOf(party)),
     };
+  }
+
+  succession(): StoreResultOf<"succession"> {
+    const { policy, directory } = this.#guard;
+    const successors = [...policy.successors].map(([party, successor]) => ({ party, successor }));
+    return { type: "succession", parties: [...directory.parties], successors };
   }
 
   /** @throws Refusal if the work limit is reached */

@@ -1,10 +1,12 @@
 /**
- * The *policy*: the rules and quotas in force (docs/internals/rules.md, "Rules"). They are the keys under `RULE_PREFIX` and
- * `QUOTA_PREFIX` whose newest version comes from a joint write.
+ * The *policy*: the rules, quotas and successors in force (docs/internals/rules.md, "Rules"). They are the keys under their
+ * prefixes whose newest version comes from a joint write.
  *
- * Invariant: every such key is valid, no rule is nested in another, and no key under a rule had a lease when the rule began.
+ * Invariant: every rule and quota is valid, no rule is nested in another, and no key under a rule had a lease when the rule began.
  */
+
 import { latin1 } from "../../../protocol/base/bytes.ts";
+import { FOUNDING_LEVEL, SINCE } from "../../../protocol/base/levels.ts";
 import { RULES_MAX } from "../../../protocol/base/limits.ts";
 import {
   EVERY_PARTY,
@@ -15,6 +17,8 @@ import {
   RuleFinder,
   ruleIn,
   type StoredRule,
+  SUCCESSOR_PREFIX,
+  successorFault,
 } from "../../../protocol/governance/rules.ts";
 import { rangeOfPrefix } from "../../../protocol/store/key-ranges.ts";
 import { keyText } from "../../../protocol/store/refusal-text.ts";
@@ -28,37 +32,46 @@ type Source = Pick<KvStore, "scan" | "authorOf" | "leasedKeys">;
 const under = (prefix: string): Scan => ({ ...rangeOfPrefix(prefix), reverse: false });
 
 export class Policy {
-  static readonly NONE: Policy = new Policy(new Map());
+  static readonly NONE: Policy = new Policy(new Map(), FOUNDING_LEVEL);
 
   /** The rules, sorted by prefix. */
   readonly rules: StoredRule[] = [];
   /** Sorted by party. */
   readonly quotas = new Map<string, number>();
+  /** By removed party, sorted. */
+  readonly successors = new Map<string, string>();
+  readonly level: number;
   readonly sharedPrefixes: readonly string[];
   readonly isActive: boolean;
   readonly finder: RuleFinder<StoredRule>;
   readonly #values: ReadonlyMap<string, string>;
   readonly #fault: string | null = null;
 
-  private constructor(values: ReadonlyMap<string, string>) {
+  private constructor(values: ReadonlyMap<string, string>, level: number) {
     this.#values = values;
+    this.level = level;
     for (const key of [...values.keys()].sort()) {
       const fault = this.#take(key, values.get(key) as string);
       if (fault !== null) this.#fault ??= `${keyText(key)} is invalid: ${fault}`;
     }
     this.sharedPrefixes = this.rules.filter(({ shared }) => shared).map(({ prefix }) => prefix);
-    this.isActive = this.rules.length + this.quotas.size > 0;
+    this.isActive = this.rules.length + this.quotas.size + this.successors.size > 0;
     this.finder = new RuleFinder(this.rules);
   }
 
-  static of(store: Source): Policy {
+  static of(store: Source, level: number): Policy {
     const values = new Map<string, string>();
-    for (const prefix of [QUOTA_PREFIX, RULE_PREFIX]) {
+    for (const prefix of [QUOTA_PREFIX, RULE_PREFIX, ...(level >= SINCE.successors ? [SUCCESSOR_PREFIX] : [])]) {
       for (const [key, version] of store.scan(under(prefix))) {
         if (store.authorOf(key)?.writer === JOINT_WRITER) values.set(key, latin1(version.value()));
       }
     }
-    return new Policy(values);
+    return new Policy(values, level);
+  }
+
+  /** Whether only joint writes may change the key while the policy is active. */
+  reserves(key: string): boolean {
+    return isPolicyKey(key) || (this.level >= SINCE.successors && key.startsWith(SUCCESSOR_PREFIX));
   }
 
   /** Null means unlimited. With a default quota, clients without a party have a quota of 0. */
@@ -69,15 +82,17 @@ export class Policy {
 
   /** The policy after a joint write that is not committed yet. @throws Refusal if it would break the invariant */
   after(writes: readonly StoreWrite[], store: Source): Policy {
-    const changes = writes.filter(({ key }) => isPolicyKey(key));
+    const changes = writes.filter(({ key }) => this.reserves(key));
     if (changes.length === 0) return this;
     const values = new Map(this.#values);
     for (const { key, value } of changes) {
       if (value === null) values.delete(key);
       else values.set(key, latin1(value));
     }
-    const next = new Policy(values);
+    const next = new Policy(values, this.level);
     if (next.#fault !== null) refuse("INVALID_ARGUMENT", next.#fault);
+    for (const { key, value } of changes)
+      if (value && key.startsWith(SUCCESSOR_PREFIX)) next.#requireSuccessor(key, latin1(value));
     const written = new Set(writes.map(({ key }) => key));
     for (const { prefix, kind } of store.leasedKeys === 0 ? [] : next.rules) {
       if (this.rules.some((rule) => rule.prefix === prefix && rule.kind === kind)) continue;
@@ -92,8 +107,22 @@ export class Policy {
     return next;
   }
 
+  /** @throws Refusal */
+  #requireSuccessor(key: string, value: string): void {
+    const party = key.slice(SUCCESSOR_PREFIX.length);
+    const fault =
+      successorFault(party, value) ?? (this.successors.has(party) ? null : `there are at most ${RULES_MAX} successors`);
+    if (fault !== null) refuse("INVALID_ARGUMENT", `${keyText(key)} is invalid: ${fault}`);
+  }
+
   /** Adds a policy key; keys must arrive in order. Returns why it is invalid, or null. */
   #take(key: string, value: string): string | null {
+    if (key.startsWith(SUCCESSOR_PREFIX)) {
+      // Invalid ones are ignored, because below level 8 a joint write could store anything here.
+      const party = key.slice(SUCCESSOR_PREFIX.length);
+      if (successorFault(party, value) === null && this.successors.size < RULES_MAX) this.successors.set(party, value);
+      return null;
+    }
     if (key.startsWith(QUOTA_PREFIX)) {
       const party = key.slice(QUOTA_PREFIX.length);
       const quota = quotaIn(party, value);

@@ -36,7 +36,7 @@ export function decodeTransaction(command: StoreCommandOf<"txn">, level: number)
     parts += conditions.length + success.length + failure.length;
     if (parts > txnParts) refuse("TXN_TOO_LARGE", `a transaction has at most ${txnParts} comparisons and operations`);
     if (depth > txnDepth) refuse("TXN_TOO_LARGE", `transactions lie at most ${txnDepth} deep in each other`);
-    conditions.forEach(requireComparison);
+    for (const condition of conditions) requireComparison(condition, level);
     const step = (bytes: Uint8Array): Step => {
       const inner = decoded(() => decodeStoreCommand(bytes));
       // Reject commands of later levels exactly as older releases do.

@@ -7,13 +7,18 @@
  * 2. A writer has a number exactly while one of its sums is not 0. Number 0 means no writer: a version without a
  *    stamp, or the end of a lease.
  */
+
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../protocol/base/errors.ts";
+import { ownerNamed, type Succession } from "../../../protocol/governance/permissions.ts";
+import { weightOf } from "../../../protocol/governance/rules.ts";
 import { JOINT_WRITER, STORE_WRITER } from "../../../protocol/store/stamp.ts";
 import { NO_PARTIES, type PartyDirectory } from "../party-contract.ts";
 
 /** Approximate heap usage per writer. */
 const WRITER_BYTES = 250;
+
+const NO_SUCCESSORS: Succession["successors"] = new Map();
 
 export class Sums {
   /** Totals of the newest versions. */
@@ -24,6 +29,8 @@ export class Sums {
   /** Totals of the history. */
   changes = 0;
   changeBytes = 0;
+  /** See `HistoryUse.created`. */
+  created = 0;
 
   add(other: Sums, sign: 1 | -1): void {
     for (const name of Object.keys(this) as Exclude<keyof Sums, "add">[]) this[name] += sign * other[name];
@@ -38,14 +45,16 @@ interface Writer {
 }
 
 export class Usage {
-  directory: Pick<PartyDirectory, "parties" | "partyOf"> = NO_PARTIES;
+  directory: Pick<PartyDirectory, "parties" | "nameOf"> = NO_PARTIES;
+  /** Reads the store, so it is never called while a change is recorded. */
+  successors: () => Succession["successors"] = () => NO_SUCCESSORS;
   readonly #numbers = new Map<Digest, number>();
   readonly #writers: (Writer | undefined)[] = [undefined];
   readonly #free: number[] = [];
   /** The null key is for clients without a party. */
   readonly #parties = new Map<string | null, Sums>();
-  /** The list of parties for which `#parties` was computed. */
-  #grouped: readonly string[] | null = null;
+  /** What `#parties` was computed for. */
+  #grouped: Succession = { parties: [], successors: NO_SUCCESSORS };
 
   get heldBytes(): number {
     return this.#numbers.size * WRITER_BYTES;
@@ -88,9 +97,15 @@ export class Usage {
     if (own.keys === 0) this.#releaseIfUnused(number);
   }
 
-  countChange(number: number, sign: 1 | -1, bytes: number): void {
+  /** `createdKeyBytes` is the key's length if the change created it, and otherwise 0. */
+  countChange(number: number, sign: 1 | -1, bytes: number, createdKeyBytes: number): void {
     if (number === 0) return;
     const { own, party } = this.#writer(number);
+    if (createdKeyBytes > 0) {
+      const weight = sign * weightOf({ keys: 1, keyBytes: createdKeyBytes, valueBytes: 0, leases: 0 });
+      own.created += weight;
+      party.created += weight;
+    }
     own.changes += sign;
     own.changeBytes += sign * bytes;
     party.changes += sign;
@@ -120,8 +135,9 @@ export class Usage {
   /** A party's usage. Pass null for all clients without a party. */
   of(party: string | null): Readonly<Sums> {
     const { parties } = this.directory;
-    if (parties !== this.#grouped) {
-      this.#grouped = parties;
+    const successors = this.successors();
+    if (parties !== this.#grouped.parties || successors !== this.#grouped.successors) {
+      this.#grouped = { parties, successors };
       for (const client of this.#numbers.keys()) this.regroup(client);
     }
     return this.#sumsOf(party);
@@ -136,7 +152,9 @@ export class Usage {
   }
 
   #groupOf(client: Digest): Sums {
-    return client === JOINT_WRITER ? new Sums() : this.#sumsOf(this.directory.partyOf(client));
+    return client === JOINT_WRITER
+      ? new Sums()
+      : this.#sumsOf(ownerNamed(this.#grouped, this.directory.nameOf(client)));
   }
 
   #sumsOf(party: string | null): Sums {

@@ -5,6 +5,8 @@ const TESTS = "test/unit/service/rules";
 const WAYS = `${TESTS}/ways-around.test.ts`;
 const ADDED = `${TESTS}/added-clients.test.ts`;
 const MODEL = `${TESTS}/rules.property.test.ts`;
+const REMOVED = `${TESTS}/removed-parties.test.ts`;
+const BOUNDS = `${TESTS}/bounds.test.ts`;
 const GUARD = "server/service/store/guard.ts";
 const POLICY = "server/service/store/policy.ts";
 const PARTIES = "server/service/parties.ts";
@@ -88,7 +90,7 @@ export const BUGS: readonly Mutation[] = [
     rule: "rules, quotas 2: no command raises the usage above the quota",
     foundBy: `${TESTS}/quotas.test.ts`,
     file: GUARD,
-    find: "&& this.#partyOf(before.writer) === party;",
+    find: "&& this.#ownerOf(before.writer) === party;",
     replace: ";",
   },
   {
@@ -115,8 +117,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "rules, invariant: usage is equal after a restart",
     foundBy: MODEL,
     file: "server/service/store/key-index.ts",
-    find: "usage.countChange(log.writer(at), 1, log.entryBytes(at))",
-    replace: "usage.countChange(log.writer(at), 1, 0)",
+    find: "at++) this.#countChange(at, 1);",
+    replace: "at++) usage.countChange(log.writer(at), 1, 0, 0);",
   },
   {
     name: "keys-added-without-consent",
@@ -132,9 +134,9 @@ export const BUGS: readonly Mutation[] = [
     breaks: "authorization",
     rule: "rules, own clients 2: only rights that the parent has too",
     foundBy: ADDED,
-    file: PARTIES,
-    find: "return common(own, ofParent);",
-    replace: "return own;",
+    file: "protocol/governance/permissions.ts",
+    find: "limit && common(grant, limit)",
+    replace: "limit && grant",
   },
   {
     name: "parties-revoke-foreign-clients",
@@ -153,5 +155,59 @@ export const BUGS: readonly Mutation[] = [
     file: "server/service/grants.ts",
     find: "if (form === FINAL) this.#final.add(id);",
     replace: "",
+  },
+  {
+    name: "revoked-leases-bypass-the-guard",
+    breaks: "authorization",
+    rule: "rules 8: the deletions of a revoked lease are judged",
+    foundBy: REMOVED,
+    file: "server/service/store/leases.ts",
+    find: "this.#access.checkRevocation(this.#store.keysOf(id), work);",
+    replace: "",
+  },
+  {
+    name: "successors-inherit-offers",
+    breaks: "authorization",
+    rule: "successors 3: a removed party's offers are void",
+    foundBy: REMOVED,
+    file: GUARD,
+    find: "this.directory.partyOf(writer) !== owner",
+    replace: "this.#ownerOf(writer) !== owner",
+  },
+  {
+    name: "deleted-keys-unbounded",
+    breaks: "availability",
+    rule: "bounds: keys created within the history",
+    foundBy: BOUNDS,
+    file: "protocol/governance/party-bounds.ts",
+    find: "created / (2 * base)",
+    replace: "0 * created",
+  },
+  {
+    name: "party-sessions-unbounded",
+    breaks: "availability",
+    rule: "bounds: sessions and cached replies",
+    foundBy: BOUNDS,
+    file: "server/service/party-sessions.ts",
+    find: "if (quota === null) continue;",
+    replace: "if (quota !== -1) continue;",
+  },
+  {
+    name: "readers-take-all-leases",
+    breaks: "availability",
+    rule: "bounds: leases of a client without write rights",
+    foundBy: BOUNDS,
+    file: GUARD,
+    find: "own >= readerLeasesMax(ofParty)",
+    replace: "own >= ofParty",
+  },
+  {
+    name: "new-rule-misses-deletions",
+    breaks: "authorization",
+    rule: "joint writes 5: a range's comparison counts its keys",
+    foundBy: "test/unit/client/governance/effects.test.ts",
+    file: "client/governance/joint-steps.ts",
+    find: "level >= SINCE.keyCounts &&",
+    replace: "level < 0 &&",
   },
 ];

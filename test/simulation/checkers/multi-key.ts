@@ -230,6 +230,7 @@ class LogIndex {
       case "noop":
       case "name":
       case "rules":
+      case "succession":
       case "level":
       case "refused":
       case "compacted":

@@ -3,6 +3,7 @@
  * (docs/internals/rules.md). Judged by the model of the unit tests. leases.ts judges how long leases last, so here they
  * take no quota.
  */
+
 import { type Digest, hex, latin1, sameBytes } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
@@ -116,7 +117,7 @@ export class RulesChecker implements ReplayListener {
       model.names.set(added, command.name);
     }
     if (changes.length === 0) return;
-    if (result.type !== "leaseRevoked") {
+    if (result.type !== "leaseRevoked" || model.hasPolicy) {
       const isJudged = this.#options.clientsOfParties.has(client);
       const forbidden = isJudged && changes.find(({ key }) => !model.mayWrite(client, key));
       const refusal = forbidden ? "a missing right" : model.refusal(client, changes);

@@ -215,7 +215,7 @@ export class PartyPrograms {
       deleteRange(key.slice(0, -1), prefixEnd(key.slice(0, -1))),
       put(offer, random.pick(PARTIES)),
       put(offer, random.pick(PARTIES)),
-      set(key, value, { lease }),
+      lease && random.chance(0.3) ? { type: "revokeLease", id: lease } : set(key, value, { lease }),
       txn([], [txn([], [put(key, value)]), txn([], [remove(this.#key())])]),
       random.chance(0.5) ? { type: "whoami" } : { type: "grantLease", id: null, seconds: 5 },
     ]);

@@ -7,7 +7,7 @@ const ROWS_MAX = 100;
 
 export const SEARCH_ID = "find-client";
 
-export function grantsPage({ open, clients, count }: Grants, search: string, command: CommandOf): Child[] {
+export function grantsPage({ open, clients, count, rules }: Grants, search: string, command: CommandOf): Child[] {
   if (open) {
     const why = "This cluster is open: every client may read and write every key, so there are no grants.";
     return [heading("Grants", why)];
@@ -21,7 +21,12 @@ export function grantsPage({ open, clients, count }: Grants, search: string, com
       "data-id": client.key,
       class: client.state === "expired" || client.state === "revoked" ? "quiet" : null,
     },
-    cells: [[who(client)], prefixes(client, "read"), prefixes(client, "write"), validity(client)],
+    cells: [
+      [who(client), client.role && quiet(client.role)],
+      prefixes(client, "read"),
+      prefixes(client, "write"),
+      validity(client),
+    ],
   }));
   const field = make("input", { type: "search", id: SEARCH_ID, autocomplete: "off", spellcheck: "false" });
   const label = make("label", { for: SEARCH_ID }, "Find a name, an id or a prefix");
@@ -39,6 +44,7 @@ export function grantsPage({ open, clients, count }: Grants, search: string, com
     ),
     count > 0 ? make("div", { class: "search", "data-id": "search" }, label, field) : null,
     rows.length > 0 ? table("Grants", ["Client", "Reads", "Writes", "Valid"], rows) : null,
+    rules.length > 0 ? quiet(`Rules restrict every client's writes under ${rules.join(", ")}.`) : null,
     cuts.trim() === "" ? null : quiet(cuts),
     make(
       "section",

@@ -28,7 +28,15 @@ const FOUND = {
 
 function shown(change: ProposedChange, facts: Partial<Present> = {}): string {
   const clients = [client(appId), client("5".repeat(64))];
-  const present: Present = { open: false, clients, rules: [], of: () => FOUND, keysOf: () => 3, ...facts };
+  const present: Present = {
+    open: false,
+    clients,
+    state: null,
+    rulePrefixes: [],
+    of: () => FOUND,
+    keysOf: () => 3,
+    ...facts,
+  };
   return reviewLines(reviewed(steps(change, { present }), { present, names: known })).join("\n");
 }
 
@@ -72,13 +80,13 @@ it("different bodies read differently, also in an operand that is not used", () 
 
 it("keys older than the rule: the review counts them by writer, and pins them", () => {
   const rule = { type: "rule", prefix: "names/", kind: "owned", shared: true } as const;
-  const text = shown(rule, { rules: ["names/a/"], of: () => ({ ...FOUND, leased: 2 }) });
+  const text = shown(rule, { rulePrefixes: ["names/a/"], of: () => ({ ...FOUND, leased: 2 }) });
   expect(text).toContain('set the rule for "names/" to owned shared');
   expect(text).toMatch(
     /all keys under "names\/": modRevision < 8[\s\S]*3 keys: 3 by bob\/app.*each belongs to the party of its writer/,
   );
   expect(text).toMatch(/2 of them have a lease[\s\S]*refused while "names\/a\/" has a rule/);
-  expect(shown(rule, { rules: ["names/"] })).not.toContain("all keys under");
+  expect(shown(rule, { rulePrefixes: ["names/"] })).not.toContain("all keys under");
 });
 
 it("the default quota lists the clients without a party, and what the history sustains", () => {

@@ -5,7 +5,7 @@ import { systemClock } from "../../../../client/base/clock.ts";
 import { GovernanceReads, type LogPage } from "../../../../client/governance/reads.ts";
 import { bytesOf, EMPTY, hex, latin1 } from "../../../../protocol/base/bytes.ts";
 import { type Identity, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
-import { NAMES_PAGE_MAX, NAMES_READ, VIEW_NAMES_READ } from "../../../../protocol/governance/reads.ts";
+import { NAMES_PAGE_MAX } from "../../../../protocol/governance/reads.ts";
 import { RECORD_LIMITS } from "../../../../protocol/governance/record.ts";
 import type { Change } from "../../../../protocol/membership/reconfiguration.ts";
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
@@ -159,7 +159,9 @@ test("a replica refuses a limited client on every route except those for names",
   const { executor } = cluster.replicas[0] as Governed;
   const handlers = readHandlers({ crypto, readable: () => executor, nowMs: () => NOW });
   const allowed = handlers.filter(([, handler]) => handler({ body: EMPTY, keys: APP }).status !== 403);
-  expect(allowed.map(([path]) => path)).toEqual([NAMES_READ.path, VIEW_NAMES_READ.path]);
+  expect(allowed.map(([path]) => path)).toEqual(
+    ["names", "settled-names", "managed-names", "view-names"].map((name) => `/governance/${name}`),
+  );
 });
 
 test("long lists come in pages, and show the newest change", async () => {

@@ -83,6 +83,6 @@ it("a replica's new keys keep its name", () => {
 
 it("an upgrade has one step for each level", () => {
   const levels = (to?: number) => steps({ type: "upgrade", to }, { level: 3 }).map(({ body }) => decodeUpgrade(body));
-  expect([levels(), levels(4)]).toEqual([[4, 5, 6, 7], [4]]);
+  expect([levels(), levels(4)]).toEqual([[4, 5, 6, 7, 8], [4]]);
   expect(() => levels(3)).toThrow("level 3 is in force");
 });

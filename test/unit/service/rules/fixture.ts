@@ -1,5 +1,7 @@
 /** An executor of a cluster that four parties have founded, driven by the names of their clients. */
+
 import { bytesOf, type Digest, latin1, prefixEnd, utf8 } from "../../../../protocol/base/bytes.ts";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { type Identity, newIdentity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { consentBytes } from "../../../../protocol/governance/added-clients.ts";
@@ -67,6 +69,7 @@ export const rule = (prefix: string, value: string | null): Writes => ({ [`.quor
 export const quota = (party: string, bytes: number | string | null): Writes => ({
   [`.quorate/quota/${party}`]: bytes === null ? null : `${bytes}`,
 });
+export const successor = (party: string, heir: string | null): Writes => ({ [`.quorate/successor/${party}`]: heir });
 export const offer = (key: string): string => `.quorate/offer/${key}`;
 
 export function jointWrite(writes: Writes, conditions: Comparison[] = []): Uint8Array {
@@ -95,7 +98,10 @@ export class Shared extends Governed {
     const names = PARTIES.flatMap((name) => [administratorOf(name), bytesOf(id(name))].map((key) => ({ key, name })));
     const grants = options.clients === "open" ? [] : [...PARTIES, LONER].map((label) => grantOf(label));
     const view = viewWith(PARTIES.map(administratorOf).sort(Buffer.compare));
-    super({ level: 7, grants, names, ...first }, { view, administrator: keyOf("administrator of alice"), ...options });
+    super(
+      { level: LEVEL_NEWEST, grants, names, ...first },
+      { view, administrator: keyOf("administrator of alice"), ...options },
+    );
   }
 
   static with(writes: Writes, first: Partial<FirstState> = {}): Shared {

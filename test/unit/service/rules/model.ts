@@ -5,6 +5,7 @@
 const RULE = ".quorate/rule/";
 const QUOTA = ".quorate/quota/";
 const OFFER = ".quorate/offer/";
+const SUCCESSOR = ".quorate/successor/";
 export const JOINT = "\xff".repeat(32);
 
 export interface Change {
@@ -55,6 +56,22 @@ export class RulesModel {
     return party && this.#administrators.some((key) => this.names.get(key) === party) ? party : null;
   }
 
+  /** The party that owns the client's keys and leases. */
+  heirOf(client: string | undefined): string | null {
+    const seen = new Set<string>();
+    let party = this.names.get(client ?? "")?.split("/")[0];
+    for (; party && !seen.has(party); party = this.#successorOf(party)) {
+      if (this.parties.includes(party)) return party;
+      seen.add(party);
+    }
+    return null;
+  }
+
+  #successorOf(party: string): string | undefined {
+    const entry = this.keys.get(SUCCESSOR + party);
+    return entry?.writer === JOINT ? entry.value : undefined;
+  }
+
   isMain(client: string): boolean {
     const held = this.grants.get(client);
     return held !== undefined && !held.parent && this.names.get(client) === this.partyOf(client);
@@ -67,7 +84,7 @@ export class RulesModel {
   }
 
   get hasPolicy(): boolean {
-    return this.policy(RULE).size + this.policy(QUOTA).size > 0;
+    return this.policy(RULE).size + this.policy(QUOTA).size + this.policy(SUCCESSOR).size > 0;
   }
 
   /** Whether the client has the right to all keys that begin with `key`. */
@@ -89,16 +106,36 @@ export class RulesModel {
     const party = this.partyOf(client);
     if (owner === client) return true;
     if (this.may(client, "read", "") && this.may(client, "write", ""))
-      return !this.hasPolicy || [null, party].includes(this.partyOf(owner));
-    const manages = [...this.names.keys()].some(
+      return !this.hasPolicy || [null, party].includes(this.heirOf(owner));
+    return this.isMain(client) && (this.hasPolicy || this.#manages(party)) && this.heirOf(owner) === party;
+  }
+
+  #manages(party: string | null): boolean {
+    return [...this.names.keys()].some(
       (each) => this.partyOf(each) === party && (this.final.has(each) || this.grants.get(each)?.parent),
     );
-    return this.isMain(client) && (this.hasPolicy || manages) && this.partyOf(owner) === party;
+  }
+
+  /** The code with which a new lease is refused, or null. The limits on the number of leases are not reached. */
+  leaseRefusal(client: string, mayWrite: boolean): string | null {
+    const party = this.partyOf(client);
+    if (this.usage(party).used + 2_048 > this.quotaOf(party)) return "QUOTA_EXCEEDED";
+    if (party === null) return this.heirOf(client) === null ? null : "NOT_PERMITTED";
+    const own = [...this.leases.values()].filter((owner) => owner === client).length;
+    return mayWrite || own * 128 < Math.floor(this.quotaOf(party) / 2_048) - 1 ? null : "QUOTA_EXCEEDED";
+  }
+
+  /** Whether the client may delete all keys of the lease. */
+  mayEnd(client: string, lease: string): boolean {
+    const keys = [...this.keys].filter(([, entry]) => entry.lease === lease).map(([key]) => key);
+    const mayDelete = (key: string): boolean =>
+      this.mayWrite(client, key) && this.#permits(this.partyOf(client), { key, value: null, lease: "" });
+    return !this.hasPolicy || keys.every(mayDelete);
   }
 
   usage(party: string | null, keys = this.keys) {
-    const own = [...keys].filter(([, { writer }]) => writer !== JOINT && this.partyOf(writer) === party);
-    const leases = [...this.leases.values()].filter((owner) => this.partyOf(owner) === party).length;
+    const own = [...keys].filter(([, { writer }]) => writer !== JOINT && this.heirOf(writer) === party);
+    const leases = [...this.leases.values()].filter((owner) => this.heirOf(owner) === party).length;
     const valueBytes = own.reduce((sum, [, { value }]) => sum + value.length, 0);
     const used = own.reduce((sum, [key, { value }]) => sum + weigh(key, value), this.#leaseWeight * leases);
     return { keys: own.length, valueBytes, leases, used };
@@ -119,10 +156,15 @@ export class RulesModel {
       const { key, value } = change;
       if (key.startsWith(OFFER) && value !== null && !this.parties.includes(value)) return "INVALID_ARGUMENT";
       const isRuled = key.startsWith(OFFER) || this.#kindOf(key) !== null;
-      if (isRuled && change.lease && this.partyOf(this.leases.get(change.lease)) !== party) return "NOT_PERMITTED";
+      if (isRuled && change.lease && this.heirOf(this.leases.get(change.lease)) !== party) return "NOT_PERMITTED";
     }
-    const { used } = this.usage(party, applied(new Map(this.keys), changes, { writer: client, revision: 0 }));
-    return used > this.usage(party).used && used > this.quotaOf(party) ? "QUOTA_EXCEEDED" : null;
+    if (party === null && this.heirOf(client) !== null && changes.some(({ value }) => value !== null))
+      return "NOT_PERMITTED";
+    // A client without a party can only reuse its own space.
+    const counted = new Map([...this.keys].filter(([, { writer }]) => party !== null || writer === client));
+    const before = this.usage(party, counted).used;
+    const growth = this.usage(party, applied(counted, changes, { writer: client, revision: 0 })).used - before;
+    return growth > 0 && this.usage(party).used + growth > this.quotaOf(party) ? "QUOTA_EXCEEDED" : null;
   }
 
   commit(writer: string, changes: readonly Change[], revision: number): void {
@@ -144,25 +186,23 @@ export class RulesModel {
   }
 
   mayRevoke(main: string, client: string): boolean {
-    return (
-      this.isMain(main) && (client === main || this.names.get(client)?.startsWith(`${this.partyOf(main)}/`) === true)
-    );
+    return this.isMain(main) && this.names.get(client)?.split("/")[0] === this.partyOf(main);
   }
 
   #kindOf(key: string): string | null {
-    if ([RULE, QUOTA, OFFER].some((prefix) => key.startsWith(prefix))) return null;
+    if ([RULE, QUOTA, OFFER, SUCCESSOR].some((prefix) => key.startsWith(prefix))) return null;
     return [...this.policy(RULE)].find(([prefix]) => key.startsWith(prefix))?.[1].split(" ")[0] ?? null;
   }
 
   #ownerOf(key: string): string | null {
-    return this.#kindOf(key) === "owned" ? this.partyOf(this.keys.get(key)?.writer) : null;
+    return this.#kindOf(key) === "owned" ? this.heirOf(this.keys.get(key)?.writer) : null;
   }
 
   #permits(party: string | null, { key, value, lease }: Change): boolean {
-    if (key.startsWith(RULE) || key.startsWith(QUOTA)) return false;
+    if ([RULE, QUOTA, SUCCESSOR].some((prefix) => key.startsWith(prefix))) return false;
     const entry = this.keys.get(key);
     if (key.startsWith(OFFER)) {
-      const deleters = value === null ? [this.partyOf(entry?.writer), entry?.value] : [];
+      const deleters = value === null ? [this.heirOf(entry?.writer), entry?.value] : [];
       return party !== null && [this.#ownerOf(key.slice(OFFER.length)), ...deleters].includes(party);
     }
     const kind = this.#kindOf(key);

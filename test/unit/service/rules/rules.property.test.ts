@@ -2,10 +2,12 @@
  * Random commands of four parties give the outcomes, keys and usage that model.ts predicts. A second replica, which
  * restarts and takes state transfers, gives the same bytes.
  */
+
 import { expect, test } from "vitest";
 import { bytesOf, latin1, prefixEnd } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { encodeNaming } from "../../../../protocol/governance/names.ts";
+import { encodePartyRevocation } from "../../../../protocol/governance/party-access.ts";
 import type { Batch } from "../../../../protocol/ordering/batch.ts";
 import { encodeGrant, encodeRevocation } from "../../../../protocol/ordering/grants.ts";
 import type { Request } from "../../../../protocol/ordering/request.ts";
@@ -31,6 +33,7 @@ import {
   revoking,
   rule,
   Shared,
+  successor,
   type Writes,
 } from "./fixture.ts";
 import { type Change, JOINT, RulesModel } from "./model.ts";
@@ -174,13 +177,14 @@ class Script {
 
   #jointWrite() {
     const random = this.#random;
-    const key = random.pick(KEYS);
+    const [key, leaver] = [random.pick(KEYS), random.pick([...PARTIES, "erin"])];
     const one = (): Writes =>
       random.pick([
         rule(random.pick(PREFIXES), random.pick(RULES)),
         rule(random.pick(PREFIXES), random.pick(RULES)),
         rule(random.pick(["", "a/1", "a/"]), random.pick(["owned", null, null])),
         quota(random.pick(["*", ...PARTIES]), random.pick([null, null, 4_150, 8_300, 100_000])),
+        successor(leaver, random.pick([...PARTIES.filter((party) => party !== leaver), null])),
         { [key]: random.pick(["joint", null]) },
         { [key]: "joint", [offer(key)]: random.pick(PARTIES) },
       ]);
@@ -202,6 +206,15 @@ class Script {
       if (name === "") model.names.delete(key);
       else model.names.set(key, name);
       return { request: this.#cluster.signed("name", encodeNaming({ key: bytesOf(key), name })), expected: "ok" };
+    }
+    if (roll < 0.48) {
+      const party = random.pick(PARTIES);
+      const clients = [...model.grants.keys()].filter((client) => model.names.get(client)?.split("/")[0] === party);
+      for (const client of clients) this.#revoke(client);
+      return {
+        request: this.#cluster.signed("revoke", encodePartyRevocation({ party, except: null })),
+        expected: "ok",
+      };
     }
     if (roll < 0.55) {
       const expected = model.grants.has(id(label)) ? this.#revoke(id(label)) : "INVALID_ARGUMENT";
@@ -229,7 +242,7 @@ class Script {
     const [random, model] = [this.#random, this.model];
     const other = random.pick(random.chance(0.8) && APPS.includes(`${label}/1`) ? [`${label}/1`, `${label}/2`] : APPS);
     if (random.chance(0.85)) {
-      const rights = grantOf(other, only(...random.pick(RIGHTS)));
+      const rights = grantOf(other, { ...only(...random.pick(RIGHTS)), ...(random.chance(0.2) && { write: [] }) });
       const add = (): string => {
         const refusal = model.additionRefusal(id(label), id(other), other, rights);
         if (refusal !== null) return refusal;
@@ -239,7 +252,7 @@ class Script {
       };
       return [adding(label, other, rights), add];
     }
-    const target = random.chance(0.1) ? label : other;
+    const target = random.chance(0.15) ? random.pick([label, ...PARTIES]) : other;
     const revoke = (): string => {
       if (!model.mayRevoke(id(label), id(target))) return "NOT_PERMITTED";
       if (!model.grants.has(id(target))) return model.final.has(id(target)) ? "ok" : "INVALID_ARGUMENT";
@@ -255,7 +268,7 @@ class Script {
     if (model.leases.size > 0 && random.chance(0.3)) {
       const [lease, owner] = random.pick([...model.leases]);
       const revoke = (): string => {
-        if (!model.mayUseLease(id(label), owner)) return "NOT_PERMITTED";
+        if (!model.mayUseLease(id(label), owner) || !model.mayEnd(id(label), lease)) return "NOT_PERMITTED";
         this.#end(lease);
         return "ok";
       };
@@ -264,8 +277,11 @@ class Script {
     const lease = `${this.#step}`.padStart(8, "l");
     const seconds = random.pick([5, 30]);
     const grant = (): string => {
-      const party = model.partyOf(id(label));
-      if (model.usage(party).used + 2_048 > model.quotaOf(party)) return "QUOTA_EXCEEDED";
+      const refusal = model.leaseRefusal(
+        id(label),
+        [...KEYS, ".quorate/"].some((key) => model.may(id(label), "write", key)),
+      );
+      if (refusal !== null) return refusal;
       model.leases.set(lease, id(label));
       this.#ends.set(lease, this.#cluster.nowMs + seconds * 1_000);
       return "ok";

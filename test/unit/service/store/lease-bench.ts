@@ -20,6 +20,7 @@ import { ALICE, byteOrder } from "../fixtures.ts";
 /** As in a cluster without parties. */
 export const BY_RIGHTS: LeaseAccess = {
   checkNewLease: () => undefined,
+  checkRevocation: () => undefined,
   oversight: ({ allRights }) => (allRights ? () => true : null),
 };
 

@@ -1,0 +1,98 @@
+/**
+ * Combines different answers about data that a party keeps changing (protocol section 11, "Reads that a party cannot obstruct").
+ * What `confirming` answers share is kept. The rest is marked as changing, and never understated.
+ */
+import { bytesOf, hex } from "../../protocol/base/bytes.ts";
+import type { Naming } from "../../protocol/governance/names.ts";
+import type { ManagedClient, PresentPage, PresentQuestion } from "../../protocol/governance/reads.ts";
+
+export type PresentRange = PresentPage["ranges"][number] & {
+  /** Set if the answers differed. It is the median of their numbers of keys; `writers` and `value` are then unknown. */
+  readonly changingKeys?: number;
+};
+
+export interface SettledPresent extends PresentPage {
+  readonly ranges: PresentRange[];
+}
+
+export type SettledClient = ManagedClient & { readonly changing?: true };
+
+function confirmed<T>(values: readonly T[], confirming: number): T | undefined {
+  const texts = values.map((value) =>
+    JSON.stringify(value, (_, part) => (part instanceof Uint8Array ? hex(part) : part)),
+  );
+  return values.find((_, at) => texts.filter((text) => text === texts[at]).length >= confirming);
+}
+
+/** With at least 2f+1 values, it lies between two correct ones. */
+function median(values: readonly number[]): number {
+  return values.toSorted((a, b) => a - b)[values.length >> 1] ?? 0;
+}
+
+/** The versions of each entry that enough pages have. A page counts once for each id. */
+function versionsIn<T>(pages: readonly (readonly T[])[], idOf: (entry: T) => Uint8Array, confirming: number): T[][] {
+  const byId = new Map<string, T[]>();
+  for (const page of pages) {
+    for (const [id, entry] of new Map(page.map((each) => [hex(idOf(each)), each])))
+      byId.set(id, [...(byId.get(id) ?? []), entry]);
+  }
+  return [...byId.values()].filter(({ length }) => length >= confirming);
+}
+
+export function settleNames(party: string, pages: readonly Naming[][], confirming: number): Naming[] {
+  return versionsIn(pages, ({ key }) => key, confirming).map(
+    (versions) => confirmed(versions, confirming) ?? { key: (versions[0] as Naming).key, name: `${party}/?` },
+  );
+}
+
+/** A client whose rights keep changing gets the most that it can have: all of its parent's. */
+export function settleClients(pages: readonly ManagedClient[][], confirming: number): SettledClient[] {
+  return versionsIn(pages, ({ client }) => client.id, confirming).map((versions) => {
+    const { client, parent } =
+      versions.find((each) => each.client.type === "granted") ?? (versions[0] as ManagedClient);
+    const widest = { ...client, read: [bytesOf("")], write: [bytesOf("")], expiresMs: 0 };
+    const parents = versions.map((each) => each.parent);
+    return (
+      confirmed(versions, confirming) ?? {
+        client: widest,
+        parent: confirmed(parents, confirming) ?? parent,
+        changing: true,
+      }
+    );
+  });
+}
+
+export function keysIn({ writers, changingKeys }: PresentRange): number {
+  return changingKeys ?? writers.reduce((sum, { keys }) => sum + keys, 0);
+}
+
+export function settlePresent(
+  question: PresentQuestion,
+  pages: readonly PresentPage[],
+  confirming: number,
+): SettledPresent {
+  const ranges = question.ranges.map((_, at): PresentRange => {
+    const versions = pages.flatMap((page) => page.ranges[at] ?? []);
+    const medianOf = (numberOf: (range: PresentRange) => number): number => median(versions.map(numberOf));
+    return (
+      confirmed(versions, confirming) ?? {
+        more: medianOf(({ more }) => Number(more)) === 1,
+        modRevision: medianOf(({ modRevision }) => modRevision),
+        leased: medianOf(({ leased }) => leased),
+        value: null,
+        writers: [],
+        changingKeys: medianOf(keysIn),
+      }
+    );
+  });
+  const keysOfClients = question.clients.map((_, at) => median(pages.map((page) => page.keysOfClients[at] ?? 0)));
+  return {
+    ranges,
+    keysOfClients,
+    rules:
+      confirmed(
+        pages.map(({ rules }) => rules),
+        confirming,
+      ) ?? [],
+  };
+}

@@ -1,0 +1,64 @@
+/** `kv client` on real replicas: expiry, and parties with several main clients. */
+import { join } from "node:path";
+import { expect, test } from "vitest";
+import { connect, connectAdministration } from "../../../client/index.ts";
+import { hex } from "../../../protocol/base/bytes.ts";
+import { publicKeysBytes } from "../../../protocol/crypto/identity.ts";
+import { TestCluster } from "../../support/cluster.ts";
+import { eventually } from "../../support/eventually.ts";
+import { kv as kvInProcess } from "../../unit/cli/streams.ts";
+import { id, keyOf } from "../../unit/service/rules/fixture.ts";
+
+const shared = TestCluster.shared({ clients: "listed", replicas: 1 });
+
+async function started() {
+  const cluster = await shared();
+  const files = { cluster: cluster.clusterPath, timeoutMs: 60_000 };
+  const grant = async (label: string, name: string, lastsMs?: number) => {
+    await using administration = await connectAdministration({
+      ...files,
+      administrators: [join(cluster.directory, "admin.key")],
+    });
+    const expiresMs = lastsMs && Math.floor(administration.nowMs + lastsMs);
+    await administration.grant({ keys: publicKeysBytes(keyOf(label)), read: ["app/"], write: ["app/"], expiresMs });
+    await administration.name(hex(id(label)), name);
+  };
+  return {
+    cluster,
+    files,
+    grant,
+    kv: (...args: string[]) => kvInProcess(["--cluster", files.cluster, "--timeout", "60s", ...args]),
+  };
+}
+
+test("an expired key is told so, and --add renews it only with a new expiry", async () => {
+  const { cluster, files, grant, kv } = await started();
+  await grant("contractor", "ops/contractor", 4_000);
+  const refusal = () =>
+    connect({ ...files, identity: keyOf("contractor") }).then(
+      (each) => each.close().then(() => null),
+      (error: Error) => error.message,
+    );
+  expect(await eventually(refusal, { what: "the key to expire", everyMs: 500 })).toContain("its rights have expired");
+
+  const add = ["client", "grant", "ops/contractor", "--add", "--read", "logs/"];
+  expect(await kv(...add)).toMatchObject({ code: 2, err: expect.stringMatching(/expired at .*add --expires/) });
+  expect((await kv(...add, "--expires", "2d")).out).toMatch(
+    /^granted \w{64} \(read "app\/", "logs\/"; write "app\/"; expires 20/,
+  );
+  expect((await kv("status")).out).toMatch(/warning: the rights of client ops\/contractor \(\w+\) expire at/);
+  expect(await cluster.metric(0, "quorate_expiring_clients")).toBe(1);
+});
+
+test("revoking a party's name revokes all of its main clients", async () => {
+  const { grant, kv } = await started();
+  for (const [label, name] of [
+    ["old", "alice"],
+    ["new", "alice"],
+    ["shop", "alice/shop"],
+  ] as const)
+    await grant(label, name);
+  const { out } = await kv("client", "revoke", "alice", "-o", "json");
+  expect(JSON.parse(out).ids).toEqual([hex(id("old")), hex(id("new"))].sort());
+  expect((await kv("client", "list")).out.match(/alice\S*/g)).toEqual(["alice/shop"]);
+});

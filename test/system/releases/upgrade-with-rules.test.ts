@@ -1,0 +1,71 @@
+/** The stored cluster of c5c64f63 keeps its owners and rights through a rolling upgrade to level 8. */
+import { existsSync } from "node:fs";
+import { join } from "node:path";
+import { expect, onTestFinished, test } from "vitest";
+import { connect, connectGovernance, op } from "../../../client/index.ts";
+import { eventually } from "../../support/eventually.ts";
+import { BOUNDS_LEVEL } from "../../support/levels.ts";
+import { Load } from "../../support/load.ts";
+import { releasedPrograms } from "../../support/released.ts";
+import { SAMPLES } from "../../support/released-cache.ts";
+import { MISSING, SKIPPED } from "../../support/released-package.ts";
+import { variants } from "../../support/soak.ts";
+import { storedCluster } from "./old-data.ts";
+
+test.skipIf(MISSING || !existsSync(SAMPLES)).for(variants(["bft"], ["cft"]))(
+  `%s: owners and rights survive the upgrade, and a party above a new bound can still delete${SKIPPED}`,
+  { timeout: 600_000 },
+  async (mode) => {
+    const cluster = await storedCluster("c5c64f63", mode);
+    await Promise.all(cluster.ids.map((id) => cluster.startOne(id, { program: releasedPrograms("c5c64f63").server })));
+    const files = (party: number, key: string) => ({
+      cluster: cluster.clusterPath,
+      identity: join(cluster.home(party), key),
+      timeoutMs: 60_000,
+    });
+    const parties = await Promise.all([0, 1, 2].map((party) => connect(files(party, "client.key"))));
+    const administrators = await Promise.all([0, 1, 2].map((party) => connectGovernance(files(party, "admin.key"))));
+    onTestFinished(async () => void (await Promise.all([...parties, ...administrators].map((each) => each.close()))));
+    const [p0, p1, p2] = parties as [(typeof parties)[0], (typeof parties)[0], (typeof parties)[0]];
+    const agree = async (change: Parameters<(typeof administrators)[0]["propose"]>[0]) => {
+      let info = await administrators[0]?.propose(change);
+      for (const other of administrators.slice(1)) info = await other.approve(info?.id ?? "");
+      expect(info?.state).toBe("done");
+    };
+    const standing = async () => ({
+      rights: (await Promise.all(parties.map((kv) => kv.whoami()))).map(({ usage: _, ...me }) => me),
+      theft: await p0.put("names/oak", "stolen").catch((error: Error) => error.message),
+      ownedByP1: (await p1.whoami()).usage.keys,
+    });
+
+    await agree({ type: "quota", party: "p2", bytes: 8 * 2 ** 20 });
+    for (let round = 0; round < 3; round++) {
+      await p2
+        .txn()
+        .do(...Array.from({ length: 200 }, (_, at) => op.put(`p2/churn/${round}/${at}`.padEnd(4_000, "x"), "")))
+        .commit();
+      await p2.deletePrefix("p2/churn/");
+    }
+    await p2.put("p2/kept", "1");
+    const before = await standing();
+    expect(before.theft).toContain("it belongs to p1");
+
+    const load = new Load({ connections: [p0.namespace("p0/")], writers: 4, strict: true, pauseMs: 200 });
+    for (const id of cluster.ids) {
+      await load.progress(10);
+      await cluster.kill(id, "SIGTERM");
+      await cluster.startOne(id);
+      await cluster.isBack(id);
+    }
+    await agree({ type: "upgrade" });
+    await eventually(async () => ((await p0.level()) === BOUNDS_LEVEL ? true : null), { what: "level 8" });
+    await load.progress(10);
+    await load.stop();
+    await load.verify(p0.namespace("p0/"));
+
+    expect(await standing()).toEqual(before);
+    await expect(p2.put("p2/new", "1")).rejects.toMatchObject({ code: "HISTORY_FULL" });
+    expect(await p2.delete("p2/kept")).toMatchObject({ deleted: true });
+    await cluster.agreement();
+  },
+);

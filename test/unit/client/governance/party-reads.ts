@@ -1,0 +1,57 @@
+/** The client's governance reads against the real handlers of four executors that parties share. */
+import type { MemberAnswer, MemberRequest } from "../../../../client/admin/member-requests.ts";
+import { systemClock } from "../../../../client/base/clock.ts";
+import { GovernanceReads } from "../../../../client/governance/reads.ts";
+import { EMPTY } from "../../../../protocol/base/bytes.ts";
+import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
+import { type Member, viewOf } from "../../../../protocol/ordering/view.ts";
+import { readHandlers } from "../../../../server/governance/reads.ts";
+import { crypto, Reconfigured } from "../../protocol/view-fixture.ts";
+import { keyOf, type Shared } from "../../service/rules/fixture.ts";
+
+export type Answering = (
+  replica: number,
+  path: string,
+  answer: () => MemberAnswer,
+) => MemberAnswer | Promise<MemberAnswer>;
+
+/** One executor answers for every member, so a test changes it between two answers to make them differ. */
+export function readsOf(cluster: Shared, answering: Answering = (_, __, answer) => answer()) {
+  const { administrators, cluster: id } = cluster.executor.view;
+  const view = viewOf(crypto, {
+    ...new Reconfigured().genesis,
+    cluster: id,
+    administrators,
+    administratorThreshold: 3,
+  });
+  const chain = ViewChain.of(view);
+  const handlers = new Map(readHandlers({ crypto, readable: () => cluster.executor, nowMs: () => cluster.nowMs }));
+  const ask = async (member: Member, { path, body = EMPTY }: MemberRequest) =>
+    answering(member.id, path, () => ({
+      problem: null,
+      status: 404,
+      body: EMPTY,
+      ...handlers.get(path)?.({ body, keys: keyOf("alice") }),
+    }));
+  const session = {
+    known: { chain, list: null },
+    get clusterMs() {
+      return cluster.nowMs;
+    },
+    submit: async () => EMPTY,
+  };
+  // Pauses take no real time.
+  let nowMs = 0;
+  const after = (ms: number, run: () => void) => {
+    const timer = setTimeout(
+      () => {
+        nowMs += ms;
+        run();
+      },
+      ms < 5_000 ? 0 : ms,
+    );
+    return { cancel: () => clearTimeout(timer) };
+  };
+  const clock = { ...systemClock(), after, monotonicMs: () => nowMs };
+  return { chain, view, reads: new GovernanceReads({ crypto, clock, timeoutMs: 20_000, members: { ask }, session }) };
+}
