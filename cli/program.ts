@@ -23,6 +23,7 @@ import { exportCommand, importCommand } from "./commands/import.ts";
 import { initCommand } from "./commands/init.ts";
 import { leaderCommand } from "./commands/leader.ts";
 import { leaseCommand } from "./commands/lease.ts";
+import { listCommand } from "./commands/list.ts";
 import { lockCommand } from "./commands/lock.ts";
 import { mirrorCommand } from "./commands/mirror.ts";
 import { nameCommand } from "./commands/name.ts";
@@ -33,6 +34,7 @@ import { casCommand, putCommand } from "./commands/put.ts";
 import { rangeCommand } from "./commands/range.ts";
 import { receiptCommand } from "./commands/receipt.ts";
 import { recoverCommand } from "./commands/recover.ts";
+import { restoreCommand } from "./commands/restore.ts";
 import { retentionCommand } from "./commands/retention.ts";
 import { ruleCommand } from "./commands/rule.ts";
 import { signCommand } from "./commands/sign.ts";
@@ -72,6 +74,7 @@ function commandGroups(io: Io, end: (code: number) => void): Record<string, Comm
       getCommand(io, end),
       deleteCommand(io, end),
       rangeCommand(io),
+      listCommand(io),
       countCommand(io),
       watchCommand(io, end),
       historyCommand(io, end),
@@ -92,6 +95,7 @@ function commandGroups(io: Io, end: (code: number) => void): Record<string, Comm
       recoverCommand(io),
       importCommand(io),
       exportCommand(io),
+      restoreCommand(io),
       etcdCommand(io),
       compactCommand(io),
       retentionCommand(io),

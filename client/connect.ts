@@ -1,4 +1,5 @@
 /** `connect()` and related functions for Node. They read the cluster file and the client's keys. */
+import { channel } from "node:diagnostics_channel";
 import { dirname, join } from "node:path";
 import { QuorateError } from "../protocol/base/errors.ts";
 import { type Identity, newIdentity as newIdentityWith } from "../protocol/crypto/identity.ts";
@@ -38,6 +39,8 @@ interface Files {
   readonly secure?: boolean | undefined;
 }
 
+const CALLS = channel("quorate:call");
+
 const OWN: Known<Files> = { cluster: true, identity: true, viewFile: true, secure: true };
 
 /** Options of `connectService()`. */
@@ -62,7 +65,8 @@ export interface ConnectOptions<T> extends ConnectionOptions<T>, Files {}
  */
 export async function connect<T = string>(options: ConnectOptions<T>): Promise<Kv<T>> {
   checkOptions("connect", options, { ...KV_OPTIONS, ...OWN });
-  return open({ ...options, ...(await endsOf(options)), keyFile: (path) => readOrCreateKeyFile(path, newIdentity) });
+  const keyFile = (path: string): Promise<Identity> => readOrCreateKeyFile(path, newIdentity);
+  return open({ ...options, ...(await endsOf(options)), keyFile, trace: CALLS });
 }
 
 /**

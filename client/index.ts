@@ -33,6 +33,7 @@ export type {
   GrantOptions,
   LeaderMove,
 } from "./admin/administration.ts";
+export type { CallTrace } from "./base/tracing.ts";
 export {
   type AdministrationConnectOptions,
   type ConnectOptions,

@@ -10,6 +10,7 @@ import { systemClock } from "./base/clock.ts";
 import { type Codec, utf8 } from "./base/codecs.ts";
 import type { Consistency } from "./base/kv-types.ts";
 import type { Clock, Transport } from "./base/ports.ts";
+import type { TraceChannel } from "./base/tracing.ts";
 import { storedViews, type ViewStore } from "./connections/view-follower.ts";
 import { Kv } from "./kv/kv.ts";
 import type { Known } from "./kv/kv-options.ts";
@@ -72,6 +73,7 @@ export interface Ends {
   readonly crypto: Crypto;
   readonly transport: Transport;
   readonly keyFile?: KvParts<unknown>["keyFile"];
+  readonly trace?: TraceChannel;
 }
 
 const TIMEOUT_MS = 5_000;
@@ -117,6 +119,12 @@ export async function open<T>(options: ConnectionOptions<T> & Ends): Promise<Kv<
   const codec = options.codec ?? (utf8 as Codec<unknown> as Codec<T>);
   const clock = options.clock ?? systemClock();
   const random = (lengthBytes: number): Uint8Array => options.crypto.random(lengthBytes);
-  const parts = partsOf(await openService({ ...options, clock }), codec, { clock, random, orderedReads, consistency });
+  const parts = partsOf(await openService({ ...options, clock }), codec, {
+    clock,
+    random,
+    orderedReads,
+    consistency,
+    trace: options.trace,
+  });
   return new Kv({ keyFile: options.keyFile, ...parts });
 }

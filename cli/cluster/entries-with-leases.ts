@@ -6,42 +6,48 @@ import type { StoreEntry } from "../../protocol/store/store-commands.ts";
 import type { KeyValue } from "../input/jsonl.ts";
 import type { BytesKv } from "./session.ts";
 
-/** Like `Kv.range`. @throws QuorateError */
+type Selection = Pick<ScanOptions, "prefix" | "from" | "to" | "consistency" | "revision">;
+
+/** Like `Kv.range`, and needs no other rights. @throws QuorateError */
 export async function* entriesWithLeases(
   kv: BytesKv,
-  options: Pick<ScanOptions, "from" | "to" | "consistency">,
-): AsyncGenerator<KeyValue, undefined> {
-  const [{ bytes }, { Commands }, { systemClock }, { readRange }, { Scope }] = await Promise.all([
+  options: Selection,
+): AsyncGenerator<KeyValue & { readonly modRevision: bigint }, undefined> {
+  const [{ bytes }, { Commands }, { systemClock }, { pageReader }, { Scope }] = await Promise.all([
     import("../../client/base/codecs.ts"),
     import("../../client/commands/commands.ts"),
     import("../../client/base/clock.ts"),
     import("../../client/commands/ranges.ts"),
     import("../../client/commands/scope.ts"),
   ]);
-  class LeaseScope extends Scope<Uint8Array> {
-    override entry(entry: StoreEntry) {
-      return Object.assign(super.entry(entry), leaseOf(entry));
-    }
-  }
   const { consistency = "linearizable" } = options;
   const commands = new Commands(kv.service, { clock: systemClock(), orderedReads: false, consistency });
   // Only a read at an explicit revision returns leases.
-  const revision = await newestRevision(kv, options);
-  if (revision === 0n) return;
-  const entries = readRange(commands, new LeaseScope(bytes), { ...options, revision });
-  for await (const entry of entries as AsyncIterable<ReturnType<LeaseScope["entry"]>>) {
-    yield { key: entry.keyBytes, value: entry.value, lease: entry.lease };
-  }
-}
-
-function leaseOf({ lease }: Partial<StoreEntry>): { readonly lease?: string } {
-  return lease?.length ? { lease: hex(lease) } : {};
+  const revision = options.revision ?? (await newestRevision(kv, options));
+  if (revision === 0n && options.revision === undefined) return;
+  const read = pageReader(commands, new Scope(bytes), { ...options, revision });
+  let continuation: string | undefined;
+  do {
+    const page = await read({ continuation });
+    for (const { key, value, lease, modRevision } of page.entries as Partial<StoreEntry>[] as StoreEntry[]) {
+      yield {
+        key: new Uint8Array(key),
+        value: new Uint8Array(value ?? []),
+        lease: lease?.length ? hex(lease) : undefined,
+        modRevision: BigInt(modRevision),
+      };
+    }
+    continuation = page.continuation ?? undefined;
+  } while (continuation !== undefined);
 }
 
 /** Undefined below level 2, where the store has neither history nor leases. */
-async function newestRevision(kv: BytesKv, { consistency }: ScanOptions): Promise<bigint | undefined> {
+async function newestRevision(kv: BytesKv, options: Selection): Promise<bigint | undefined> {
+  const first = { ...options, limit: 1, keysOnly: true } as const;
+  const { revision } = await kv.page(first);
   try {
-    return (await kv.historyState({ consistency })).revision;
+    if (revision > 0n) await kv.page({ ...first, revision });
+    return revision;
   } catch (error) {
     if (error instanceof QuorateError && error.code === "LEVEL_TOO_LOW") return undefined;
     throw error;

@@ -15,8 +15,16 @@ import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from ".
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeErr, writeOut } from "../terminal/io.ts";
-import { deletedRangeText, deletedText, entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
-import { STAMP_FIELDS, stampCells } from "../terminal/stamp-text.ts";
+import {
+  type Columns,
+  deletedRangeText,
+  deletedText,
+  entryJson,
+  entryTable,
+  extraCells,
+  type ShownEntry,
+} from "../terminal/result-text.ts";
+import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
 import { RECEIPT_NOTE, type ReceiptOption, receiptOption, writeWithReceipt } from "./receipt.ts";
 
@@ -24,6 +32,7 @@ interface GetOptions extends ArgumentForm, FromMirrors {
   readonly consistency: Consistency;
   readonly revision?: bigint;
   readonly stamps?: true;
+  readonly owner?: true;
 }
 
 export function consistencyOption(): Option {
@@ -35,17 +44,22 @@ export function stampsOption(): Option {
   return new Option("--stamps", "also show when and by which client it was written (needs level 6)");
 }
 
+export function ownerOption(): Option {
+  return new Option("--owner", "also show the party that owns the key under a rule of kind owned, or -");
+}
+
 export function revisionOption(): Option {
   return new Option("--revision <revision>", "read the store as it was at this revision").argParser(parseRevision);
 }
 
 export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
-  return addMirrorOptions(new Command("get"), ["consistency", "revision"])
+  return addMirrorOptions(new Command("get"), ["consistency", "revision", "owner"])
     .description("read a value")
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
     .addOption(consistencyOption())
     .addOption(revisionOption())
     .addOption(stampsOption())
+    .addOption(ownerOption())
     .addOption(base64Option())
     .addHelpText(
       "after",
@@ -53,14 +67,15 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
         notes:
           "Exit code 1 if the key does not exist. -o raw writes only the bytes of the value, without a newline. On a terminal, control\n" +
           "characters are escaped as \\x1b and so on; a file or a pipe gets them unchanged. --stamps prints the revision, time and writer\n" +
-          "on a line before the value.\n" +
+          "on a line before the value, and --owner prints the owner there.\n" +
           `${MIRROR_NOTES}`,
         json:
           '{"key","value","createRevision":"12","modRevision":"15","version":3}, or null when the key does not exist; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; level 6 and later add ${STAMP_FIELDS}`,
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; level 6 and later add ${STAMP_FIELDS}; --owner adds "owner" (a party, or null)`,
         examples: [
           "kv get greeting",
           "kv get greeting --stamps",
+          "kv get names/elm --owner",
           "kv get readme -o raw > copy-of-readme",
           "kv get greeting -o json",
           "kv get greeting --revision 12",
@@ -71,11 +86,12 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
     .action(async (key: string, options: GetOptions, command: Command) => {
       const globals = globalsOf(command);
       const keyBytes = keyArgument(key, options);
-      const { consistency, revision } = options;
-      if (options.stamps && globals.output === "raw") throw usageError("-o raw writes only the value; omit --stamps");
+      const { consistency, revision, owner = false } = options;
+      if ((options.stamps || owner) && globals.output === "raw")
+        throw usageError(`-o raw writes only the value; omit ${owner ? "--owner" : "--stamps"}`);
       const stamps = options.stamps ?? globals.output === "json";
       const read = async (kv: BytesKv) => {
-        const found = await kv.get(keyBytes, { revision, stamps });
+        const found = await kv.get(keyBytes, { revision, stamps, owner });
         return found && stamps ? await namer(kv)(found) : found;
       };
       const fromMirrors = async () => {
@@ -83,7 +99,7 @@ export function getCommand(io: Io, end: (code: ExitCode) => void): Command {
         return withMirrors(globals, io, options, (mirror) => mirror.get(keyBytes));
       };
       const entry = await (usesMirrors(options) ? fromMirrors() : withKv(globals, io, read, { consistency }));
-      if (entry) return await writeEntry(io, globals.output, { ...entry, key: keyBytes }, { stamps });
+      if (entry) return await writeEntry(io, globals.output, { ...entry, key: keyBytes }, { stamps, owner });
       if (globals.output === "json") await writeOut(io, "null\n");
       writeErr(io, `kv: not found: ${printable(keyBytes)}\n`);
       end(EXIT.NOT_FOUND);
@@ -94,11 +110,12 @@ async function writeEntry(
   io: Io,
   format: Format,
   entry: ShownEntry & { value: Uint8Array },
-  { stamps = false } = {},
+  columns: Columns,
 ): Promise<void> {
   if (format === "json") return await writeOut(io, `${entryJson(entry)}\n`);
-  if (format === "table") return await writeOut(io, entryTable([entry], { stamps }));
-  if (stamps) await writeOut(io, `${[entry.modRevision, ...stampCells(entry)].join("\t")}\n`);
+  if (format === "table") return await writeOut(io, entryTable([entry], columns));
+  const cells = [...(columns.stamps ? [entry.modRevision] : []), ...extraCells(entry, columns)];
+  if (cells.length > 0) await writeOut(io, `${cells.join("\t")}\n`);
   await writeOut(io, entry.value);
   if (format === "simple") await writeOut(io, "\n");
 }

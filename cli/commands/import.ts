@@ -1,25 +1,25 @@
 /** `kv import` and `kv export`: copy all records into and out of the cluster. */
 
-import { createReadStream, statSync } from "node:fs";
 import { Command, Option } from "commander";
 import { below, loadEtcd } from "../../apps/etcd/index.ts";
 import type { Consistency } from "../../client/base/kv-types.ts";
-import { systemCause } from "../../files/system-cause.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { Arrival, type ArrivalOptions, LEASED_KEYS } from "../import/arrival.ts";
 import type { EtcdOptions } from "../import/etcd-options.ts";
-import { type ImportFile, readerOf } from "../import/files.ts";
+import { openFile, readerOf } from "../import/files.ts";
 import type { EtcdCopy } from "../import/from-etcd.ts";
 import { type ImportCount, importRecords } from "../import/records.ts";
 import { argumentBytes, bytesOption } from "../input/exact-arguments.ts";
 import { type Globals, globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { recordLine } from "../input/jsonl.ts";
+import { base64Option } from "../input/keys.ts";
 import { isStdin } from "../input/piped-files.ts";
+import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { usageError } from "../terminal/exit.ts";
 import { type Format, type Io, writeOut } from "../terminal/io.ts";
 import { progressOn } from "../terminal/progress.ts";
-import { consistencyOption } from "./get.ts";
+import { consistencyOption, revisionOption } from "./get.ts";
 import { writeLines } from "./range.ts";
 
 const IMPORT_TIMEOUT_MS = 15_000;
@@ -60,6 +60,7 @@ export function importCommand(io: Io): Command {
       helpTail({
         notes:
           'Input has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
+          "The JSON output of kv get, kv range, kv list and kv snapshot dump is accepted too.\n" +
           "At the first invalid line, the import prints the line number and exits with code 2. Earlier records remain written. It is safe\n" +
           "to repeat an import. --timeout limits each put (default: 15s).\n" +
           "To migrate from etcd, stop its writers and run: kv import --from-etcd 127.0.0.1:2379\n" +
@@ -137,20 +138,6 @@ async function etcdCopy(
   };
 }
 
-/** @throws CommandExit (usage) when the file cannot be read. */
-function openFile(file: string): ImportFile {
-  try {
-    const stat = statSync(file);
-    if (stat.isDirectory()) throw usageError(`file ${file} is a directory; specify a file of JSON lines`);
-    return { stream: createReadStream(file), bytesTotal: stat.isFile() ? stat.size : null };
-  } catch (error) {
-    const { code } = error as NodeJS.ErrnoException;
-    if (code === undefined) throw error;
-    const why = code === "ENOENT" ? "does not exist" : `cannot be read ${systemCause(error)}`;
-    throw usageError(`file ${file} ${why}; specify a file of JSON lines, or - for stdin`);
-  }
-}
-
 export function importText(format: Format, result: Imported & { elapsedMs: number }): string {
   const { imported, repeated, elapsedMs, ...more } = result;
   const recordsPerSecond = elapsedMs > 0 ? Math.round((imported * 1_000) / elapsedMs) : 0;
@@ -165,7 +152,10 @@ export function importText(format: Format, result: Imported & { elapsedMs: numbe
 
 export function exportCommand(io: Io): Command {
   return new Command("export")
-    .description("export all keys as JSON lines, sorted bytewise by key")
+    .description("export keys as JSON lines, sorted bytewise by key")
+    .addOption(bytesOption("--prefix <prefix>", "only keys with this prefix; the right to read them is enough"))
+    .addOption(revisionOption())
+    .addOption(base64Option())
     .addOption(consistencyOption())
     .addHelpText(
       "after",
@@ -175,13 +165,19 @@ export function exportCommand(io: Io): Command {
           "contain only some of the concurrent writes, so stop the writers first.\n" +
           'Output has one record per line: {"key":"…","value":"…"}, with keyBase64 and valueBase64 for bytes that are not UTF-8.\n' +
           'A key with a lease also has a "lease" field; kv import skips such keys unless you pass --leased-keys permanent.',
-        examples: ["kv export > backup.jsonl", "kv export | wc -l", "kv export --consistency local > rescued.jsonl"],
+        examples: [
+          "kv export > backup.jsonl",
+          "kv export --prefix shop/ --revision 12",
+          "kv export --consistency local > rescued.jsonl",
+        ],
       }),
     )
-    .action(async ({ consistency }: { consistency: Consistency }, command: Command) => {
+    .action(async (options: RangeBounds & { consistency: Consistency; revision?: bigint }, command: Command) => {
       const globals = globalsOf(command);
       requireFormat(globals, ["simple", "json"]);
-      await withKv(globals, io, (kv) => writeLines(io, entriesWithLeases(kv, { consistency }), recordLine), {
+      const { consistency, revision } = options;
+      const selection = { ...rangeOf(options), consistency, revision };
+      await withKv(globals, io, (kv) => writeLines(io, entriesWithLeases(kv, selection), recordLine), {
         consistency,
       });
     });

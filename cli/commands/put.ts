@@ -11,6 +11,7 @@ import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
 import { parseExpectation, parseLease, parseRevision } from "../input/numbers.ts";
 import { readValue } from "../input/value-input.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
+import { parseTtl } from "../terminal/duration.ts";
 import { EXIT, type ExitCode, usageError } from "../terminal/exit.ts";
 import { type Io, writeErr, writeOut } from "../terminal/io.ts";
 import { swappedText, writtenText } from "../terminal/result-text.ts";
@@ -24,6 +25,7 @@ export interface PutOptions extends ArgumentForm, ReceiptOption, JointOptions {
   readonly ifRevision?: bigint;
   readonly ifAbsent?: true;
   readonly lease?: string;
+  readonly ttl?: number;
 }
 
 /** @throws CommandExit (usage) if both conditions are given */
@@ -50,6 +52,11 @@ export function putCommand(io: Io): Command {
         "attach the key to this lease, so that it is deleted when the lease expires or is revoked",
       ).argParser(parseLease),
     )
+    .addOption(
+      new Option("--ttl <seconds>", "delete the key after this time: seconds, or a duration such as 10m, 12h or 7d")
+        .argParser(parseTtl)
+        .conflicts("lease"),
+    )
     .addOption(receiptOption())
     .addOption(base64Option())
     .addHelpText(
@@ -61,6 +68,7 @@ export function putCommand(io: Io): Command {
           "kv put greeting hello",
           "date | kv put now",
           "kv put readme @README.md --if-absent",
+          "kv put session/7 ada --ttl 3600",
           "kv put worker/7 ready --lease 00000000075bcd15",
           "kv put greeting hello --receipt greeting.receipt",
           "kv put config/fee 3 --propose",
@@ -73,6 +81,7 @@ export function putCommand(io: Io): Command {
       const keyBytes = keyArgument(key, options);
       const valueBytes = await readValue(value, io, options);
       if (proposes(options)) {
+        if (options.ttl !== undefined) throw usageError("a proposal cannot write a key with --ttl");
         const expected = settings.ifAbsent ? 0n : settings.ifRevision;
         const conditions = expected === undefined ? [] : [compare(keyBytes).modRevision("=", expected)];
         return await submitJoint(io, command, {
@@ -84,7 +93,7 @@ export function putCommand(io: Io): Command {
       await writeWithReceipt(
         { globals, io, receipt: options.receipt },
         {
-          write: (kv) => settledWrite(kv, kv.put(keyBytes, valueBytes, settings), writtenOf),
+          write: (kv) => settledWrite(kv, kv.put(keyBytes, valueBytes, { ...settings, ttl: options.ttl }), writtenOf),
           report: (written) => writeOut(io, writtenText(globals.output, { key: keyBytes, ...written })),
           done: ({ revision }) => ({ type: "put", key: keyBytes, revision }),
         },

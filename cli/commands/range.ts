@@ -11,16 +11,17 @@ import { integerIn } from "../input/numbers.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
-import { entryJson, entryTable, type ShownEntry } from "../terminal/result-text.ts";
-import { STAMP_FIELDS, stampCells } from "../terminal/stamp-text.ts";
+import { type Columns, entryJson, entryTable, extraCells, type ShownEntry } from "../terminal/result-text.ts";
+import { STAMP_FIELDS } from "../terminal/stamp-text.ts";
 import { printable } from "../terminal/text.ts";
-import { consistencyOption, revisionOption, stampsOption } from "./get.ts";
+import { consistencyOption, ownerOption, revisionOption, stampsOption } from "./get.ts";
 
 export interface RangeOptions extends RangeBounds, FromMirrors {
   readonly limit?: number;
   readonly reverse?: true;
   readonly keysOnly?: true;
   readonly stamps?: true;
+  readonly owner?: true;
   readonly consistency: Consistency;
   readonly revision?: bigint;
 }
@@ -28,7 +29,7 @@ export interface RangeOptions extends RangeBounds, FromMirrors {
 const FLUSH_CHARACTERS = 64 * 1024;
 
 export function rangeCommand(io: Io): Command {
-  return addMirrorOptions(new Command("range"), ["consistency", "revision", "reverse"])
+  return addMirrorOptions(new Command("range"), ["consistency", "revision", "reverse", "owner"])
     .description("list keys and values, sorted bytewise by key")
     .addOption(bytesOption("--prefix <prefix>", "only keys with this prefix"))
     .addOption(bytesOption("--from <key>", "start of the key range (inclusive)"))
@@ -41,6 +42,7 @@ export function rangeCommand(io: Io): Command {
     .option("--reverse", "list in descending key order")
     .option("--keys-only", "omit the values")
     .addOption(stampsOption())
+    .addOption(ownerOption())
     .addOption(base64Option())
     .addOption(consistencyOption())
     .addOption(revisionOption())
@@ -50,11 +52,11 @@ export function rangeCommand(io: Io): Command {
         notes:
           "Without --prefix, --from or --to, the command lists all keys. All entries are read at one revision. Below level 2 (kv status\n" +
           "shows the level), the list may contain only some of the concurrent writes. -o simple prints the key and value, separated by a\n" +
-          "tab and with control characters escaped. --stamps adds the time and writer after the key.\n" +
+          "tab and with control characters escaped. --stamps adds the time and writer after the key, and --owner the owner.\n" +
           `${MIRROR_NOTES} The keys must be under the mirrored prefix, and later pages of a long list may have a newer revision.`,
         json:
           'one line per entry, {"key","value","createRevision":"12","modRevision":"15","version":3}; ' +
-          `keyBase64 and valueBase64 for bytes that are not UTF-8; --stamps adds ${STAMP_FIELDS}`,
+          `keyBase64 and valueBase64 for bytes that are not UTF-8; --stamps adds ${STAMP_FIELDS}; --owner adds "owner"`,
         examples: [
           "kv range --prefix user/",
           "kv range --from a --to b --limit 10 -o table",
@@ -68,10 +70,10 @@ export function rangeCommand(io: Io): Command {
       const globals = globalsOf(command);
       const format = requireFormat(globals, ["simple", "json", "table"]);
       const range = rangeOf(options);
-      const { consistency, stamps = false } = options;
+      const { consistency } = options;
       const list = async (entries: AsyncIterable<ShownEntry>): Promise<void> => {
-        if (format === "table") await writeTable(io, entries, stamps);
-        else await writeLines(io, entries, format === "json" ? entryJson : (entry) => simpleLine(entry, stamps));
+        if (format === "table") await writeTable(io, entries, options);
+        else await writeLines(io, entries, format === "json" ? entryJson : (entry) => simpleLine(entry, options));
       };
       if (!usesMirrors(options))
         return await withKv(globals, io, (kv) => list(scan(kv, range, options)), { consistency });
@@ -85,7 +87,7 @@ async function* scan(
   range: ReturnType<typeof rangeOf>,
   options: RangeOptions,
 ): AsyncGenerator<ShownEntry> {
-  const { limit, reverse, keysOnly, consistency, revision, stamps } = options;
+  const { limit, reverse, keysOnly, consistency, revision, stamps, owner } = options;
   const how = {
     consistency,
     revision,
@@ -93,7 +95,7 @@ async function* scan(
     ...(reverse ? { reverse } : {}),
     ...(keysOnly ? { keysOnly } : {}),
   };
-  const entries = kv.range({ ...range, ...how, stamps });
+  const entries = kv.range({ ...range, ...how, stamps, owner });
   for await (const entry of stamps ? named(kv, entries) : entries) {
     yield { ...entry, key: entry.keyBytes, value: "value" in entry ? entry.value : null };
   }
@@ -110,19 +112,23 @@ async function* scanMirror(
 }
 
 /** Buffers all entries to compute the column widths. */
-async function writeTable(io: Io, entries: AsyncIterable<ShownEntry>, stamps: boolean): Promise<void> {
+async function writeTable(io: Io, entries: AsyncIterable<ShownEntry>, columns: Columns): Promise<void> {
   const collected: ShownEntry[] = [];
   for await (const entry of entries) collected.push(entry);
-  await writeOut(io, entryTable(collected, { stamps }));
+  await writeOut(io, entryTable(collected, columns));
 }
 
-function simpleLine(entry: ShownEntry, stamps: boolean): string {
-  const start = stamps ? [printable(entry.key), ...stampCells(entry)].join("\t") : printable(entry.key);
+export function simpleLine(entry: ShownEntry, columns: Columns): string {
+  const start = [printable(entry.key), ...extraCells(entry, columns)].join("\t");
   return entry.value === null ? start : `${start}\t${printable(entry.value)}`;
 }
 
 /** Writes one line per entry, buffered and with backpressure. Returns the number of lines. */
-export async function writeLines<T>(io: Io, entries: AsyncIterable<T>, line: (entry: T) => string): Promise<number> {
+export async function writeLines<T>(
+  io: Io,
+  entries: AsyncIterable<T> | Iterable<T>,
+  line: (entry: T) => string,
+): Promise<number> {
   let pending = "";
   let count = 0;
   for await (const entry of entries) {

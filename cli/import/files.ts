@@ -1,6 +1,8 @@
 /** Reads the files of `kv import`: JSON lines, the output of `etcdctl get -w json`, and that of `consul kv export`. */
 
+import { createReadStream, statSync } from "node:fs";
 import { JsonObjects } from "../../files/json-objects.ts";
+import { systemCause } from "../../files/system-cause.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { compressionOf } from "../../protocol/config/compression.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
@@ -12,6 +14,7 @@ import {
   type KeyValue,
   LINE_BYTES_MAX,
   LineError,
+  type LineRecord,
   lineGroups,
   parseRecordLine,
   part,
@@ -49,7 +52,7 @@ const SNAPSHOTS = [
   [
     0,
     "QSNAP1",
-    "this is a Quorate snapshot; create a cluster from it with: kv init --from-snapshot FILE (parties: kv party found --from-snapshot FILE)",
+    "this is a Quorate snapshot; create a cluster from it with: kv init --from-snapshot FILE (parties: kv party found --from-snapshot FILE), or restore some keys with: kv restore FILE --prefix PREFIX",
   ],
 ] as const;
 
@@ -90,6 +93,20 @@ export async function readerOf({ stream, bytesTotal }: ImportFile): Promise<Read
   return (events) => lineRecords(file, events);
 }
 
+/** @throws CommandExit (usage) when the file cannot be read. */
+export function openFile(file: string): ImportFile {
+  try {
+    const stat = statSync(file);
+    if (stat.isDirectory()) throw usageError(`file ${file} is a directory; specify a file of JSON lines`);
+    return { stream: createReadStream(file), bytesTotal: stat.isFile() ? stat.size : null };
+  } catch (error) {
+    const { code } = error as NodeJS.ErrnoException;
+    if (code === undefined) throw error;
+    const why = code === "ENOENT" ? "does not exist" : `cannot be read ${systemCause(error)}`;
+    throw usageError(`file ${file} ${why}; specify a file of JSON lines, or - for stdin`);
+  }
+}
+
 const shareOf = ({ bytesTotal }: ImportFile, bytesRead: number): number | null =>
   bytesTotal === null ? null : Math.min(1, bytesRead / bytesTotal);
 
@@ -100,24 +117,34 @@ function placed(error: unknown, place: string): unknown {
 async function* lineRecords(file: ImportFile, { note }: FileEvents): AsyncGenerator<RecordGroup> {
   let number = 0;
   let isListing: boolean | null = null;
+  let last: LineRecord | null = null;
   try {
     for await (const { lines, bytesRead } of lineGroups(file.stream)) {
       yield* groupOf(lines, shareOf(file, bytesRead), (line) => {
         number++;
         if (isBlank(line)) return null;
         if (isListing === null) {
-          isListing = Buffer.from(line).includes('"modRevision":');
+          isListing = Buffer.from(line).includes('"modRevision":') && !Buffer.from(line).includes('{"type":"key",');
           if (isListing)
             note(
               "kv range and kv get do not print leases, so all these keys become permanent; kv export includes them",
             );
         }
-        return parseRecordLine(line);
+        const record = parseRecordLine(line);
+        if (record === null || isOlder(record, last)) return null;
+        if (record.isDeletion) throw new LineError("an import cannot delete a key; remove the line, or use kv restore");
+        last = record;
+        return record;
       });
     }
   } catch (error) {
     throw placed(error, `line ${error instanceof LineError && error.unread ? number + 1 : number}`);
   }
+}
+
+/** `kv history` prints the newest version first, and that one must win. */
+function isOlder({ key, revision }: LineRecord, last: LineRecord | null): boolean {
+  return revision !== undefined && revision < (last?.revision ?? 0) && latin1(key) === latin1(last?.key ?? key);
 }
 
 /** Yields the records before the first invalid one, and then throws its error. */

@@ -18,9 +18,14 @@ export interface KeyValue {
 /** Enough for the largest key and the largest value with every byte escaped (`\u0000`). */
 export const LINE_BYTES_MAX = 10 * 1024 * 1024;
 
-/** Fields that `kv range -o json` adds and an import ignores. */
-const PASSED_OVER = new Set(["createRevision", "modRevision", "version"]);
-const KNOWN = new Set(["key", "keyBase64", "value", "valueBase64", "lease", ...PASSED_OVER]);
+/** A line of `kv watch` or `kv history` has the revision of its change. */
+export type LineRecord = KeyValue & { readonly revision?: number; readonly isDeletion?: true };
+
+/** Fields that `kv` prints with an entry, and an import ignores. */
+const PASSED_OVER = ["createRevision", "modRevision", "revision", "version", "timeMs", "writer", "writerName", "owner"];
+const KNOWN = new Set(["type", "key", "keyBase64", "value", "valueBase64", "lease", ...PASSED_OVER]);
+/** The lines of `kv snapshot dump`, `kv list` and `kv watch` that are not entries. */
+const OTHER_TYPES: readonly unknown[] = ["setting", "member", "administrator", "client", "name", "folder", "progress"];
 
 export const UNCHANGED_ETCD = "import the unchanged output of etcdctl get -w json";
 
@@ -44,8 +49,8 @@ export function recordLine(record: KeyValue): string {
 
 const strictUtf8 = new TextDecoder("utf-8", { fatal: true, ignoreBOM: true });
 
-/** @throws LineError */
-export function parseRecordLine(line: Uint8Array): KeyValue {
+/** Null for a line of `kv` that is not an entry. @throws LineError */
+export function parseRecordLine(line: Uint8Array): LineRecord | null {
   let text: string;
   try {
     text = strictUtf8.decode(line);
@@ -62,6 +67,11 @@ export function parseRecordLine(line: Uint8Array): KeyValue {
     throw new LineError('not an object; each line must be {"key":"…","value":"…"}');
   }
   const fields = json as Record<string, unknown>;
+  const { type = "key", revision } = fields;
+  if (OTHER_TYPES.includes(type) && !("key" in fields && "value" in fields)) return null;
+  if (type === "delete")
+    return { key: part(fields, "key"), value: new Uint8Array(), revision: Number(revision), isDeletion: true };
+  if (type !== "key" && type !== "put") throw new LineError(`unknown field "type"; ${fieldAdvice(fields)}`);
   for (const name of Object.keys(fields)) {
     if (!KNOWN.has(name)) throw new LineError(`unknown field ${JSON.stringify(name)}; ${fieldAdvice(fields)}`);
   }
@@ -70,7 +80,8 @@ export function parseRecordLine(line: Uint8Array): KeyValue {
   if (repeated !== null) throw new LineError(`${JSON.stringify(repeated)} is given twice; remove the duplicate`);
   // Lines made from etcd's JSON may have a number here, with 0 for no lease.
   const lease = [0, "0", false].includes(fields.lease as string) ? "" : String(fields.lease ?? "");
-  return checkedRecord({ key: part(fields, "key"), value: part(fields, "value"), ...(lease ? { lease } : {}) });
+  const record = checkedRecord({ key: part(fields, "key"), value: part(fields, "value"), ...(lease ? { lease } : {}) });
+  return type === "put" && revision !== undefined ? { ...record, revision: Number(revision) } : record;
 }
 
 /** Warns of etcd and Consul records, whose base64 would otherwise be stored as text. */

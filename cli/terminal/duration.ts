@@ -1,5 +1,7 @@
 /** Durations. On the command line they are a number with a unit: `500ms`, `3s`, `1.5s`, `1m`, `1h`. */
+
 import { InvalidArgumentError } from "commander";
+import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
 
 const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const;
 const DAY_MS = 24 * UNIT_MS.h;
@@ -25,6 +27,16 @@ export function parseValidityMs(text: string): number {
   if (durationMs < 1 || durationMs > VALID_DAYS_MAX * DAY_MS)
     throw new InvalidArgumentError("It must be from 1ms to 30d.");
   return durationMs;
+}
+
+/** Returns seconds. @throws InvalidArgumentError unless a lease can have this TTL */
+export function parseTtl(text: string): number {
+  const match = /^(\d+)(s|m|h|d)?$/.exec(text.trim());
+  if (!match) throw new InvalidArgumentError("Expected whole seconds, or a whole number and a unit: 90, 10m, 12h, 7d.");
+  const [, amount, unit = "s"] = match as unknown as [string, string, keyof typeof UNIT_MS | "d" | undefined];
+  const seconds = (Number(amount) * (unit === "d" ? DAY_MS : UNIT_MS[unit])) / 1_000;
+  if (seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX) return seconds;
+  throw new InvalidArgumentError(`It must be from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX} seconds.`);
 }
 
 /** For example `850 ms`, `12.3 s`, `2 min 05 s`, `1 h 02 min`. */

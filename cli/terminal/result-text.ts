@@ -12,6 +12,17 @@ export interface ShownEntry extends ShownStamp {
   readonly createRevision: bigint;
   readonly modRevision: bigint;
   readonly version: number | bigint;
+  readonly owner?: string | null;
+}
+
+/** The optional columns of an entry. */
+export interface Columns {
+  readonly stamps?: boolean | undefined;
+  readonly owner?: boolean | undefined;
+}
+
+export function extraCells(entry: ShownEntry, { stamps, owner }: Columns): string[] {
+  return [...(stamps ? stampCells(entry) : []), ...(owner ? [entry.owner ?? "-"] : [])];
 }
 
 /** Without a newline. Programs read this JSON, so its fields must not change. */
@@ -23,19 +34,21 @@ export function entryJson(entry: ShownEntry): string {
     modRevision: String(entry.modRevision),
     version: Number(entry.version),
     ...stampFields(entry),
+    owner: entry.owner,
   });
 }
 
-export function entryTable(entries: readonly ShownEntry[], { stamps = false } = {}): string {
+export function entryTable(entries: readonly ShownEntry[], columns: Columns = {}): string {
   const rows = entries.map((entry) => [
     printable(entry.key),
     String(entry.createRevision),
     String(entry.modRevision),
     String(entry.version),
-    ...(stamps ? stampCells(entry) : []),
+    ...extraCells(entry, columns),
     entry.value === null ? "" : printable(entry.value),
   ]);
-  return tableText(["KEY", "CREATED", "MODIFIED", "VERSION", ...(stamps ? STAMP_HEADINGS : []), "VALUE"], rows);
+  const extra = [...(columns.stamps ? STAMP_HEADINGS : []), ...(columns.owner ? ["OWNER"] : [])];
+  return tableText(["KEY", "CREATED", "MODIFIED", "VERSION", ...extra, "VALUE"], rows);
 }
 
 interface Written {

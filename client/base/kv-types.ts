@@ -37,6 +37,11 @@ export interface PutOptions extends WriteOptions {
   readonly ifAbsent?: true | undefined;
   /** Attaches the key to this lease, so it is deleted when the lease ends. A write without this option detaches the key from its lease. */
   readonly lease?: Lease | LeaseId | undefined;
+  /**
+   * Deletes the key after this many seconds (at least 5), even if this client is gone; at most `ttl` / 32 + 2 seconds later. Puts with nearly
+   * equal expiry share a lease that nobody renews. A later write without this option makes the key permanent. Not together with `lease`.
+   */
+  readonly ttl?: number | undefined;
 }
 
 /** Options of `Kv.delete`. */
@@ -84,8 +89,38 @@ export interface StampOptions {
   readonly stamps?: boolean | undefined;
 }
 
-/** Options of `Kv.get` and `Kv.getMany`. */
-export interface GetOptions extends PastOptions, StampOptions {}
+/** A key that is not UTF-8, or whose value the codec or its schema rejects. */
+export interface InvalidEntry {
+  /** The key as text. Bytes that are not UTF-8 are shown as U+FFFD; `keyBytes` is exact. */
+  readonly key: string;
+  readonly keyBytes: Uint8Array;
+  /** The stored value. Null if only keys were requested. */
+  readonly valueBytes: Uint8Array | null;
+  /** The revision at which the value was written. */
+  readonly revision: bigint;
+  /** The id of the client that wrote it. Null if it was written before level 6. */
+  readonly writer: string | null;
+  /** Why the entry is invalid: a `QuorateError` with the code DECODE_FAILED. */
+  readonly error: Error;
+}
+
+/** Options of a read whose values other clients may have written in another format. */
+export interface InvalidOptions {
+  /**
+   * What happens to an entry whose value the codec rejects, or whose key is not UTF-8. "skip" leaves it out, and a function is called
+   * with it instead. "throw" ends the call with DECODE_FAILED. By default an invalid value ends the call, and every key is accepted.
+   */
+  readonly onInvalid?: "throw" | "skip" | ((invalid: InvalidEntry) => void) | undefined;
+}
+
+/** Options of a read that returns entries. */
+export interface EntryOptions extends StampOptions, InvalidOptions {
+  /** Add `owner`, `writer` and `timeMs` to each entry. This costs one ordered request per call, and so needs a quorum. False by default. */
+  readonly owner?: boolean | undefined;
+}
+
+/** Options of `Kv.get` and `Kv.getMany`. A skipped entry is returned as null. */
+export interface GetOptions extends PastOptions, EntryOptions {}
 
 /** Who made a change, and when. Both fields are present only with the option `stamps`. The replicas attest them; the writer has signed nothing. */
 export interface Stamped {
@@ -118,6 +153,11 @@ export interface KeyEntry extends Stamped {
   readonly modRevision: bigint;
   /** How often the key was written since it was created; 1 after the first write. */
   readonly version: bigint;
+  /**
+   * The party that owns the key, by the current rules and names. Null if no rule of kind `owned` covers the key, or its writer belongs to no
+   * party. Present only with the option `owner`.
+   */
+  readonly owner?: string | null;
 }
 
 /** A key with its value and revisions. */
@@ -164,19 +204,42 @@ export interface RangeOptions extends Bounds, PastOptions {
 }
 
 /** Options of `Kv.range`. */
-export interface ScanOptions extends RangeOptions, StampOptions {
+export interface ScanOptions extends RangeOptions, EntryOptions {
   /** How many entries each request fetches. By default each request fetches a full page (256 KiB or 10,000 entries). */
   readonly pageSize?: number | undefined;
 }
 
 /** Options of `Kv.page`. */
-export interface PageOptions extends RangeOptions, StampOptions {
+export interface PageOptions extends RangeOptions, EntryOptions {
   /**
    * The `continuation` of the previous page; all other options must stay the same. For a consistent snapshot across pages, pass
    * the `revision` of the first page.
    */
   readonly continuation?: string | undefined;
 }
+
+/** Options of `Kv.list`. */
+export interface ListOptions extends PastOptions, EntryOptions {
+  /** List the children of this prefix, which usually ends with the delimiter. By default the top level. */
+  readonly prefix?: Key | undefined;
+  /** Separates the levels of a key; "/" by default. */
+  readonly delimiter?: Key | undefined;
+  /** The maximum number of children. By default there is no limit. */
+  readonly limit?: number | undefined;
+  /** Omit the values. False by default. */
+  readonly keysOnly?: boolean | undefined;
+}
+
+/** Stands for all keys that are equal up to the next delimiter. */
+export interface Folder {
+  readonly type: "folder";
+  /** The common prefix of the keys, including the delimiter. */
+  readonly key: string;
+  readonly keyBytes: Uint8Array;
+}
+
+/** What `Kv.list` returns: a folder, or an entry directly below the prefix. */
+export type Child<E> = Folder | (E & { readonly type: "key" });
 
 /** One atomic page. All its entries belong to one store revision. */
 export interface Page<E> {
@@ -219,7 +282,7 @@ export interface RevokeOptions extends WriteOptions {
 export interface CountOptions extends Bounds, PastOptions {}
 
 /** Options of `Kv.history`. */
-export interface HistoryOptions extends ReadOptions, StampOptions {
+export interface HistoryOptions extends ReadOptions, StampOptions, InvalidOptions {
   /** The maximum number of versions. Defaults to all versions that the store keeps. */
   readonly limit?: number | undefined;
   /** Return only versions that are older than this revision. By default the newest version comes first. */

@@ -84,6 +84,16 @@ export function refusal(result: StoreResult): QuorateError {
   return new QuorateError("REFUSED", `${message} (${code})`, { reason: code });
 }
 
+/** Returns a function that accepts only results of this type. */
+export function expected<K extends StoreResult["type"]>(
+  type: K,
+): (result: StoreResult) => Extract<StoreResult, { type: K }> {
+  return (result) => {
+    if (result.type !== type) throw refusal(result);
+    return result as Extract<StoreResult, { type: K }>;
+  };
+}
+
 export function writtenOf(result: StoreResult): Written {
   if (result.type === "conflict") throw new ConflictError(BigInt(result.modRevision));
   if (result.type !== "written") throw refusal(result);

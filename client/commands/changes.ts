@@ -1,10 +1,13 @@
 /** Converts changes, as replicas send them, to the objects of `Kv.history` and `Kv.watch`. */
+
 import { bytesField, hex } from "../../protocol/base/bytes.ts";
 import type { WireChange } from "../../protocol/store/store-commands.ts";
 import { textOfKey } from "../base/arguments.ts";
-import type { Entry, KeyEntry, StampOptions } from "../base/kv-types.ts";
+import type { Entry, KeyEntry } from "../base/kv-types.ts";
 import type { LeaseId } from "../base/lease.ts";
+import { type Decoding, undecoded } from "./decoding.ts";
 import { StoredEntry, StoredKey, stampJson, withJson } from "./entries.ts";
+import { sifted } from "./invalid.ts";
 import type { Scope } from "./scope.ts";
 import { withStamp } from "./stamps.ts";
 import type { Deletion, KeyPut, Put } from "./watch-types.ts";
@@ -59,17 +62,17 @@ class StoredDeletion implements Deletion {
   }
 }
 
-/** `more` holds further fields, which also appear in the JSON form. */
+/** Null for an invalid change that is left out. `more` holds further fields, which also appear in the JSON form. */
 export function changeOf<T>(
   scope: Scope<T>,
   change: WireChange,
-  {
-    keysOnly = false,
-    stamps,
-    more,
-  }: StampOptions & { readonly keysOnly?: boolean | undefined; readonly more?: object },
-): Put<T> | KeyPut | Deletion {
-  const told = withStamp(toldOf(scope, change, keysOnly), change, { stamps });
+  options: Decoding,
+  more?: object,
+): Put<T> | KeyPut | Deletion | null {
+  const decode = () => toldOf(scope, change, options.keysOnly === true);
+  const valid = sifted(options, decode, () => undecoded(scope, change, change.revision));
+  if (valid === null) return null;
+  const told = withStamp(valid, change, options);
   if (!more) return told;
   const toJSON = told.toJSON.bind(told);
   return withJson(Object.assign(told, more), () => ({ ...toJSON(), ...more }));

@@ -12,10 +12,13 @@ import {
 import type { RequestId } from "../base/errors.ts";
 import type { CallOptions, Consistency, ReadOptions, WriteOptions } from "../base/kv-types.ts";
 import type { Clock } from "../base/ports.ts";
+import { withRefusal } from "../base/refusals.ts";
 import { atLevel, crowdedOut, readResult } from "../base/results.ts";
+import { type CallTrace, operationOf, type TraceChannel } from "../base/tracing.ts";
+import type { Tally } from "../requests/call.ts";
 import { withOutcome } from "../requests/failures.ts";
 import { revisionIn } from "../session/revision-floor.ts";
-import type { ServiceProxy } from "../session/service-proxy.ts";
+import type { OrderedOptions, ServiceProxy } from "../session/service-proxy.ts";
 
 /** Retries of a write that was not executed because its result would not fit in the reply. */
 const CROWDED_OUT_MAX = 8;
@@ -24,10 +27,13 @@ const OUTCOME_MS = 1_000;
 
 const isFuture = (result: StoreResult): boolean => result.type === "refused" && result.code === "FUTURE_REVISION";
 
+type Tracing = Tally & { outcome: CallTrace["outcome"] };
+
 export interface CommandsOptions {
   readonly clock: Clock;
   readonly orderedReads: boolean;
   readonly consistency: Consistency;
+  readonly trace?: TraceChannel | undefined;
 }
 
 export class Commands {
@@ -52,17 +58,41 @@ export class Commands {
     const bytes = encodeStoreCommand(made);
     const begunAt = this.clock.monotonicMs();
     const floor = this.service.floor.revision;
-    let result = await this.#ordered(made, bytes, { timeoutMs, deadlineMs, signal });
-    for (let again = 0; again < CROWDED_OUT_MAX && crowdedOut(result); again++) {
-      const leftMs = timeoutMs === undefined ? undefined : begunAt + timeoutMs - this.clock.monotonicMs();
-      result = await this.#ordered(made, bytes, { timeoutMs: leftMs, deadlineMs, signal });
+    const tally = this.#newTally();
+    try {
+      let result = await this.#ordered(made, bytes, { timeoutMs, deadlineMs, signal, tally });
+      for (let again = 0; again < CROWDED_OUT_MAX && crowdedOut(result); again++) {
+        const leftMs = timeoutMs === undefined ? undefined : begunAt + timeoutMs - this.clock.monotonicMs();
+        result = await this.#ordered(made, bytes, { timeoutMs: leftMs, deadlineMs, signal, tally });
+      }
+      const written = readResult(result);
+      // The write's result is known, so a failed rollback check must not hide it.
+      if (this.service.floor.inDoubt) await this.#checkFloor(options, begunAt).catch(() => undefined);
+      const error = this.#wentBack(written, floor);
+      if (error) throw withOutcome(error, "executed");
+      return decode(atLevel(made, written), made);
+    } catch (error) {
+      if (tally) tally.outcome = error instanceof QuorateError ? error.code : "error";
+      throw withRefusal(error, made);
+    } finally {
+      if (tally) this.#publish(made, begunAt, tally);
     }
-    const written = readResult(result);
-    // The write's result is known, so a failed rollback check must not hide it.
-    if (this.service.floor.inDoubt) await this.#checkFloor(options, begunAt).catch(() => undefined);
-    const error = this.#wentBack(written, floor);
-    if (error) throw withOutcome(error, "executed");
-    return decode(atLevel(made, written), made);
+  }
+
+  #newTally(): Tracing | undefined {
+    return this.#options.trace?.hasSubscribers ? { sends: 0, outcome: "ok" } : undefined;
+  }
+
+  #publish(command: StoreCommand, begunAt: number, { sends, outcome }: Tracing): void {
+    const durationMs = this.clock.monotonicMs() - begunAt;
+    this.#options.trace?.publish({
+      operation: operationOf(command),
+      startMs: this.clock.wallMs() - durationMs,
+      durationMs,
+      retries: Math.max(0, sends - 1),
+      outcome,
+      clientId: this.service.clientId,
+    });
   }
 
   #checkFloor({ timeoutMs = this.service.polling.timeoutMs, signal }: CallOptions, begunAt: number): Promise<void> {
@@ -77,7 +107,7 @@ export class Commands {
   }
 
   /** A write that a quorum has refused may still be executed, so the client asks for its outcome. */
-  #ordered(command: StoreCommand, bytes: Uint8Array, options: WriteOptions): Promise<Uint8Array> {
+  #ordered(command: StoreCommand, bytes: Uint8Array, options: OrderedOptions): Promise<Uint8Array> {
     return this.service.invokeOrderedHashed(bytes, options).catch(async (error: unknown) => {
       if (!(error instanceof QuorateError) || error.detail.reason === undefined || !error.detail.requestId) throw error;
       const asked = { signal: options.signal, timeoutMs: Math.min(options.timeoutMs ?? OUTCOME_MS, OUTCOME_MS) };
@@ -104,20 +134,28 @@ export class Commands {
     const { timeoutMs, signal, consistency = this.#options.consistency } = options;
     const ordered = options.ordered ?? (consistency !== "local" && this.#options.orderedReads);
     const made = command();
-    const submit = { timeoutMs, signal, consistency, ordered, crowdedOut };
+    const tally = this.#newTally();
+    const submit = { timeoutMs, signal, consistency, ordered, crowdedOut, tally };
     const bytes = encodeStoreCommand(made);
     const begunAt = this.clock.monotonicMs();
-    let result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
-    // Try other replicas: an earlier page, and its revision, may have come from a replica that is ahead of this one.
-    for (let asked = 1; consistency === "local" && isFuture(result) && asked < this.service.view.n; asked++) {
-      result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
+    try {
+      let result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
+      // Try other replicas: an earlier page, and its revision, may have come from a replica that is ahead of this one.
+      for (let asked = 1; consistency === "local" && isFuture(result) && asked < this.service.view.n; asked++) {
+        result = readResult(await this.service.invokeUnorderedHashed(bytes, submit));
+      }
+      if (consistency !== "local") {
+        if (this.service.floor.inDoubt) await this.#checkFloor(options, begunAt);
+        const error = this.#wentBack(result, 0);
+        if (error) throw error;
+      }
+      return decode(atLevel(made, result), made);
+    } catch (error) {
+      if (tally) tally.outcome = error instanceof QuorateError ? error.code : "error";
+      throw withRefusal(error, made);
+    } finally {
+      if (tally) this.#publish(made, begunAt, tally);
     }
-    if (consistency !== "local") {
-      if (this.service.floor.inDoubt) await this.#checkFloor(options, begunAt);
-      const error = this.#wentBack(result, 0);
-      if (error) throw error;
-    }
-    return decode(atLevel(made, result), made);
   }
 
   /**

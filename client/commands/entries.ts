@@ -10,6 +10,7 @@ interface Revisions {
 
 export class StoredKey implements KeyEntry {
   declare readonly writer?: string | null;
+  declare readonly owner?: string | null;
   readonly key: string;
   readonly keyBytes: Uint8Array;
   readonly createRevision: bigint;
@@ -31,7 +32,14 @@ export class StoredKey implements KeyEntry {
   toJSON(): object {
     const { createRevision, modRevision, version } = this;
     const revisions = { createRevision: `${createRevision}`, modRevision: `${modRevision}` };
-    return { ...bytesField("key", this.keyBytes), ...revisions, version: Number(version), ...stampJson(this) };
+    const owner = this.owner === undefined ? {} : { owner: this.owner };
+    return {
+      ...bytesField("key", this.keyBytes),
+      ...revisions,
+      version: Number(version),
+      ...stampJson(this),
+      ...owner,
+    };
   }
 }
 

@@ -4,11 +4,12 @@ import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
 import { countOf, numberOf, readRevisionOf } from "../base/arguments.ts";
 import type { Entry, GetOptions, HistoryOptions, HistoryState, Key, ReadOptions } from "../base/kv-types.ts";
-import { refusal, unexpected } from "../base/results.ts";
+import { expected, refusal, unexpected } from "../base/results.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
-import { foundOf, type Scope } from "./scope.ts";
-import { readStamped, withStamp } from "./stamps.ts";
+import { entryOf, ownersOf, withWriter } from "./decoding.ts";
+import { foundOf, type Scope, type WireEntry } from "./scope.ts";
+import { readStamped } from "./stamps.ts";
 import type { Deletion, KeyPut, Put } from "./watch-types.ts";
 
 export async function* versionsOf<T>(
@@ -17,7 +18,7 @@ export async function* versionsOf<T>(
   key: Key,
   options: HistoryOptions,
 ): AsyncGenerator<Put<T> | KeyPut | Deletion, void, undefined> {
-  const { limit = Number.POSITIVE_INFINITY, before, keysOnly = false, stamps } = options;
+  const { limit = Number.POSITIVE_INFINITY, before, keysOnly = false } = options;
   let left = countOf(limit, "limit");
   let below = before === undefined ? 0 : numberOf(before);
   // No version precedes revision 1, and 0 would mean "from the newest" on the wire.
@@ -28,20 +29,24 @@ export async function* versionsOf<T>(
       commands,
       options,
       () => ({ type: "versions", key: scope.key(key), below, limit: size, keysOnly }) as const,
-      versionsIn,
+      expected("versions"),
     );
-    for (const change of page.versions) yield changeOf(scope, change, { keysOnly, stamps });
-    left -= page.versions.length;
+    for (const version of page.versions) {
+      let change: ReturnType<typeof changeOf<T>>;
+      try {
+        change = changeOf(scope, version, options);
+      } catch (error) {
+        throw await withWriter(commands, scope, error, options);
+      }
+      if (change === null) continue;
+      left--;
+      yield change;
+    }
     if (!page.more) return;
     const oldest = page.versions.at(-1);
     if (oldest === undefined) throw unexpected("an empty page that is not the last");
     below = oldest.revision;
   }
-}
-
-function versionsIn(result: StoreResult): StoreResultOf<"versions"> {
-  if (result.type !== "versions") throw refusal(result);
-  return result;
 }
 
 export function getAtCommand(scope: Scope<unknown>, key: Key, revision: number): StoreCommandOf<"getAt"> {
@@ -60,15 +65,31 @@ export function getEntry<T>(
   options: GetOptions,
 ): Promise<Entry<T> | null> {
   const get = () => ({ type: "get", key: scope.key(key) }) as const;
-  if (options.revision === undefined && !options.stamps) {
+  if (options.revision === undefined && !options.stamps && !options.owner && options.onInvalid === undefined) {
     return commands.read(options, get, (result, command) => foundOf(scope, key, command.key, result));
   }
   const getAt = () => getAtCommand(scope, key, readRevisionOf(options.revision));
   return readStamped(commands, options, options.revision === undefined ? get : getAt, (result) => {
-    if (result.type === "entryAt") return result.entry && withStamp(scope.entry(result.entry), result.entry, options);
-    const entry = foundOf(scope, key, scope.key(key), result);
-    return entry && withStamp(entry, result, options);
-  });
+    if (result.type === "entryAt") return result.entry;
+    return result.type === "absent" ? null : { ...expected("found")(result), key: scope.key(key) };
+  }).then(async (wire) => (await entriesOf(commands, scope, [wire], options))[0] ?? null);
+}
+
+async function entriesOf<T>(
+  commands: Commands,
+  scope: Scope<T>,
+  wires: readonly (WireEntry | null)[],
+  { stamps, owner, onInvalid, ...options }: GetOptions,
+): Promise<(Entry<T> | null)[]> {
+  try {
+    const entries = wires.map(
+      (wire) => wire && (entryOf(scope, wire, { stamps, owner, onInvalid }) as Entry<T> | null),
+    );
+    if (owner) await ownersOf(commands, scope, options)(entries);
+    return entries;
+  } catch (error) {
+    throw await withWriter(commands, scope, error, options);
+  }
 }
 
 /** The reads share a request, so they normally see one revision. A read that saw an older revision is repeated at the newest. */
@@ -86,7 +107,12 @@ export async function getMany<T>(
   const same = await Promise.all(
     read.map((each, index) => (each.revision === newest ? each : readAt(keys[index] as Key, newest))),
   );
-  return same.map(({ entry }) => entry && withStamp(scope.entry(entry), entry, options));
+  return entriesOf(
+    commands,
+    scope,
+    same.map(({ entry }) => entry),
+    options,
+  );
 }
 
 export async function levelOf(commands: Commands, options: ReadOptions): Promise<number> {

@@ -3,7 +3,6 @@
  * history.
  */
 import { hex } from "../../protocol/base/bytes.ts";
-import { QuorateError } from "../../protocol/base/errors.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
 import type { ResultOf } from "../../protocol/store/commands.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
@@ -22,8 +21,9 @@ import type {
 } from "../base/kv-types.ts";
 import { refusal, unexpected } from "../base/results.ts";
 import type { Commands } from "./commands.ts";
-import type { Scope } from "./scope.ts";
-import { readStamped, withStamp } from "./stamps.ts";
+import { type Decoding, entryOf, ownersOf, withWriter } from "./decoding.ts";
+import type { Scope, WireEntry } from "./scope.ts";
+import { isBelowLevel, readStamped } from "./stamps.ts";
 
 type AnyPage<T> = Page<KeyEntry | Entry<T>>;
 
@@ -43,18 +43,19 @@ export function pageCommand(
   return revision === 0 ? { type: "range", ...page } : { type: "rangeAt", ...page, revision };
 }
 
-export function pageOf<T>(
-  scope: Scope<T>,
-  options: Pick<PageOptions, "keysOnly" | "reverse" | "stamps">,
-  result: StoreResult,
-): AnyPage<T> {
+export function wirePageOf(scope: Scope<unknown>, { reverse }: PageOptions, result: StoreResult): Page<WireEntry> {
   if (result.type !== "page" && result.type !== "pageAt") throw refusal(result);
-  const { keysOnly, reverse } = options;
-  const entries: (KeyEntry | Entry<T>)[] = [];
-  for (const entry of result.entries)
-    entries.push(withStamp(keysOnly ? scope.keyEntry(entry) : scope.entry(entry), entry, options));
   const continuation = result.type === "page" ? afterLast(scope, result) : from(scope, result, reverse === true);
-  return { entries, revision: BigInt(result.revision), continuation };
+  return { entries: result.entries as WireEntry[], revision: BigInt(result.revision), continuation };
+}
+
+export function decodedPage<T>(scope: Scope<T>, options: Decoding, page: Page<WireEntry>): AnyPage<T> {
+  const entries: (KeyEntry | Entry<T>)[] = [];
+  for (const wire of page.entries) {
+    const entry = entryOf(scope, wire, options);
+    if (entry) entries.push(entry);
+  }
+  return { ...page, entries };
 }
 
 function afterLast(scope: Scope<unknown>, { more, entries }: ResultOf<"page">): string | null {
@@ -67,13 +68,56 @@ function from(scope: Scope<unknown>, { next }: StoreResultOf<"pageAt">, reverse:
   return next && `${reverse ? "" : AT}${hex(scope.seen(next))}`;
 }
 
-export function readPage<T>(commands: Commands, scope: Scope<T>, options: PageOptions): Promise<AnyPage<T>> {
+function readWirePage(commands: Commands, scope: Scope<unknown>, options: PageOptions): Promise<Page<WireEntry>> {
   return readStamped(
     commands,
     options,
     () => pageCommand(scope, options),
-    (result) => pageOf(scope, options, result),
+    (result) => wirePageOf(scope, options, result),
   );
+}
+
+/** Returns a function that reads undecoded pages, all at `revision` or at the revision of the first. */
+export function pageReader(
+  commands: Commands,
+  scope: Scope<unknown>,
+  options: PageOptions,
+): (part: PageOptions) => Promise<Page<WireEntry>> {
+  let { revision } = options;
+  let hasHistory = true;
+  return async (part) => {
+    const read = () => readWirePage(commands, scope, { ...options, ...part, revision });
+    const page = await read().catch((error: unknown) => {
+      if (!isBelowLevel(error) || options.revision !== undefined) throw error;
+      hasHistory = false;
+      revision = undefined;
+      return read();
+    });
+    if (hasHistory) revision ??= page.revision;
+    return page;
+  };
+}
+
+/** Returns a function that decodes the pages of one call, and adds owners if requested. */
+export function pageDecoder<T>(
+  commands: Commands,
+  scope: Scope<T>,
+  options: PageOptions,
+): (page: Page<WireEntry>) => Promise<AnyPage<T>> {
+  const addOwners = options.owner ? ownersOf(commands, scope, options) : null;
+  return async (wire) => {
+    try {
+      const page = decodedPage(scope, options, wire);
+      if (addOwners) await addOwners(page.entries);
+      return page;
+    } catch (error) {
+      throw await withWriter(commands, scope, error, options);
+    }
+  };
+}
+
+export async function readPage<T>(commands: Commands, scope: Scope<T>, options: PageOptions): Promise<AnyPage<T>> {
+  return pageDecoder(commands, scope, options)(await readWirePage(commands, scope, options));
 }
 
 export async function* readRange<T>(
@@ -83,26 +127,20 @@ export async function* readRange<T>(
 ): AsyncGenerator<KeyEntry | Entry<T>, void, undefined> {
   const { pageSize = 0, limit = Number.POSITIVE_INFINITY, ...rest } = options;
   let left = countOf(limit, "limit");
-  countOf(pageSize, "pageSize");
-  let { revision } = options;
+  const size = countOf(pageSize, "pageSize") || RANGE_ENTRIES_MAX;
+  const read = pageReader(commands, scope, rest);
+  const decode = pageDecoder(commands, scope, rest);
   let continuation: string | undefined;
-  let hasHistory = true;
+  // Grows while entries are skipped, or a small limit would cost one request for each of them.
+  let skipped = 0;
   while (left > 0) {
-    const asked = { ...rest, limit: Math.min(left, pageSize > 0 ? pageSize : RANGE_ENTRIES_MAX), continuation };
-    let page: AnyPage<T>;
-    try {
-      page = await readPage(commands, scope, { ...asked, revision });
-    } catch (error) {
-      const isBelow = error instanceof QuorateError && error.code === "LEVEL_TOO_LOW";
-      if (!isBelow || options.revision !== undefined) throw error;
-      hasHistory = false;
-      page = await readPage(commands, scope, asked);
-    }
-    yield* page.entries;
-    left -= page.entries.length;
-    if (page.continuation === null) return;
-    continuation = page.continuation;
-    revision = hasHistory ? (revision ?? page.revision) : undefined;
+    const wire = await read({ limit: Math.min(left + skipped, size), continuation });
+    const { entries } = await decode(wire);
+    yield* entries.length > left ? entries.slice(0, left) : entries;
+    left -= entries.length;
+    skipped += wire.entries.length - entries.length;
+    if (wire.continuation === null) return;
+    continuation = wire.continuation;
   }
 }
 

@@ -1,4 +1,5 @@
 /** Reads stamps (who changed a key, and when), the cluster's time, and the names of writers (protocol section 12, "Stamps"). */
+
 import { fromHex, hex } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { isName } from "../../protocol/governance/names.ts";
@@ -9,10 +10,11 @@ import {
   type StoreCommandOf,
   type StoreResult,
 } from "../../protocol/store/store-commands.ts";
-import type { CallOptions, Now, ReadOptions, StampOptions } from "../base/kv-types.ts";
+import type { CallOptions, EntryOptions, Now, ReadOptions, StampOptions } from "../base/kv-types.ts";
 import { atLevel, crowdedOut, readResult, refusal } from "../base/results.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import type { Commands } from "./commands.ts";
+import { needsStamps } from "./invalid.ts";
 
 const NAME_KEPT_MS = 10_000;
 const NAMES_KEPT_MAX = 10_000;
@@ -32,22 +34,22 @@ function unwrapped(result: StoreResult): StoreResult {
   return result.type === "stampedVersions" ? { ...result, type: "versions" } : result;
 }
 
-function isBelowLevel(error: unknown): boolean {
+export function isBelowLevel(error: unknown): boolean {
   return error instanceof QuorateError && error.code === "LEVEL_TOO_LOW";
 }
 
 /**
- * Like `Commands.read`, but requests stamps if `stamps` is set; the result may then have the type of `getAt` or `rangeAt`. Below level 6
+ * Like `Commands.read`, but requests stamps if the options need them; the result may then have the type of `getAt` or `rangeAt`. Below level 6
  * there are no stamps, so it falls back to a plain read.
  */
 export function readStamped<R>(
   commands: Commands,
-  options: ReadOptions & StampOptions,
+  options: ReadOptions & EntryOptions,
   command: () => Read,
   decode: (result: StoreResult) => R,
 ): Promise<R> {
   const plain = () => commands.read(options, command, decode);
-  if (!options.stamps) return plain();
+  if (!needsStamps(options)) return plain();
   return commands
     .read(options, () => stamped(command()), unwrapped)
     .then(decode, (error: unknown) => (isBelowLevel(error) ? plain() : Promise.reject(error)));

@@ -1,10 +1,10 @@
 /** The public types for watches and for the history of a key. */
-import type { Bounds, Entry, Key, KeyEntry, Stamped, StampOptions } from "../base/kv-types.ts";
+import type { Bounds, Entry, InvalidOptions, Key, KeyEntry, Stamped, StampOptions } from "../base/kv-types.ts";
 import type { LeaseId } from "../base/lease.ts";
 import type { QuorumListener } from "../base/quorum-news.ts";
 
 /** Options of `Kv.watch`. Without `key`, `prefix`, `from` and `to` all keys are watched. */
-export interface WatchOptions extends Bounds, StampOptions {
+export interface WatchOptions extends Bounds, StampOptions, InvalidOptions {
   /** Watch only this key. Use either `key`, or `prefix`, or `from` and `to`. */
   readonly key?: Key | undefined;
   /**
@@ -66,11 +66,13 @@ export interface Progress {
 
 type Given<O, K extends PropertyKey> = O extends { readonly [P in K]?: infer V } ? V : undefined;
 type If<F, Yes, No> = F extends true ? Yes : No;
+type Skipped<O> = Given<O, "onInvalid"> extends "throw" | undefined ? never : null;
 type EntryOf<T, O> = If<Given<O, "keysOnly">, KeyEntry, Entry<T>>;
 
 /**
  * What `Kv.watch` returns for the options `O`: a `Put` or a `Deletion`, and with `progress` also a `Progress`. With
- * `keysOnly` a put has no `value`. With `previous` each change has the entry before it, or null if it created the key.
+ * `keysOnly` a put has no `value`. With `previous` each change has the entry before it, or null if it created the key or
+ * `onInvalid` leaves that entry out.
  */
 export type Change<T, O extends WatchOptions = Record<never, never>> =
   | (Given<O, "puts"> extends false
@@ -79,5 +81,12 @@ export type Change<T, O extends WatchOptions = Record<never, never>> =
           If<Given<O, "previous">, { readonly previous: EntryOf<T, O> | null }, unknown>)
   | (Given<O, "deletes"> extends false
       ? never
-      : Deletion & If<Given<O, "previous">, { readonly previous: EntryOf<T, O> }, unknown>)
+      : Deletion & If<Given<O, "previous">, { readonly previous: EntryOf<T, O> | Skipped<O> }, unknown>)
   | If<Given<O, "progress">, Progress, never>;
+
+/** The changes of one revision, such as those of one transaction, in their order. */
+export interface RevisionChanges<T, O extends WatchOptions = Record<never, never>> {
+  readonly revision: bigint;
+  /** Empty only with the option `progress`, for a revision up to which nothing has changed. */
+  readonly changes: readonly Exclude<Change<T, O>, Progress>[];
+}

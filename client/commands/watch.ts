@@ -10,11 +10,13 @@ import { refusal, unexpected } from "../base/results.ts";
 import { compacted } from "../watch/ending.ts";
 import { changeOf } from "./changes.ts";
 import type { Commands } from "./commands.ts";
+import { entryOf, withWriter } from "./decoding.ts";
 import { withJson } from "./entries.ts";
+import { needsStamps } from "./invalid.ts";
 import type { Scope, WireEntry } from "./scope.ts";
-import { readStamped, withStamp } from "./stamps.ts";
+import { readStamped } from "./stamps.ts";
 import { hasStamps, WatchSource } from "./watch-source.ts";
-import type { Change, WatchOptions } from "./watch-types.ts";
+import type { Change, Progress, RevisionChanges, WatchOptions } from "./watch-types.ts";
 
 /** How many previous entries are fetched at once; few, because each may be large. */
 const TOLD_AT_ONCE = 64;
@@ -23,19 +25,13 @@ export async function* watch<T, O extends WatchOptions>(
   commands: Commands,
   scope: Scope<T>,
   options: O,
+  { endsRevisions = false } = {},
 ): AsyncGenerator<Change<T, O>, void, undefined> {
-  const {
-    puts = true,
-    deletes = true,
-    keysOnly = false,
-    stamps = false,
-    progress = false,
-    fromRevision,
-    signal,
-  } = options;
+  const { puts = true, deletes = true, keysOnly = false, progress = false, fromRevision, onInvalid, signal } = options;
   if (!puts && !deletes)
     throw new QuorateError("INVALID_ARGUMENT", "the watch would report nothing: puts and deletes are both false");
   const range = rangeOf(scope, options);
+  const stamps = needsStamps(options);
   const after = fromRevision === undefined ? await newest(commands, range, signal) : before(fromRevision);
   const awaitsStamps = stamps && !(await hasStamps(commands, { signal }));
   const source = new WatchSource(
@@ -61,15 +57,17 @@ export async function* watch<T, O extends WatchOptions>(
           const entry = entries[index];
           // The key was created and deleted in one transaction, and this watch skips puts.
           if (entry === null && change.version === 0) continue;
-          yield told(toldOf(scope, change, options, entry));
+          const valid = toldOf(scope, change, options, entry);
+          if (valid) yield told(valid);
         }
       }
       // Report progress now, because the replicas may not report this revision again.
-      if (progress && upTo > (changes.at(-1)?.revision ?? 0)) yield told(progressAt(upTo));
+      if (endsRevisions || (progress && (onInvalid || upTo > (changes.at(-1)?.revision ?? 0))))
+        yield told(progressAt(upTo));
     }
   } catch (error) {
     const unnamed = error instanceof QuorateError && error.code === "COMPACTED" && error.detail.oldest === undefined;
-    if (!unnamed) throw error;
+    if (!unnamed) throw await withWriter(commands, scope, error, { signal });
     const known = await oldest(commands, signal).catch((failure: unknown) => {
       if (signal?.aborted) throw failure;
       return null;
@@ -79,6 +77,29 @@ export async function* watch<T, O extends WatchOptions>(
     forget();
     deafen();
     source.close();
+  }
+}
+
+/** Groups the changes of a watch by revision. The replicas prove only whole revisions, and a `Progress` follows each group of them. */
+export async function* watchRevisions<T, O extends WatchOptions>(
+  commands: Commands,
+  scope: Scope<T>,
+  options: O,
+): AsyncGenerator<RevisionChanges<T, O>, void, undefined> {
+  let revision = -1n;
+  let changes: Change<T>[] = [];
+  const group = () => {
+    const own = { revision, changes };
+    changes = [];
+    return withJson(own, () => ({ ...own, revision: `${own.revision}` })) as unknown as RevisionChanges<T, O>;
+  };
+  for await (const told of watch(commands, scope, options, { endsRevisions: true })) {
+    const change = told as Change<T> | Progress;
+    const isNew = change.revision > revision;
+    if (changes.length > 0 && (isNew || change.type === "progress")) yield group();
+    revision = change.revision;
+    if (change.type !== "progress") changes.push(change);
+    else if (options.progress && isNew) yield group();
   }
 }
 
@@ -184,10 +205,14 @@ function progressAt(upTo: number): object {
 function toldOf<T>(
   scope: Scope<T>,
   change: WireChange,
-  { keysOnly, stamps }: WatchOptions,
+  options: WatchOptions,
   entry?: WireEntry | null,
-): object {
-  if (entry === undefined) return changeOf(scope, change, { keysOnly, stamps });
-  const previous = entry && withStamp(keysOnly ? scope.keyEntry(entry) : scope.entry(entry), entry, { stamps });
-  return changeOf(scope, change, { keysOnly, stamps, more: { previous } });
+): object | null {
+  if (entry === undefined) return changeOf(scope, change, options);
+  const { keysOnly, stamps } = options;
+  // A function hears of an invalid value once, when it is written.
+  const onInvalid = typeof options.onInvalid === "function" ? "skip" : options.onInvalid;
+  return changeOf(scope, change, options, {
+    previous: entry && entryOf(scope, entry, { keysOnly, stamps, onInvalid }),
+  });
 }

@@ -2,13 +2,16 @@
  * Warns of misspelt options: `ifrevision` would silently make a write unconditional. It warns once instead of throwing, so
  * that programs that pass extra options keep working.
  */
+
 import type {
   CallOptions,
   CasOptions,
   CountOptions,
   DeleteOptions,
+  EntryOptions,
   GetOptions,
   HistoryOptions,
+  ListOptions,
   PageOptions,
   PastOptions,
   PutOptions,
@@ -16,6 +19,8 @@ import type {
   ScanOptions,
   WriteOptions,
 } from "../base/kv-types.ts";
+import { emitWarning } from "../base/warning.ts";
+import type { CacheOptions } from "../cache/cache-types.ts";
 import type { WatchOptions } from "../commands/watch-types.ts";
 import type { LockOptions } from "../locking/lock.ts";
 import type { ReceiptOptions } from "../proofs/receipt-types.ts";
@@ -27,16 +32,34 @@ export type Known<O> = Readonly<Record<keyof Required<O>, true>>;
 const CALL: Known<CallOptions> = { signal: true, timeoutMs: true };
 const READ: Known<ReadOptions> = { ...CALL, consistency: true, ordered: true };
 const PAST: Known<PastOptions> = { ...READ, revision: true };
-const GET: Known<GetOptions> = { ...PAST, stamps: true };
+const ENTRY: Known<EntryOptions> = { stamps: true, owner: true, onInvalid: true };
+const GET: Known<GetOptions> = { ...PAST, ...ENTRY };
 const WRITE: Known<WriteOptions> = { ...CALL, deadlineMs: true };
 const DELETE: Known<DeleteOptions> = { ...WRITE, ifRevision: true };
-const PUT: Known<PutOptions> = { ...DELETE, ifAbsent: true, lease: true };
+const PUT: Known<PutOptions> = { ...DELETE, ifAbsent: true, lease: true, ttl: true };
 const CAS: Known<CasOptions<unknown>> = { ...WRITE, expect: true, value: true };
 const COUNT: Known<CountOptions> = { ...PAST, prefix: true, from: true, to: true };
-const RANGE = { ...COUNT, limit: true, reverse: true, keysOnly: true, stamps: true } as const;
+const RANGE = { ...COUNT, limit: true, reverse: true, keysOnly: true, ...ENTRY } as const;
+const LIST: Known<ListOptions> = { ...GET, prefix: true, delimiter: true, limit: true, keysOnly: true };
+const CACHE: Known<CacheOptions> = {
+  ...CALL,
+  prefix: true,
+  from: true,
+  to: true,
+  stamps: true,
+  onInvalid: true,
+  maxBytes: true,
+};
 const PAGE: Known<PageOptions> = { ...RANGE, continuation: true };
 const SCAN: Known<ScanOptions> = { ...RANGE, pageSize: true };
-const HISTORY: Known<HistoryOptions> = { ...READ, limit: true, before: true, keysOnly: true, stamps: true };
+const HISTORY: Known<HistoryOptions> = {
+  ...READ,
+  limit: true,
+  before: true,
+  keysOnly: true,
+  stamps: true,
+  onInvalid: true,
+};
 const LOCK: Known<LockOptions> = { signal: true, lease: true, onQuorum: true };
 
 const WATCH: Known<WatchOptions> = {
@@ -49,6 +72,7 @@ const WATCH: Known<WatchOptions> = {
   deletes: true,
   keysOnly: true,
   stamps: true,
+  onInvalid: true,
   previous: true,
   progress: true,
   onQuorum: true,
@@ -102,6 +126,9 @@ const OPTIONS = {
   historyState: READ,
   now: CALL,
   watch: WATCH,
+  watchRevisions: WATCH,
+  list: LIST,
+  cache: CACHE,
   receipt: RECEIPT,
   whoami: CALL,
   rules: READ,
@@ -128,13 +155,7 @@ function warn(call: string, name: string, known: readonly string[]): void {
   warned.add(place);
   const meant = known.find((other) => resembles(other, name));
   const advice = meant ? `did you mean ${meant}?` : `it has ${known.join(", ")}`;
-  const text = `${call}() has no option ${JSON.stringify(name)}, and ignores it; ${advice}`;
-  const { process, console } = globalThis as {
-    process?: { emitWarning?: (text: string, type: string) => void };
-    console?: { warn(text: string): void };
-  };
-  if (process?.emitWarning) process.emitWarning(text, "QuorateWarning");
-  else console?.warn(`quorate: ${text}`);
+  emitWarning(`${call}() has no option ${JSON.stringify(name)}, and ignores it; ${advice}`);
 }
 
 const letters = (name: string): string => name.toLowerCase().replace(/[^a-z]/g, "");

@@ -48,7 +48,7 @@ import type { Receipt, ReceiptOptions } from "../proofs/receipt-types.ts";
 import type { ServiceProxy } from "../session/service-proxy.ts";
 import { checkCall } from "./kv-options.ts";
 import { type KvDefaults, type KvParts, partsOf } from "./kv-parts.ts";
-import { PartyCalls } from "./party-calls.ts";
+import { ReaderCalls } from "./reader-calls.ts";
 import { Txn } from "./transaction.ts";
 import { type Updated, update } from "./update.ts";
 
@@ -69,7 +69,7 @@ const random = (lengthBytes: number): Uint8Array => crypto.getRandomValues(new U
  * await kv.close();
  * ```
  */
-export class Kv<T> extends PartyCalls implements AsyncDisposable {
+export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
   /** The same connection as a `ServiceProxy`, which can send any bytes as a command. */
   readonly service: ServiceProxy;
   readonly #parts: KvParts<T>;
@@ -81,7 +81,7 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
   constructor(...given: [KvParts<T>] | [ServiceProxy, Codec<T>, KvDefaults]) {
     const parts =
       given.length === 1 ? given[0] : partsOf(given[0], given[1], { ...given[2], clock: systemClock(), random });
-    super(parts as KvParts<unknown>);
+    super(parts);
     this.service = parts.commands.service;
     this.#parts = parts;
   }
@@ -126,7 +126,7 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
    * @throws UnknownOutcomeError UNKNOWN_OUTCOME, QUORUM_UNAVAILABLE, ABORTED, CLOSED when the write was sent and its result is not known:
    *   see `outcome()`.
    * @throws QuorateError KEY_EMPTY, KEY_TOO_LARGE, VALUE_TOO_LARGE, INVALID_ARGUMENT, DEADLINE, REFUSED (`detail.reason`: STORAGE_FULL and
-   *   others), TIMEOUT, QUORUM_UNAVAILABLE (the write was not sent); with a lease also LEASE_NOT_FOUND and LEVEL_TOO_LOW;
+   *   others), TIMEOUT, QUORUM_UNAVAILABLE (the write was not sent); with a lease or TTL also LEASE_NOT_FOUND and LEVEL_TOO_LOW;
    *   NOT_PERMITTED (a right is missing, or a rule forbids it), QUOTA_EXCEEDED, HISTORY_FULL (retry later)
    * @example
    * ```ts
@@ -135,8 +135,9 @@ export class Kv<T> extends PartyCalls implements AsyncDisposable {
    */
   put(key: Key, value: T, options: PutOptions = {}): Promise<Written> {
     checkCall("put", options);
-    const { commands, scope } = this.#parts;
-    return commands.write(options, () => scope.put(key, value, options), writtenOf);
+    const { commands, scope, leases } = this.#parts;
+    const put = () => scope.put(key, value, options);
+    return options.ttl === undefined ? commands.write(options, put, writtenOf) : leases.putExpiring(put, options);
   }
 
   /**

@@ -1,4 +1,5 @@
 /** Creates the conditions and operations of transactions. Their arguments are checked when the transaction is sent. */
+
 import type { Bounds, Key } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
 import type {
@@ -12,6 +13,7 @@ import type {
   PutOperation,
   Relation,
 } from "../commands/txn-types.ts";
+import { checkOptions } from "./kv-options.ts";
 
 /** The object that `compare` returns. Each method creates a condition on the key or range. */
 export interface Comparable {
@@ -84,7 +86,11 @@ export interface Operations {
  * ```
  */
 export const op: Operations = {
-  put: (key, value, { lease } = {}) => ({ type: "put", key, value, lease }),
+  put: (key, value, options = {}) => {
+    // The key would become permanent without notice.
+    if ("ttl" in options) checkOptions<object>("op.put", options, { lease: true });
+    return { type: "put", key, value, lease: options.lease };
+  },
   get: (key, { revision } = {}) => ({ type: "get", key, revision }),
   delete: (key) => ({ type: "delete", key }),
   page: (options) => ({ ...options, type: "page" }),

@@ -23,10 +23,11 @@ import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import {
   countCommand,
   countedOf,
+  decodedPage,
   deletedRangeOf,
   deleteRangeCommand,
   pageCommand,
-  pageOf,
+  wirePageOf,
 } from "../commands/ranges.ts";
 import { foundOf, type Scope, type WireRange } from "../commands/scope.ts";
 import type { Condition, NestedTxn, Operation, TxnResult } from "../commands/txn-types.ts";
@@ -248,7 +249,7 @@ function operationResult<T>(scope: Scope<T>, operation: Operation<T>, result: St
     case "delete":
       return deletedOf(result);
     case "page":
-      return pageOf(scope, operation, result);
+      return decodedPage(scope, { keysOnly: operation.keysOnly }, wirePageOf(scope, operation, result));
     case "count": {
       const { count, next } = countedOf(result);
       return { count, more: next !== null };

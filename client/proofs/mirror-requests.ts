@@ -5,7 +5,7 @@ import { PAGE_ENTRIES_MAX } from "../../protocol/proofs/tree-hashes.ts";
 import { type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
 import { boundOf, continuationKey, countOf, keyOf } from "../base/arguments.ts";
 import { quoted } from "../base/text.ts";
-import type { MirrorPageOptions } from "./mirror-types.ts";
+import type { MirrorPageOptions, MirrorReadOptions } from "./mirror-types.ts";
 
 export interface MirrorRequest {
   readonly range: KeyRange;
@@ -35,7 +35,7 @@ export function baseUrl(text: string): string {
   throw invalid("a mirror URL must start with http:// or https://, and have no password or query");
 }
 
-export function requestOf(options: Omit<MirrorPageOptions, "minRevision" | "signal">): MirrorRequest {
+export function requestOf(options: Omit<MirrorPageOptions, keyof MirrorReadOptions>): MirrorRequest {
   const { key, prefix, from, to, limit = 0, continuation, ...others } = options;
   refuseOthers(others);
   if ([key, prefix, from ?? to].filter((given) => given !== undefined).length > 1) {

@@ -1,7 +1,7 @@
 /** The public types of `connectMirror`. */
 import type { Codec } from "../base/codecs.ts";
 import type { ErrorCode } from "../base/errors.ts";
-import type { Bounds, Entry, Key } from "../base/kv-types.ts";
+import type { Bounds, Entry, InvalidOptions, Key } from "../base/kv-types.ts";
 import type { VerifyOptions } from "./trust.ts";
 
 /** Options of `connectMirror()`. Only `cluster` and `urls` are required. */
@@ -28,7 +28,7 @@ export interface MirrorFault {
 }
 
 /** Options of every read from a mirror. */
-export interface MirrorReadOptions {
+export interface MirrorReadOptions extends InvalidOptions {
   /** The minimum revision of the answer. To read your own write, pass its `revision`: the read waits for it. */
   readonly minRevision?: bigint | undefined;
   /** Aborts the read. */

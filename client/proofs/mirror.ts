@@ -2,8 +2,10 @@
  * Reads from mirrors, which it does not trust (protocol section 12, "Mirrors"). On any fault it fails over to the next
  * mirror. mirror-answers.ts decides what is accepted.
  */
+
 import { bytesOf, hex, textOf } from "../../protocol/base/bytes.ts";
 import { type ErrorCode, QuorateError } from "../../protocol/base/errors.ts";
+import { shownName } from "../../protocol/governance/names.ts";
 import { encodeChain, encodeLink } from "../../protocol/membership/view-chain.ts";
 import type { ProvenEntry } from "../../protocol/proofs/proof-check.ts";
 import { receiptText } from "../../protocol/proofs/receipt.ts";
@@ -11,8 +13,9 @@ import { refuseCrashMode, type Trust } from "../../protocol/proofs/verify.ts";
 import { AT, countOf, numberOf, textOfKey } from "../base/arguments.ts";
 import { pause } from "../base/cancelling.ts";
 import { systemClock } from "../base/clock.ts";
-import type { Key } from "../base/kv-types.ts";
+import type { InvalidOptions, Key } from "../base/kv-types.ts";
 import { StoredEntry } from "../commands/entries.ts";
+import { isInvalidEntry, naming, needsStamps, sifted } from "../commands/invalid.ts";
 import { type DownloadLimits, download } from "./download.ts";
 import { type Accepted, MirrorAnswers, viewOf } from "./mirror-answers.ts";
 import { baseUrl, invalid, type MirrorRequest, refuseOthers, requestOf } from "./mirror-requests.ts";
@@ -107,12 +110,13 @@ export class Mirror<T = string> {
    * @throws the errors of `get`
    */
   async page(options: MirrorPageOptions): Promise<MirrorPage<T>> {
-    const { minRevision = 0n, signal, ...keys } = options;
+    const { minRevision = 0n, signal, onInvalid, ...keys } = options;
+    needsStamps({ onInvalid });
     const request = requestOf(keys);
     const { url, head, parts, entries, next } = await this.#askAll(request, numberOf(minRevision), signal);
     const following = entries[request.limit]?.key ?? next;
     return {
-      entries: entries.slice(0, request.limit).map((entry) => this.#entryOf(entry)),
+      entries: entries.slice(0, request.limit).flatMap((entry) => this.#validEntryOf(entry, { onInvalid }) ?? []),
       continuation: following === null ? null : AT + hex(following),
       revision: BigInt(head.note.revision),
       timeMs: head.note.timeMs,
@@ -185,6 +189,20 @@ export class Mirror<T = string> {
       if (!(error instanceof QuorateError) || error.detail.reason !== "UNKNOWN_VIEW") throw error;
       this.#answers.learn(await download(`${asked.url}views?min=${viewOf(answer)}`, asked.limits));
       return this.#answers.accept(answer, asked);
+    }
+  }
+
+  #validEntryOf(proven: ProvenEntry, options: InvalidOptions): MirrorEntry<T> | null {
+    const { key, value, modRevision: revision } = proven;
+    const writer = proven.writer === null ? null : hex(proven.writer);
+    try {
+      return sifted(
+        options,
+        () => this.#entryOf(proven),
+        () => ({ keyBytes: new Uint8Array(bytesOf(key)), value, revision, writer }),
+      );
+    } catch (error) {
+      throw writer && isInvalidEntry(error) ? naming(error, writer, shownName(null, writer)) : error;
     }
   }
 

@@ -62,6 +62,11 @@ export interface ReplicaReply {
   readonly result: Uint8Array | null;
 }
 
+/** Counts how often a traced command is sent. */
+export interface Tally {
+  sends: number;
+}
+
 export interface Call {
   readonly command: Uint8Array;
   /** The lane now in use, which may differ from the one that the caller `asked` for. */
@@ -82,6 +87,7 @@ export interface Call {
   /** If true, every replica sends a large result in full, not only the replier. */
   readonly everybody: boolean;
   readonly onReply: ((reply: ReplicaReply) => void) | null;
+  readonly tally: Tally | null;
   done: boolean;
   /** The request that carries the command, and the command's position there. */
   entry: InFlight | null;
@@ -147,6 +153,7 @@ export interface CallOptions {
   readonly immutable?: boolean | undefined;
   readonly everybody?: boolean | undefined;
   readonly onReply?: ((reply: ReplicaReply) => void) | undefined;
+  readonly tally?: Tally | undefined;
 }
 
 export interface Caller {
@@ -183,6 +190,7 @@ export class Calls {
       immutable: options.immutable ?? false,
       everybody: options.everybody ?? false,
       onReply: options.onReply ?? null,
+      tally: options.tally ?? null,
       done: false,
       entry: null,
       index: 0,

@@ -129,6 +129,7 @@ export class Sender {
       const call = calls[index] as Call;
       call.entry = entry;
       call.index = index;
+      if (call.tally) call.tally.sends++;
       if (call.timeoutAt < entry.timeoutAt) entry.timeoutAt = call.timeoutAt;
     }
     return entry;
@@ -164,7 +165,7 @@ export class Sender {
 
   /** Asks another replica for the full result of an unordered read. */
   elsewhere(entry: InFlight, now: number): void {
-    entry.attempts++;
+    countAttempt(entry);
     entry.resendAt = now + this.#router.waitMs(entry, entry.attempts);
     entry.votes.forget(ADVICE);
     entry.replier = this.#replicas.nextReplier();
@@ -243,7 +244,7 @@ export class Sender {
   }
 
   resend(entry: InFlight, now: number): void {
-    entry.attempts++;
+    countAttempt(entry);
     if (entry.route.type === "leader") entry.route = FALLBACK;
     entry.resendAt = now + this.#router.waitMs(entry, entry.attempts);
     if (entry.votes.countStatus("OK") > 0) this.#router.hasten(entry, now);
@@ -279,4 +280,9 @@ function signedFrame(entry: LoneRequest, options: FrameOptions, position: number
 function frameWith(entry: Pick<InFlight, "bytes">, options: FrameOptions, authenticator: Authenticator): Uint8Array {
   const { view, keys, replier } = options;
   return encodeRequestFrame(encodeEnvelope({ view: view.id, replier, keys, authenticator }), entry.bytes);
+}
+
+function countAttempt(entry: InFlight): void {
+  entry.attempts++;
+  for (const { tally, done } of entry.calls) if (tally && !done) tally.sends++;
 }

@@ -10,7 +10,7 @@ import type { CallOptions, Consistency, WriteOptions } from "../base/kv-types.ts
 import type { QuorumListener } from "../base/quorum-news.ts";
 import { unexpected } from "../base/results.ts";
 import type { ReplicaState } from "../connections/replicas.ts";
-import type { ReplicaReply } from "../requests/call.ts";
+import type { ReplicaReply, Tally } from "../requests/call.ts";
 import type { Polls } from "../requests/polls.ts";
 import type { Wanted } from "../watch/stream.ts";
 import type { Subscription } from "../watch/watches.ts";
@@ -21,6 +21,8 @@ import type { Session, SubmitOptions } from "./session.ts";
 export interface InvokeOptions extends CallOptions {
   /** Receives each replica's reply as it arrives, before a quorum has answered. If the function throws, the call is aborted. */
   readonly onReply?: ((reply: ReplicaReply) => void) | undefined;
+  /** @internal */
+  readonly tally?: Tally | undefined;
 }
 
 /** Options of an ordered command. */
@@ -242,6 +244,7 @@ export class ServiceProxy implements AsyncDisposable {
       extendable: options.timeoutMs === undefined,
       signal,
       onReply,
+      tally: options.tally,
       everybody,
     };
   }
@@ -262,6 +265,7 @@ export class ServiceProxy implements AsyncDisposable {
       crowdedOut,
       immutable,
       onReply,
+      tally: options.tally,
       everybody,
     });
   }

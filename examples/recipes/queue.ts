@@ -35,7 +35,7 @@ export async function work(
   for (;;) {
     const { revision } = await queue.historyState({ signal: either });
     let found = false;
-    for await (const { key, value } of queue.range({ prefix: "item/", signal: either })) {
+    for await (const { key, value } of queue.range({ prefix: "item/", onInvalid: "skip", signal: either })) {
       const id = key.slice("item/".length);
       const claim = `claim/${id}`;
       // The condition lets only one program claim the item. The claim ends with the lease of this program.

@@ -74,6 +74,7 @@ export type ErrorCode =
   | "LEVEL_UNKNOWN"
   | "LEVEL_TOO_LOW"
   | "MEMORY_FULL"
+  | "CACHE_FULL"
   // proofs
   | "RECEIPT_INVALID"
   | "STALE"

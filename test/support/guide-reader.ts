@@ -1,5 +1,7 @@
 /** Runs the commands and programs that a page of the manual shows. */
+
 import { writeFileSync } from "node:fs";
+import { createRequire } from "node:module";
 import { join } from "node:path";
 import { pathToFileURL } from "node:url";
 import { transform } from "esbuild";
@@ -73,12 +75,12 @@ export class GuideReader {
 }
 
 /** A comment behind a call of `console.log` is the line that it prints. */
-export async function runProgram(page: string, cwd: string): Promise<void> {
-  const printed = programOf(page);
+export async function runProgram(page: string, cwd: string, printed = programOf(page)): Promise<void> {
   const promised = [...printed.matchAll(/console\.log\(.*\); \/\/ (.+)$/gm)].map(([, line]) => `${line}\n`);
   expect(promised, page).not.toEqual([]);
   const source = printed
     .replace('"quorate/client"', JSON.stringify(compiled("client/index").href))
+    .replace('"zod"', JSON.stringify(pathToFileURL(createRequire(import.meta.url).resolve("zod")).href))
     .replace("connect({", "connect({ timeoutMs: 60_000,");
   const file = join(cwd, "example.mjs");
   writeFileSync(file, (await transform(source, { loader: "ts", target: "node20" })).code);

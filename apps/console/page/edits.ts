@@ -1,19 +1,24 @@
 /** Predicts what the replicas let this client do with a key (docs/internals/rules.md, "Rules"). The replicas have the final say. */
-import type { Whoami } from "../../../client/browser.ts";
+import type { KeyEntry, Whoami } from "../../../client/browser.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import { isPolicyKey, RuleFinder } from "../../../protocol/governance/rules.ts";
 import { keyText } from "../../../protocol/store/refusal-text.ts";
 
 /**
- * `writer` is the party of the key's last writer: "" if the writer has no name, null if the key does not exist.
+ * `entry` is null if the key does not exist.
  * `offeredTo` is the value of the key's transfer offer, unless the offer is older than the key.
  */
-export function editsOf(me: Whoami, key: string, writer: string | null, offeredTo: string | null = null) {
+export function editsOf(
+  me: Whoami,
+  key: string,
+  entry: Pick<KeyEntry, "owner"> | null,
+  offeredTo: string | null = null,
+) {
   const rule = new RuleFinder(me.rules.map((each) => ({ ...each, prefix: latin1(each.prefix) }))).of(key);
-  const owner = rule?.kind === "owned" && writer !== null ? (me.parties.includes(writer) ? writer : "(none)") : null;
+  const owner = rule?.kind === "owned" && entry ? (entry.owner ?? "(none)") : null;
   const about = rule ? `Rule: ${rule.kind} for ${keyText(rule.prefix)}. ${owner ? `Owner: ${owner}. ` : ""}` : "";
   const isJoint = rule?.kind === "joint" || owner === "(none)" || (me.hasPolicy && isPolicyKey(key));
-  const isTaken = rule?.kind === "append" ? writer !== null : rule && (!me.party || (owner ?? me.party) !== me.party);
+  const isTaken = rule?.kind === "append" ? entry !== null : rule && (!me.party || (owner ?? me.party) !== me.party);
   const hasRight = me.write.some((prefix) => key.startsWith(latin1(prefix)));
   const mayEdit = hasRight && !isJoint && !isTaken;
   const mayTake = hasRight && !mayEdit && owner !== null && offeredTo !== null && offeredTo === me.party;

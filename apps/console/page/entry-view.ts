@@ -4,6 +4,7 @@
  * - A key keeps its lease.
  * - Typed text disappears only when it is saved, or when the user discards it.
  */
+
 import {
   ConflictError,
   type Entry,
@@ -13,10 +14,11 @@ import {
   type Whoami,
 } from "../../../client/browser.ts";
 import { bytesOf, latin1, utf8 } from "../../../protocol/base/bytes.ts";
-import { partyOf } from "../../../protocol/governance/names.ts";
 import { OFFER_PREFIX } from "../../../protocol/governance/rules.ts";
-import { button, make, patch, set, write } from "./dom.ts";
+import { button, make, patch, set, time, write } from "./dom.ts";
 import { editsOf } from "./edits.ts";
+import { formattedJson } from "./formatted-json.ts";
+import { leaseLeftMs } from "./lease-time.ts";
 import type { Store } from "./store.ts";
 import { bytesIn, charactersOf, LABELS, lineOf, type Shown, shownValue, sizeText } from "./value-text.ts";
 import { VersionsView } from "./versions-view.ts";
@@ -55,6 +57,14 @@ export class EntryView {
     autocapitalize: "off",
   });
   readonly #about = make("p", { class: "quiet" }, "Reading…");
+  readonly #lease = make("p", { class: "quiet lease", hidden: true });
+  readonly #json = make("pre");
+  readonly #formatted = make(
+    "details",
+    { class: "json", open: true, hidden: true },
+    make("summary", {}, "Formatted JSON"),
+    this.#json,
+  );
   readonly #rule = make("div", { class: "rule" });
   readonly #value = make("textarea", { id: "value", spellcheck: "false", rows: 12 });
   readonly #characters = make("pre", { "aria-hidden": "true", hidden: true });
@@ -109,13 +119,22 @@ export class EntryView {
       this.#unread,
       make("div", { class: "actions" }, this.#save, this.#theirs, this.#discard, key ? this.#delete : null),
       this.#aside,
+      this.#formatted,
     );
     form.addEventListener("input", () => this.#noteTyped());
     form.addEventListener("submit", (event) => {
       event.preventDefault();
       void this.#write();
     });
-    this.element = make("section", { class: "entry" }, title, this.#about, form, this.#versions?.element ?? null);
+    this.element = make(
+      "section",
+      { class: "entry" },
+      title,
+      this.#about,
+      this.#lease,
+      form,
+      this.#versions?.element ?? null,
+    );
     if (key) {
       // Editing is disabled until the first read, because an edit needs a base version.
       this.#value.readOnly = true;
@@ -200,15 +219,18 @@ export class EntryView {
   }
 
   async #showEdits(entry: Entry<Uint8Array> | null): Promise<void> {
-    const { kv, stamps, command } = this.#store;
+    const { kv, command } = this.#store;
     const asked = ++this.#editsAsked;
-    const [me, name] = await Promise.all([this.#me, entry?.writer && stamps.nameOf(entry.writer)]);
+    const me = await this.#me;
     if (!me) return;
+    // Reading the owner takes an ordered request, so the value does not wait for it.
+    const owned = entry && me.hasPolicy ? await kv.get(entry.keyBytes, { owner: true }).catch(() => undefined) : entry;
+    if (owned === undefined) return;
     const key = latin1(this.#key ?? utf8(this.#name.value));
     const offer = entry && me.hasPolicy ? await kv.get(bytesOf(OFFER_PREFIX + key)).catch(() => null) : null;
     if (asked !== this.#editsAsked) return;
     const offeredTo = entry && offer && offer.modRevision >= entry.modRevision ? latin1(offer.value) : null;
-    const { isJoint, mayEdit, mayTake, text } = editsOf(me, key, entry && partyOf(name ?? ""), offeredTo);
+    const { isJoint, mayEdit, mayTake, text } = editsOf(me, key, owned, offeredTo);
     // The key is untrusted, so it is shown in the command only if it has no shell metacharacters.
     const put = `put ${/^\w[\w./:@+-]*$/.test(key) ? key : "KEY"} VALUE --propose`;
     patch(this.#rule, [make("p", {}, text), isJoint ? command("To propose a change:", put) : null]);
@@ -238,6 +260,10 @@ export class EntryView {
     set(this.#field, "class", shown.form === "hex" ? "value bytes" : "value");
     set(this.#characters, "hidden", shown.form !== "hex");
     write(this.#characters, shown.form === "hex" && entry ? charactersOf(entry.value) : "");
+    const json = shown.form === "hex" ? null : formattedJson(shown.text);
+    write(this.#json, json ?? "");
+    set(this.#formatted, "hidden", json === null);
+    set(this.#lease, "hidden", true);
     if (!entry) {
       write(this.#about, "This key no longer exists. Saving creates it again.");
       return;
@@ -258,8 +284,19 @@ export class EntryView {
     for (const version of versions ?? []) {
       if (version.type === "put" && version.revision === this.#base.revision) {
         this.#base = { revision: version.revision, lease: version.lease };
+        void this.#showLease(version.lease);
       }
     }
+  }
+
+  async #showLease(lease: string | null): Promise<void> {
+    if (lease === null) return;
+    const about = `Lease ${lease}: the key is deleted when it ends.`;
+    write(this.#lease, about);
+    set(this.#lease, "hidden", false);
+    const leftMs = await leaseLeftMs(this.#store.kv, lease);
+    if (leftMs === null || this.#base.lease !== lease) return;
+    this.#lease.replaceChildren(`${about} Unless it is renewed: `, time(Date.now() + leftMs));
   }
 
   /** Reads the key now and after each change. */

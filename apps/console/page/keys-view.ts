@@ -217,7 +217,7 @@ export class KeysView {
 
 function addressOfItem(item: Item): string {
   return addressOf(
-    item.type === "folder" ? { type: "keys", prefix: item.prefix } : { type: "key", key: item.entry.keyBytes },
+    item.type === "folder" ? { type: "keys", prefix: item.keyBytes } : { type: "key", key: item.keyBytes },
   );
 }
 
@@ -232,7 +232,7 @@ function createDraft(address: string): HTMLElement {
 }
 
 function createItem(item: Item): HTMLElement {
-  const name = lineOf(item.type === "folder" ? item.prefix : item.entry.keyBytes);
+  const name = lineOf(item.keyBytes);
   return make("li", { class: item.type }, make("a", { href: addressOfItem(item) }, make("b", {}, name), make("span")));
 }
 
@@ -242,7 +242,7 @@ function showItem(element: HTMLElement, item: Item): void {
     write(preview, "folder");
     return;
   }
-  const { value, modRevision } = item.entry;
+  const { value, modRevision } = item;
   write(preview, value.length === 0 ? "(empty)" : lineOf(value, 80));
   const revision = String(modRevision);
   const { revision: before } = element.dataset;

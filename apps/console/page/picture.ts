@@ -172,7 +172,9 @@ function rowsOf(known: Known, leader: number | null): Row[] {
   );
   return answers.map((answer) => {
     const { replica, status } = answer;
-    const own = local?.find((each) => each.replica === replica) ?? null;
+    const listed = local?.find((each) => each.replica === replica) ?? null;
+    // Someone else has started a replica that `kv dev` had stopped, so `kv dev` cannot control it.
+    const own = status && listed?.condition === "stopped" && !listed.changing ? null : listed;
     const lag = status ? Math.max(0, top - status.executed) : 0;
     const lies = contradictions.some((found) => found.replica === replica);
     const works = status !== null && (status.state ?? "voting") === "voting";

@@ -124,7 +124,7 @@ async function exportAndCompare(kv: StartKv, records: readonly KeyValue[], path:
   let at = 0;
   for await (const { lines } of lineGroups(createReadStream(path))) {
     for (const line of lines) {
-      compare(parseRecordLine(line), expected[at], at);
+      compare(parseRecordLine(line) as KeyValue, expected[at], at);
       at += 1;
     }
   }

@@ -80,8 +80,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "all pages of a range belong to the revision of the first one",
     foundBy: "test/unit/client/commands/history.test.ts",
     file: "client/commands/ranges.ts",
-    find: "hasHistory ? (revision ?? page.revision) : undefined",
-    replace: "options.revision",
+    find: "if (hasHistory) revision ??= page.revision;",
+    replace: "",
   },
   {
     name: "keys-of-several-revisions",

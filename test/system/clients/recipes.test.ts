@@ -1,77 +1,53 @@
-/** The cache and the signed values of examples/recipes/ with real replicas. The other recipes are in recipes-under-faults.test.ts. */
+/** The tracing and the signed values of examples/recipes/ with real replicas. The other recipes are in recipes-under-faults.test.ts. */
+
+import { AsyncLocalStorage } from "node:async_hooks";
 import { expect, test } from "vitest";
-import { type Kv, newIdentity, op } from "../../../client/index.ts";
-import { Cache } from "../../../examples/recipes/cache.ts";
+import { newIdentity } from "../../../client/index.ts";
+import { traceCalls } from "../../../examples/recipes/opentelemetry.ts";
 import { getSigned, putSigned } from "../../../examples/recipes/signed-values.ts";
-import { FAILOVER, TestCluster } from "../../support/cluster.ts";
-import { eventually } from "../../support/eventually.ts";
-import { random } from "../../support/random.ts";
-import { variants } from "../../support/soak.ts";
+import { TestCluster } from "../../support/cluster.ts";
 
-/** Random writes, deletions and transactions on a few keys, until `stop` is called. */
-function randomWrites(kv: Kv<string>): { stop(): Promise<void> } {
-  let stopped = false;
-  const key = (): string => `cache/${Math.floor(random() * 30)}`;
-  const write = async (): Promise<void> => {
-    for (let count = 0; !stopped; count++) {
-      const [one, other] = [key(), key()];
-      if (count % 3 === 0) await kv.delete(one);
-      else if (count % 3 === 1 || one === other) await kv.put(one, `${count}`);
-      else
-        await kv
-          .txn()
-          .do(op.put(one, `${count}`), op.delete(other))
-          .commit();
-      await kv.put("elsewhere", `${count}`);
-    }
-  };
-  const writers = Promise.all([write(), write(), write()]);
-  // Only `stop` reports a failure, so that a test that ends early fails for its own reason.
-  writers.catch(() => undefined);
-  return {
-    async stop() {
-      stopped = true;
-      await writers;
-    },
-  };
-}
-
-test("a cache that follows a watch equals the store at every revision, while a replica is killed and started again", async () => {
-  const cluster = await TestCluster.start(FAILOVER);
+test("the tracing recipe makes one span for each call, in the caller's context and without keys or values", async () => {
+  const cluster = await TestCluster.start({ replicas: 1 });
   const kv = await cluster.connect();
-  const writes = randomWrites(await cluster.connect());
-  // A store without any write has no revision to read.
-  await kv.put("cache/first", "");
-  const cache = new Cache(kv, "cache/");
-  await cache.load();
-  const seen = new Map([[cache.revision, new Map(cache.entries)]]);
-  const stop = new AbortController();
-  // The changes of one revision come one after the other, so the last copy counts.
-  const changed = (): void => void seen.set(cache.revision, new Map(cache.entries));
-  const following = cache.follow({ signal: stop.signal, changed }).catch((error: unknown) => error);
-  const progress = async (): Promise<void> => {
-    const target = seen.size + 50;
-    await eventually(() => seen.size >= target);
-  };
-  await progress();
-  for (const replica of variants([1], [0])) {
-    await cluster.kill(replica, "SIGKILL");
-    await progress();
-    await cluster.startOne(replica);
-    await cluster.isBack(replica);
-    await progress();
-  }
-  await writes.stop();
-  const { revision } = await kv.put("cache/last", "");
-  await eventually(() => cache.revision === revision);
-  stop.abort();
-  expect(await following).toMatchObject({ code: "ABORTED" });
-
-  for (const [revision, entries] of seen) {
-    const stored = new Map<string, string>();
-    for await (const { key, value } of kv.range({ prefix: "cache/", revision })) stored.set(key, value);
-    expect(new Map([...entries].sort()), `at revision ${revision}`).toEqual(new Map([...stored].sort()));
-  }
+  const parent = new AsyncLocalStorage<string>();
+  const spans: object[] = [];
+  const stop = traceCalls({
+    startSpan(name, { attributes, startTime }) {
+      const span = { name, attributes, parent: parent.getStore(), status: 0 };
+      return {
+        setStatus: ({ code }) => Object.assign(span, { status: code }),
+        end: (time) => spans.push({ ...span, isInOrder: time >= startTime }),
+      };
+    },
+  });
+  await parent.run("write", () => kv.put("secret key", "secret value"));
+  await Promise.allSettled([
+    parent.run("conflict", () => kv.put("secret key", "secret value", { ifAbsent: true })),
+    parent.run("read", () => kv.get("secret key", { stamps: true })),
+  ]);
+  stop();
+  await kv.get("secret key");
+  expect(spans).toHaveLength(3);
+  const span = (name: string, parent: string, status: number, more = {}) => ({
+    name,
+    parent,
+    status,
+    isInOrder: true,
+    attributes: {
+      "db.system.name": "quorate",
+      "db.operation.name": name,
+      "quorate.retries": expect.any(Number),
+      ...more,
+    },
+  });
+  expect(spans).toEqual(
+    expect.arrayContaining([
+      span("put", "write", 0),
+      span("put", "conflict", 2, { "error.type": "CONFLICT" }),
+      span("get", "read", 0),
+    ]),
+  );
 });
 
 test("a signed value is accepted only from its writer, for its key, its cluster and its version", async () => {

@@ -114,9 +114,11 @@ test("names, round trips, grants, proposals and the record of four parties", { t
   expect(await browser.shows(/Executed\s+The proposer says/)).not.toContain("kv proposal");
 
   await browser.press("Grants");
-  expect(await browser.shows(/5 clients[\s\S]*alice \(\w{8}\)\s+every key\s+"alice\/"[\s\S]*bob\/app/)).toContain(
-    escaped,
-  );
+  expect(
+    await browser.shows(
+      /5 clients[\s\S]*alice \(\w{8}\)\s+main client of alice\s+every key\s+"alice\/"[\s\S]*bob\/app/,
+    ),
+  ).toContain(escaped);
   await isText();
   await browser.type("#find-client", "bob/a");
   expect(await browser.text()).toMatch(/Valid\s+bob\/app [^\n]*[\s\S]*until revoked\s+To propose a grant/);

@@ -95,6 +95,12 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
   await browser.shows(/\(deleted\): 4 lines removed, 0 added/);
   expect(await browser.ask("document.querySelectorAll('main img, main script').length")).toBe(0);
 
+  // JSON is also shown indented, and a key with a TTL shows its lease.
+  await kv.put("session/7", JSON.stringify({ user: HTML, id: 7 }), { ttl: 3_600 });
+  await open("session/7");
+  await browser.shows(/Lease [0-9a-f]{16}: [^\n]*Unless it is renewed: \d[\s\S]*Formatted JSON\s+{\s+"user": "<img/);
+  expect(await browser.ask("document.querySelectorAll('main img, main script').length")).toBe(0);
+
   // A cluster with one owner has no names, and this one no grants.
   await browser.press("Parties");
   await browser.shows(/The cluster has 4 replicas[\s\S]*kv name set 0=NAME[\s\S]*One administrator decides alone/);

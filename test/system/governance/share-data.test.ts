@@ -1,9 +1,10 @@
 /** The guide "Share data between parties", command by command, and then what the guide only describes. */
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
-import { connect, connectGovernance, JOINT_WRITER_ID, op } from "../../../client/index.ts";
+import { bytes, connect, connectGovernance, JOINT_WRITER_ID, op, RefusedError } from "../../../client/index.ts";
 import { temporaryFolder } from "../../support/cluster.ts";
 import { GuideReader, runProgram } from "../../support/guide-reader.ts";
+import { blocksOf } from "../../support/pages.ts";
 import { Party } from "../../support/parties.ts";
 import { freeBasePort } from "../../support/ports.ts";
 
@@ -21,7 +22,8 @@ test.skipIf(process.platform !== "linux")("four parties share data by rules", { 
   for (const party of all) await party.run(`cp q/${party.name}.party.json .`);
   await reader.through("kv rule list");
   expect(reader.left).toBe(0);
-  await runProgram(GUIDE, alice.home);
+  const [registry = "", encryption] = blocksOf(GUIDE, "ts");
+  await runProgram(GUIDE, alice.home, encryption);
 
   const files = (party: Party) => ({ cluster: join(party.home, "q/cluster.json"), timeoutMs: 60_000 });
   const kv = await connect(files(bob));
@@ -31,6 +33,47 @@ test.skipIf(process.platform !== "linux")("four parties share data by rules", { 
     ),
   );
   onTestFinished(async () => void (await Promise.all([kv, first, ...others].map((each) => each?.close()))));
+
+  // The registry's reader runs while bob writes garbage.
+  expect(registry.trimEnd().split("\n").length).toBeLessThanOrEqual(15);
+  let writes = true;
+  const writeGarbage = async () => {
+    await kv.withCodec(bytes).put("names/bad", Uint8Array.of(0xff));
+    await kv.put("names/worse", "{");
+    await kv.put(Uint8Array.of(...Buffer.from("names/"), 0xff), "10.0.0.1");
+  };
+  await writeGarbage();
+  const garbage = (async () => {
+    while (writes) await writeGarbage();
+  })();
+  await runProgram(GUIDE, alice.home, registry).finally(() => {
+    writes = false;
+  });
+  await garbage;
+
+  // Owners and typed refusals, from the texts of real replicas.
+  const owners = await kv.namespace("names/").getMany(["elm", "oak"], { owner: true });
+  expect(owners).toMatchObject([{ owner: "bob" }, { owner: "alice" }]);
+  expect(await kv.get("log/dave-0001", { owner: true })).toMatchObject({ owner: null });
+  const listed = await alice.run("kv range --from names/e --to names/p --owner --cluster q/cluster.json");
+  expect(listed.stdout).toBe("names/elm\tbob\t10.0.0.8\nnames/oak\talice\t10.0.0.9\n");
+  const refusalOf = (call: Promise<unknown>) => call.catch((error) => error instanceof RefusedError && error.refusal);
+  const none = { rule: null, owner: null, right: null, quota: null };
+  const taken = {
+    ...none,
+    reason: "taken",
+    key: "names/oak",
+    rule: { kind: "owned", prefix: "names/" },
+    owner: "alice",
+  };
+  expect(await refusalOf(kv.put("names/oak", "mine"))).toEqual(taken);
+  expect(await refusalOf(kv.txn().do(op.put("names/free", "1"), op.delete("names/oak")).commit())).toEqual(taken);
+  expect(await refusalOf(kv.put("log/dave-0001", "mine"))).toMatchObject({ reason: "taken", rule: { kind: "append" } });
+  const misleading = 'alice/\u202e": it belongs to carol';
+  const missing = { ...none, reason: "missing-right", key: misleading, right: "write" };
+  expect(await refusalOf(kv.txn().do(op.put(misleading, "1")).commit())).toEqual(missing);
+  expect(await refusalOf(kv.compact(1n))).toMatchObject({ key: null, owner: null });
+
   const approved = async (id: string) => {
     for (const other of others) await other.approve(id).catch(() => null);
     return (await first?.get(id))?.state;

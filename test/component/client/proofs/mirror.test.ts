@@ -2,7 +2,14 @@
 import { gzipSync } from "node:zlib";
 import { describe, expect, onTestFinished, test, vi } from "vitest";
 import type { Answer } from "../../../../apps/mirror/public-server.ts";
-import { bytes, connectMirror, type MirrorFault, type MirrorOptions, verifyReceipt } from "../../../../client/index.ts";
+import {
+  bytes,
+  connectMirror,
+  json,
+  type MirrorFault,
+  type MirrorOptions,
+  verifyReceipt,
+} from "../../../../client/index.ts";
 import { ANSWER_BYTES_MAX } from "../../../../client/proofs/download.ts";
 import { Mirror } from "../../../../client/proofs/mirror.ts";
 import { MirrorAnswers } from "../../../../client/proofs/mirror-answers.ts";
@@ -42,6 +49,16 @@ function answerAtOnce(answer: (target: string) => Answer): { url: string } {
 }
 
 describe("an honest mirror", () => {
+  test("lets a reader skip or report a value that its codec rejects", async () => {
+    const store = new SignedStore({ ...FOUR, "pub/b": "{" });
+    const reader = await readerOf(store, [await site(store.mirror())], { codec: json<string>() });
+    expect(await keysOf(reader.range({ prefix: "pub/", limit: 2, onInvalid: "skip" }))).toEqual(["pub/a", "pub/c"]);
+    const onInvalid = vi.fn();
+    expect(await reader.get("pub/b", { onInvalid })).toBeNull();
+    expect(onInvalid.mock.calls).toMatchObject([[{ key: "pub/b", writer: hex(WRITER) }]]);
+    await expect(reader.page({ prefix: "pub/" })).rejects.toThrow(/^"pub\/b": .*client \w{8} wrote it; pass onInvalid/);
+  });
+
   test("proves a value with its stamp, and an absence", async () => {
     const store = new SignedStore(FOUR);
     store.write({ "pub/b": "two" });

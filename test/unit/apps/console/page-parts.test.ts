@@ -1,13 +1,14 @@
 /** The parts of the console that need no browser: addresses, values of any bytes, folders, stages of an instance, figures. */
+
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { addressOf, routeIn } from "../../../../apps/console/page/address.ts";
 import { roundUp, shortNumber, Throughput } from "../../../../apps/console/page/figures.ts";
-import { parentOf, readFolder } from "../../../../apps/console/page/folders.ts";
+import { parentOf } from "../../../../apps/console/page/folders.ts";
+import { formattedJson } from "../../../../apps/console/page/formatted-json.ts";
 import { journeyOf } from "../../../../apps/console/page/stages.ts";
 import { bytesIn, lineOf, shownValue } from "../../../../apps/console/page/value-text.ts";
 import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
-import type { Entry } from "../../../../client/base/kv-types.ts";
 import { hex, prefixEndBytes, utf8 } from "../../../../protocol/base/bytes.ts";
 
 const anyBytes = fc.uint8Array({ maxLength: 64 });
@@ -55,50 +56,27 @@ describe("values", () => {
 });
 
 describe("folders", () => {
-  const storeOf = (names: readonly string[]) => {
-    const keys = [...names].sort();
-    let pages = 0;
-    return {
-      pages: () => pages,
-      async page({
-        from,
-        to,
-        limit = 0,
-        continuation,
-      }: Record<string, never> & { from?: Uint8Array; to?: Uint8Array; limit?: number; continuation?: string }) {
-        pages++;
-        const first = continuation ?? (from ? Buffer.from(from).toString("latin1") : "");
-        const end = to ? Buffer.from(to).toString("latin1") : "\xff\xff";
-        const all = keys.filter((key) => key >= first && key < end);
-        const entries = all.slice(0, limit).map((key) => ({ key, keyBytes: utf8(key) }) as Entry<Uint8Array>);
-        return { entries, revision: 1n, continuation: all[limit] ?? null };
-      },
-    };
-  };
-  const namesOf = async (store: ReturnType<typeof storeOf>, prefix: string, wanted = 50) => {
-    const { items, more } = await readFolder(store as never, utf8(prefix), wanted);
-    const names = items.map((item) =>
-      Buffer.from(item.type === "folder" ? item.prefix : item.entry.keyBytes).toString(),
-    );
-    return { names, more };
-  };
-
-  test("many keys in one folder are one line, and are skipped", async () => {
-    const many = Array.from({ length: 1_000 }, (_, index) => `bench/${String(index).padStart(4, "0")}`);
-    const store = storeOf([...many, "a", "config/x", "config/y/z", "zebra"]);
-    expect(await namesOf(store, "")).toEqual({ names: ["a", "bench/", "config/", "zebra"], more: false });
-    expect(store.pages()).toBeLessThan(6);
-    expect(await namesOf(store, "config/")).toEqual({ names: ["config/x", "config/y/"], more: false });
-    expect(await namesOf(store, "conf")).toEqual({ names: ["config/"], more: false });
-    expect(await namesOf(store, "bench/", 120)).toMatchObject({ names: many.slice(0, 120), more: true });
-    expect(await namesOf(store, "nothing")).toEqual({ names: [], more: false });
-  });
-
   test("the end of a prefix, and the folder above", () => {
     expect(hex(prefixEndBytes(Uint8Array.of(1, 255)) as Uint8Array)).toBe("02");
     expect(prefixEndBytes(Uint8Array.of(255))).toBe(null);
     const parents = ["a/b/c", "a/b/", "a/", "/", "a", ""].map((prefix) => parentOf(utf8(prefix)));
     expect(parents).toEqual(["a/b/", "a/", "", "", "", ""].map(utf8));
+  });
+});
+
+describe("formatted JSON", () => {
+  test("changes only white space, and shows invisible characters", () => {
+    expect(formattedJson('{"a":[12345678901234567890,{ }],"a":"x,\\":{\u202e"}')).toBe(
+      '{\n  "a": [\n    12345678901234567890,\n    {}\n  ],\n  "a": "x,\\":{\\u{202e}"\n}',
+    );
+  });
+
+  test.each(["12", '"text"', "{oops", "[]", '{\n  "a": 1\n}'])("has nothing to add to %j", (text) => {
+    expect(formattedJson(text)).toBeNull();
+  });
+
+  test("limits the indentation of deeply nested values", () => {
+    expect(formattedJson(`${"[".repeat(2_000)}1${"]".repeat(2_000)}`)?.length).toBeLessThan(200_000);
   });
 });
 

@@ -33,6 +33,12 @@ describe("the headline", () => {
     });
   });
 
+  test("a replica that kv dev has stopped is shown as running once someone else has started it", () => {
+    const local = [{ replica: 3, condition: "stopped", changing: false }] as const;
+    expect(pictureOf(known([...everybody.slice(0, 3), answer(3, null)], { local })).rows[3]?.state).toBe("stopped");
+    expect(pictureOf(known(everybody, { local })).rows).toEqual(pictureOf(known(everybody)).rows);
+  });
+
   test("one replica is silent; two are too many", () => {
     const one = [...everybody.slice(0, 3), answer(3, null)];
     expect(pictureOf(known(one))).toMatchObject({ tone: "bad", headline: "Replica 3 does not answer" });

@@ -15,7 +15,7 @@ import { KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits
 const roundTrip = (key: Uint8Array, value: Uint8Array): void => {
   const line = recordLine({ key, value });
   expect(line).not.toContain("\n");
-  const record = parseRecordLine(utf8(line));
+  const record = parseRecordLine(utf8(line)) as { key: Uint8Array; value: Uint8Array };
   expect(Buffer.compare(record.key, key)).toBe(0);
   expect(Buffer.compare(record.value, value)).toBe(0);
 };

@@ -1,0 +1,71 @@
+/** `kv list`: prints one level below a prefix, as folders and keys. */
+import { Command, Option } from "commander";
+import type { Child, Consistency, Entry, KeyEntry } from "../../client/base/kv-types.ts";
+import { bytesField } from "../../protocol/base/bytes.ts";
+import { withKv } from "../cluster/session.ts";
+import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
+import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
+import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
+import { integerIn } from "../input/numbers.ts";
+import { usageError } from "../terminal/exit.ts";
+import type { Io } from "../terminal/io.ts";
+import { entryJson } from "../terminal/result-text.ts";
+import { printable } from "../terminal/text.ts";
+import { consistencyOption, ownerOption, revisionOption } from "./get.ts";
+import { simpleLine, writeLines } from "./range.ts";
+
+interface ListOptions extends ArgumentForm {
+  readonly prefix?: string;
+  readonly delimiter?: string;
+  readonly limit?: number;
+  readonly keysOnly?: true;
+  readonly owner?: true;
+  readonly consistency: Consistency;
+  readonly revision?: bigint;
+}
+
+export function listCommand(io: Io): Command {
+  return new Command("list")
+    .description("list one level below a prefix, as folders and keys")
+    .addArgument(bytesArgument("[prefix]", "prefix, usually ending with the delimiter (default: the top level)"))
+    .addOption(bytesOption("--prefix <prefix>", "the same as the argument"))
+    .addOption(bytesOption("--delimiter <text>", "separates the levels of a key (default: /)"))
+    .addOption(
+      new Option("--limit <count>", "maximum number of lines").argParser(
+        integerIn({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+      ),
+    )
+    .option("--keys-only", "omit the values")
+    .addOption(ownerOption())
+    .addOption(base64Option())
+    .addOption(consistencyOption())
+    .addOption(revisionOption())
+    .addHelpText(
+      "after",
+      helpTail({
+        notes:
+          "Keys that are equal up to the next delimiter are printed once, as a folder that ends with the delimiter. The time does not\n" +
+          "depend on the number of keys in the folders. Other keys are printed as by kv range.",
+        json: 'one line per child: {"type":"folder","key"}, or an entry as from kv range',
+        examples: ["kv list", "kv list user/", "kv list session: --delimiter : --keys-only"],
+      }),
+    )
+    .action(async (given: string | undefined, options: ListOptions, command: Command) => {
+      const globals = globalsOf(command);
+      const format = requireFormat(globals, ["simple", "json"]);
+      if (given !== undefined && options.prefix !== undefined) throw usageError("specify PREFIX or --prefix, not both");
+      if (options.delimiter === "") throw usageError("--delimiter is empty; kv range lists all levels");
+      const { limit, keysOnly, owner, consistency, revision } = options;
+      const prefix = argumentIn(given ?? options.prefix ?? "", options, "the prefix");
+      const delimiter = options.delimiter && argumentIn(options.delimiter, options, "--delimiter");
+      const line = (child: Child<KeyEntry | Entry<Uint8Array>>): string => {
+        const { type, keyBytes: key } = child;
+        if (type === "folder")
+          return format === "json" ? JSON.stringify({ type, ...bytesField("key", key) }) : printable(key);
+        const entry = { ...child, key, value: "value" in child ? child.value : null };
+        return format === "json" ? entryJson(entry) : simpleLine(entry, options);
+      };
+      const how = { prefix, delimiter, limit, keysOnly, owner, revision };
+      await withKv(globals, io, (kv) => writeLines(io, kv.list(how), line), { consistency });
+    });
+}

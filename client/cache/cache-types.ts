@@ -1,0 +1,28 @@
+/** The public types of `Kv.cache`. */
+import type { Bounds, CallOptions, Entry, InvalidOptions, StampOptions } from "../base/kv-types.ts";
+
+/** Options of `Kv.cache`. `signal` and `timeoutMs` apply to the requests of the first load. */
+export interface CacheOptions extends Bounds, CallOptions, StampOptions {
+  /**
+   * What happens to a key that is not UTF-8, or whose value the codec rejects. By default ("skip") and with a function, the cache treats
+   * the key as absent until it gets a valid value. "throw" ends the cache.
+   */
+  readonly onInvalid?: InvalidOptions["onInvalid"];
+  /** The size limit: the bytes of all stored values, three times those of the keys, and 500 for each key. 1 GiB by default. */
+  readonly maxBytes?: number | undefined;
+}
+
+/** A change of one key in a cache. */
+export interface CacheChange<T> {
+  readonly key: string;
+  /** Null if the key was deleted, or its new value is invalid. */
+  readonly entry: Entry<T> | null;
+  /** Null if the cache did not have the key. */
+  readonly previous: Entry<T> | null;
+}
+
+/** Called with all changes of one revision, after the cache has applied them. After a reload, they are the differences from before. */
+export type CacheListener<T> = (changes: readonly CacheChange<T>[], revision: bigint) => void;
+
+/** Called with true and the reason when a cache may be out of date, and with false when it is current again. */
+export type StaleListener = (stale: boolean, why: string) => void;

@@ -1,0 +1,98 @@
+/** Turns the entries that replicas send into those that callers get, with stamps and owners, and without invalid ones. */
+import { concat, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { shownName } from "../../protocol/governance/names.ts";
+import { ownerNamed } from "../../protocol/governance/permissions.ts";
+import { RuleFinder } from "../../protocol/governance/rules.ts";
+import { NO_STAMP, stampIn, type WireStamp } from "../../protocol/store/stamp.ts";
+import type { StoreResult } from "../../protocol/store/store-commands.ts";
+import type { CallOptions, Entry, EntryOptions, KeyEntry } from "../base/kv-types.ts";
+import { expected } from "../base/results.ts";
+import type { Commands } from "./commands.ts";
+import { isInvalidEntry, naming, sifted, type Undecoded } from "./invalid.ts";
+import type { Scope, WireEntry } from "./scope.ts";
+import { isBelowLevel, readStamped, WriterNames, withStamp } from "./stamps.ts";
+
+/** The error of an invalid entry waits this long for each answer about its writer. */
+const WRITER_MS = 1_000;
+
+export type Decoding = EntryOptions & { readonly keysOnly?: boolean | undefined };
+
+function writerOf(wire: object): string | null {
+  const writer = stampIn("writer" in wire ? (wire as WireStamp) : NO_STAMP)?.writer;
+  return writer ? hex(writer) : null;
+}
+
+export function undecoded(scope: Scope<unknown>, wire: Pick<WireEntry, "key" | "value">, revision: number): Undecoded {
+  return { keyBytes: scope.seen(wire.key), value: wire.value, revision, writer: writerOf(wire) };
+}
+
+/** Null for an invalid entry that is left out. @throws QuorateError DECODE_FAILED */
+export function entryOf<T>(scope: Scope<T>, wire: WireEntry, options: Decoding): KeyEntry | Entry<T> | null {
+  const decode = () => (options.keysOnly ? scope.keyEntry(wire) : scope.entry(wire));
+  const entry = sifted(options, decode, () => undecoded(scope, wire, wire.modRevision));
+  return entry && (options.stamps || options.owner ? withStamp(entry, wire, { stamps: true }) : entry);
+}
+
+/** Names the writer in the error of an invalid entry, if it can be read. Other errors are returned unchanged. */
+export async function withWriter(
+  commands: Commands,
+  scope: Scope<unknown>,
+  error: unknown,
+  { signal }: CallOptions,
+): Promise<unknown> {
+  if (!isInvalidEntry(error)) return error;
+  const { keyBytes, revision } = error.detail as { keyBytes: Uint8Array; revision: bigint };
+  const key = concat([scope.prefix, keyBytes]);
+  const options = { signal, timeoutMs: WRITER_MS, stamps: true };
+  try {
+    const command = () => ({ type: "versions", key, below: Number(revision) + 1, limit: 1, keysOnly: true }) as const;
+    const [version] = (await readStamped(commands, options, command, expected("versions"))).versions;
+    const writer = version?.revision === Number(revision) ? writerOf(version) : null;
+    if (!writer) return error;
+    return naming(error, writer, shownName(await new WriterNames(commands).of(writer, options), writer));
+  } catch {
+    return error;
+  }
+}
+
+export type AddOwners = (entries: readonly (KeyEntry | null)[]) => Promise<void>;
+
+/** Sets `owner` in entries that have stamps. Rules and names are read once, when the first entry needs them. */
+export function ownersOf(commands: Commands, scope: Scope<unknown>, { signal, timeoutMs }: CallOptions): AddOwners {
+  const options = { signal, timeoutMs };
+  const names = new WriterNames(commands);
+  const atLevel = <R>(read: Promise<R>) => read.catch((error) => (isBelowLevel(error) ? null : Promise.reject(error)));
+  const ask = <K extends "whoami" | "succession">(type: K) =>
+    atLevel(
+      commands.repeat(
+        options,
+        () => ({ type }) as { type: "whoami" },
+        (result: StoreResult) => expected(type)(result),
+      ),
+    );
+  const readPolicy = async () => {
+    const [me, succession] = await Promise.all([ask("whoami"), ask("succession")]);
+    return {
+      rules: new RuleFinder((me?.rules ?? []).map(({ prefix, kind }) => ({ prefix: latin1(prefix), kind }))),
+      parties: me?.parties ?? [],
+      successors: new Map(succession?.successors.map(({ party, successor }) => [party, successor])),
+    };
+  };
+  let reading: ReturnType<typeof readPolicy> | undefined;
+  return async (all) => {
+    const entries = all.filter((entry) => entry !== null);
+    if (entries.length === 0) return;
+    reading ??= readPolicy();
+    const policy = await reading;
+    const prefix = latin1(scope.prefix);
+    const writers = entries.map(({ keyBytes, writer }) =>
+      policy.rules.of(prefix + latin1(keyBytes))?.kind === "owned" ? writer : null,
+    );
+    const owners = new Map(
+      await Promise.all(
+        [...new Set(writers)].map(async (id) => [id, ownerNamed(policy, await names.of(id, options))] as const),
+      ),
+    );
+    for (const [index, entry] of entries.entries()) Object.assign(entry, { owner: owners.get(writers[index]) });
+  };
+}
