@@ -1,4 +1,4 @@
-/** The entry point of `kv`. If the reader of stdout closes the pipe, it exits without an error. */
+/** The entry point of `kv`. If the reader of stdout closes the pipe, a service keeps running, and any other command exits without an error. */
 
 import { setDefaultAutoSelectFamilyAttemptTimeout } from "node:net";
 import { isolateLookups } from "../files/dial-options.ts";
@@ -10,7 +10,13 @@ import { run } from "./program.ts";
 import { EXIT } from "./terminal/exit.ts";
 import { wasInterrupted } from "./terminal/interrupt.ts";
 
+let isService = false;
+const outliveStdout = (): void => {
+  isService = true;
+};
+
 process.stdout.on("error", (error: NodeJS.ErrnoException) => {
+  if (error.code === "EPIPE" && isService) return;
   if (error.code === "EPIPE") process.exit(EXIT.OK);
   process.stderr.write(`kv: cannot write to stdout ${systemCause(error)}\n`);
   process.exit(EXIT.USAGE);
@@ -20,13 +26,18 @@ process.stderr.on("error", () => {});
 setDefaultAutoSelectFamilyAttemptTimeout(DIAL_EACH_ADDRESS.autoSelectFamilyAttemptTimeout);
 isolateLookups();
 const { stdin, stdout, stderr, env } = process;
-void run(exactArguments(process.argv.slice(2)), { stdin, sharesStdin: isPartlyRead, stdout, stderr, env }).then(
-  (exitCode) => {
-    stdout.write("", () => process.exit(exitCode));
-    // A stalled reader must not keep an interrupted process alive.
-    if (wasInterrupted()) setTimeout(() => process.exit(exitCode), 1_000);
-  },
-);
+void run(exactArguments(process.argv.slice(2)), {
+  stdin,
+  sharesStdin: isPartlyRead,
+  stdout,
+  stderr,
+  env,
+  outliveStdout,
+}).then((exitCode) => {
+  stdout.write("", () => process.exit(exitCode));
+  // A stalled reader must not keep an interrupted process alive.
+  if (wasInterrupted()) setTimeout(() => process.exit(exitCode), 1_000);
+});
 
 // The launcher (build/start-program.ts) caches compiled code only after a typical run: one that connected.
 export { hasConnected as isTypical } from "./cluster/session.ts";

@@ -48,6 +48,7 @@ import { watchCommand } from "./commands/watch.ts";
 import { whoamiCommand } from "./commands/whoami.ts";
 import { refuseLostBytes } from "./input/exact-arguments.ts";
 import { addGlobalOptions, chooseCluster, type Globals, helpTail, takeEnvironment } from "./input/globals.ts";
+import { refuseScriptMistakes } from "./input/script-mistakes.ts";
 import { EXIT, endingOf } from "./terminal/exit.ts";
 import { type Io, writeErr } from "./terminal/io.ts";
 import { withProposals } from "./terminal/party-advice.ts";
@@ -65,6 +66,11 @@ Global options can appear before or after the command.`;
 
 /** These commands print JSON, or keys, commands and addresses that users copy. */
 const VERBATIM_COMMANDS = ["export", "dump", "init", "ui", "id", "client-key", "admin-key", "completion"];
+
+/** These commands print JSON in every output format. */
+const JSON_COMMANDS = ["export", "dump"];
+/** These commands do their work whether or not anybody reads their output. */
+const SERVICES = ["dev", "etcd", "follow", "keep", "mirror", "ui"];
 
 /** The commands under their headings in `kv --help`, everyday commands first. */
 function commandGroups(io: Io, end: (code: number) => void): Record<string, Command[]> {
@@ -118,10 +124,12 @@ function commandGroups(io: Io, end: (code: number) => void): Record<string, Comm
 /** A command that has printed its output calls `end` to set a nonzero exit code. */
 export function buildProgram(streams: Io, end: (code: number) => void): Command {
   let verbatim = false;
+  let escapesJson = false;
   let stdout = streams.stdout;
   const io: Io = {
     ...streams,
     isVerbatim: () => verbatim,
+    escapesJson: () => escapesJson,
     get stdout() {
       return stdout;
     },
@@ -147,6 +155,10 @@ export function buildProgram(streams: Io, end: (code: number) => void): Command 
     verbatim = program.opts().output === "json" || VERBATIM_COMMANDS.includes(command.name());
     setSecure(program.opts().secure === true);
     refuseLostBytes(command);
+    refuseScriptMistakes(command, (program as Command & { rawArgs: string[] }).rawArgs);
+    const isJson = program.opts().output === "json" || JSON_COMMANDS.includes(command.name());
+    escapesJson = isJson && program.opts().utf8 !== true;
+    if (SERVICES.includes(command.name()) && !command.opts().once) streams.outliveStdout?.();
   });
   for (const [heading, commands] of Object.entries(commandGroups(io, end))) {
     program.commandsGroup(heading);

@@ -29,6 +29,7 @@ import {
   variableOf,
   withSetting,
 } from "../protocol/config/setting-variables.ts";
+import { variableFault } from "../protocol/config/variable-text.ts";
 import type { Identity, Role } from "../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../protocol/crypto/node.ts";
 import {
@@ -269,6 +270,7 @@ export function readSettings(
 ): NodeSettings {
   const file = named ?? env.QUORATE_CONFIG ?? null;
   if (named === null && file === "") throw emptyVariable("QUORATE_CONFIG");
+  if (file !== null) refuseMistake(named === null ? "QUORATE_CONFIG" : "--config", file);
   const name = file === null ? "" : resolve(file);
   const read = (): Buffer => readConfigBytes(name, "a replica's node.yaml, as kv init writes it");
   let fields: unknown =
@@ -286,6 +288,8 @@ export function readSettings(
     if (text === undefined) continue;
     if (text === "" && source === setting.variable) throw emptyVariable(source);
     refuseKeyAsPath(text, source);
+    // The items of a list are trimmed.
+    refuseMistake(source, Array.isArray(valueFrom(text, setting)) ? text.trim() || "[]" : text);
     sources.set(setting.name, source);
     fields = withSetting(fields, setting.name, setting.schema === path ? resolve(text) : valueFrom(text, setting));
   }
@@ -293,6 +297,11 @@ export function readSettings(
   const parsed = nodeFileSchema.safeParse(fields, { error: settingFault, reportInput: true });
   if (!parsed.success) throw refusal(parsed.error, { file: name, sources, warnings });
   return { file: name, node: parsed.data, sources, warnings, beside: (other) => resolve(dirname(name), other) };
+}
+
+function refuseMistake(source: string, text: string): void {
+  const fault = variableFault(text);
+  if (fault) throw new QuorateError("CONFIG_INVALID", `${source} ${fault}`);
 }
 
 function emptyVariable(variable: string): QuorateError {

@@ -14,10 +14,9 @@ import { readRevisionOf } from "./numbers.ts";
 import { ALARM, type Reports } from "./reports.ts";
 import { as, type Store } from "./store.ts";
 
-/**
- * The etcd version reported to clients. Must be at least 3.5.8: some clients do not request watch progress from older versions, where it was buggy.
- */
-export const ETCD_VERSION = "3.5.21";
+/** The etcd version reported to clients. kubeadm needs at least 3.5.24, and `RejectOldCluster` in etcd's Go client 3.6. */
+export const ETCD_VERSION = "3.6.5";
+export const CLUSTER_VERSION = "3.6.0";
 
 interface Answer {
   readonly header: Header;
@@ -74,7 +73,8 @@ export class MaintenanceService {
     const raft = { raftIndex: revision, raftAppliedIndex: revision, raftTerm: store.term };
     // Both sizes are the same, because the store is never fragmented.
     const sizes = { dbSize, dbSizeInUse: dbSize };
-    return { header: store.header(revision), version: ETCD_VERSION, leader: store.memberId, errors, ...raft, ...sizes };
+    const versions = { version: ETCD_VERSION, storageVersion: CLUSTER_VERSION, downgradeInfo: { enabled: false } };
+    return { header: store.header(revision), ...versions, leader: store.memberId, errors, ...raft, ...sizes };
   }
 
   /** An alarm clears when its cause is gone; a client cannot deactivate it. */
@@ -132,6 +132,7 @@ export class MaintenanceService {
     this.#store.compaction.requireKept(asked);
     const { hash, revision } = await this.#hashAt(asked);
     const compact_revision = await this.#store.compaction.last();
+    this.#store.compaction.requireKept(asked);
     return { header: this.#store.header(), hash, compact_revision, hash_revision: revision };
   }
 

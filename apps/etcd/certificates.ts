@@ -1,6 +1,10 @@
 /** TLS for the API server. The files are read for each new connection, so a renewed certificate needs no restart. */
+
 import { readFileSync } from "node:fs";
 import { createServer, type Server, type TLSSocket } from "node:tls";
+import { trustedCertificates } from "../../files/trusted-certificates.ts";
+
+const REFUSALS_EVERY_MS = 10_000;
 
 /** The paths of PEM files. With `ca`, clients need a certificate from this authority. */
 export interface TlsFiles {
@@ -15,6 +19,7 @@ export function tlsServer(files: TlsFiles, accept: (socket: TLSSocket) => void, 
   let warned = "";
   const clients = files.ca === undefined ? {} : { requestCert: true, rejectUnauthorized: true };
   const server = createServer({ ...used, ...clients, ALPNProtocols: ["h2", "http/1.1"], noDelay: true }, accept);
+  server.on("tlsClientError", refusalLogger(warn));
   return server.prependListener("connection", () => {
     try {
       const content = contentOf(files);
@@ -31,8 +36,24 @@ export function tlsServer(files: TlsFiles, accept: (socket: TLSSocket) => void, 
   });
 }
 
+/** Logs a refused handshake, at most once in `REFUSALS_EVERY_MS`. A connection that merely closes, like a port probe, is not one. */
+function refusalLogger(warn: (text: string) => void): (error: Error & { code?: string }, socket: TLSSocket) => void {
+  let loggedMs = Number.NEGATIVE_INFINITY;
+  let unlogged = 0;
+  return ({ code = "failed" }, { authorizationError, remoteAddress }) => {
+    if (!authorizationError && code === "ECONNRESET") return;
+    unlogged++;
+    if (performance.now() < loggedMs + REFUSALS_EVERY_MS) return;
+    const others = unlogged > 1 ? `, and ${unlogged - 1} others since the last message` : "";
+    warn(
+      `refused a TLS handshake${remoteAddress ? ` from ${remoteAddress}` : ""} (${authorizationError ?? code})${others}`,
+    );
+    [loggedMs, unlogged] = [performance.now(), 0];
+  };
+}
+
 function contentOf({ cert, key, ca }: TlsFiles): TlsFiles {
-  return { cert: pemOf(cert), key: pemOf(key), ca: ca === undefined ? undefined : pemOf(ca) };
+  return { cert: pemOf(cert), key: pemOf(key), ca: ca === undefined ? undefined : trustedCertificates(pemOf(ca)) };
 }
 
 /** A file can be empty during a rewrite. Node.js would treat that as no certificate, or as the default CAs. */

@@ -45,6 +45,8 @@ const PAGE_BYTES = 4 * 1024 * 1024;
 const PAGE_KEYS_FIRST = 32;
 const PAGE_KEYS_MAX = 4_096;
 const ANSWER_BYTES_MAX = 128 * 1024 * 1024;
+/** HTTP/2's default window would allow only 64 KiB per round trip. */
+const WINDOW_BYTES = 16 * 1024 * 1024;
 const ATTEMPTS = 3;
 const PAUSE_MS = 500;
 const ZERO = Uint8Array.of(0);
@@ -137,7 +139,10 @@ export class EtcdClient {
     const { url, tls, timeoutMs } = this.#options;
     const types = typesOf(this.#definitions.lookup(`etcdserverpb.${name.replace("/", ".")}`) as Method);
     if (!this.#session || this.#session.closed || this.#session.destroyed) {
-      this.#session = connect(url, { ...tls, maxSessionMemory: 1_024 }).on("error", () => undefined);
+      const opened = connect(url, { ...tls, maxSessionMemory: 1_024, settings: { initialWindowSize: WINDOW_BYTES } });
+      this.#session = opened
+        .on("error", () => undefined)
+        .once("connect", () => opened.setLocalWindowSize(WINDOW_BYTES));
     }
     const session = this.#session;
     const grpc = { ":method": "POST", "content-type": "application/grpc", te: "trailers" };

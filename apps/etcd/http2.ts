@@ -12,7 +12,10 @@ import { ResetFilter } from "./reset-filter.ts";
 type StreamListener = (stream: ServerHttp2Stream, headers: IncomingHttpHeaders) => void;
 
 const UNLIMITED = 2 ** 32 - 1;
+/** Fits the largest request. HTTP/2's default window would allow only 64 KiB per round trip. */
+const WINDOW_BYTES = 2 * 1024 * 1024;
 const OPTIONS = {
+  settings: { initialWindowSize: WINDOW_BYTES },
   // Without this, Node.js refuses further calls on a connection while 10 MB of responses are queued.
   maxSessionMemory: Number.MAX_SAFE_INTEGER,
   streamResetBurst: UNLIMITED,
@@ -29,6 +32,7 @@ export function serveHttp2(socket: Socket, onStream: StreamListener, pingMs: num
     onStream(stream, headers);
   });
   server.on("session", (session) => {
+    session.setLocalWindowSize(2 * WINDOW_BYTES);
     const timer = setInterval(() => session.destroyed || session.ping(() => undefined), pingMs);
     session.once("close", () => clearInterval(timer));
   });

@@ -58,6 +58,8 @@ export class KvService {
         : this.#execute(rangeOperation(request), { serializable }),
       asked > 0 ? this.#store.history({ serializable }) : null,
     ]);
+    // A Compact may have finished meanwhile, and the header may already show a later write.
+    this.#store.compaction.requireKept(asked);
     // The header has the revision of the entries, because many clients start a watch there and must not miss changes. As in etcd, only a
     // read at an older revision reports the newest revision.
     return { header: this.#store.header(Math.max(revision, newest?.revision ?? 0)), ...fields };
@@ -83,6 +85,7 @@ export class KvService {
       const newest = asked > 0 ? await store.newestHeader(options) : null;
       store.compaction.requireKept(asked);
       const first = as("pageAt", await store.read(pageCommand(wanted, asked), options));
+      store.compaction.requireKept(asked);
       const header = newest ?? store.header(first.revision);
       const state = new AtRevision(store, first.revision, options);
       let count = 0;

@@ -1,5 +1,5 @@
 /** etcd's HTTP endpoints for probes and for Prometheus: /version, /health, /livez, /readyz and /metrics. */
-import { ETCD_VERSION } from "./administration.ts";
+import { CLUSTER_VERSION, ETCD_VERSION } from "./administration.ts";
 import { etcdErrorOf, status } from "./errors.ts";
 import { ANSWER_MS, type Leader } from "./leader.ts";
 import { ALARM, type Reports } from "./reports.ts";
@@ -15,7 +15,6 @@ export interface Page {
 /** Resolves with the failure message, or null if the check passes. */
 type Check = () => Promise<string | null>;
 
-const CLUSTER_VERSION = "3.5.0";
 const passes: Check = async () => null;
 
 export class Monitoring {
@@ -42,7 +41,8 @@ export class Monitoring {
   }
 
   async page(path: string, query: URLSearchParams): Promise<Page | null> {
-    if (path === "/version") return { code: 200, body: { etcdserver: ETCD_VERSION, etcdcluster: CLUSTER_VERSION } };
+    if (path === "/version")
+      return { code: 200, body: { etcdserver: ETCD_VERSION, etcdcluster: CLUSTER_VERSION, storage: CLUSTER_VERSION } };
     if (path === "/health") return this.#health(query);
     if (path === "/metrics") return { code: 200, body: await this.#metrics() };
     const [, kind = "", only] = /^\/(livez|readyz)(?:\/(\w+))?$/.exec(path) ?? [];

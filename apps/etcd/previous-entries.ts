@@ -40,6 +40,7 @@ export class PreviousEntries {
         ...written,
         key: keepable(written.key),
         value: written.value && keepable(written.value),
+        lease: keepable(written.lease),
         modRevision: revision,
       };
       this.#entries.set(name, entry);

@@ -25,13 +25,15 @@ const ALARMS: readonly { readonly alarm: number; readonly codes: readonly string
 ];
 
 const KEPT_MS = 2_000;
-/** How long a health probe waits for fresh reports before it falls back to the previous ones. */
+/** How long a health probe and other calls wait for fresh reports before they fall back to the previous ones. */
 const PROBE_MS = 300;
+const CALL_MS = 1_500;
 
 export class Reports {
   readonly #ask: AskReplicas;
   #newest: Promise<readonly ReplicaReport[]> = Promise.resolve([]);
   #last: readonly ReplicaReport[] = [];
+  #storeBytes = 1;
   #askedMs = Number.NEGATIVE_INFINITY;
 
   constructor(ask: AskReplicas) {
@@ -39,17 +41,21 @@ export class Reports {
   }
 
   async alarms({ blocking }: Pick<View, "blocking">, { waits = true } = {}): Promise<readonly number[]> {
-    const last = waits ? [] : [sleep(PROBE_MS, null, { ref: false }).then(() => this.#last)];
-    const reports = await Promise.race([this.#reports(), ...last]);
+    const reports = await this.#reportsWithin(waits ? CALL_MS : PROBE_MS);
     const isRaised = (codes: readonly string[]): boolean =>
       reports.filter(({ alarms }) => alarms.some((code) => codes.includes(code))).length >= blocking;
     return ALARMS.filter(({ codes }) => isRaised(codes)).map(({ alarm }) => alarm);
   }
 
-  /** The disk usage of one replica; 0 if fewer than n-f replicas report it. */
+  /** The disk usage of one replica. If fewer than n-f replicas report it, the last known size, or 1: etcdctl divides by it. */
   async storeBytes({ n, f }: Pick<View, "n" | "f">): Promise<number> {
-    const sizes = (await this.#reports()).flatMap(({ stateBytes }) => stateBytes ?? []);
-    return sizes.length < n - f ? 0 : credibleMaximum({ weakQuorum: f + 1 }, sizes);
+    const sizes = (await this.#reportsWithin(CALL_MS)).flatMap(({ stateBytes }) => stateBytes ?? []);
+    if (sizes.length >= n - f) this.#storeBytes = Math.max(1, credibleMaximum({ weakQuorum: f + 1 }, sizes));
+    return this.#storeBytes;
+  }
+
+  #reportsWithin(ms: number): Promise<readonly ReplicaReport[]> {
+    return Promise.race([this.#reports(), sleep(ms, null, { ref: false }).then(() => this.#last)]);
   }
 
   #reports(): Promise<readonly ReplicaReport[]> {

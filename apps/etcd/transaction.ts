@@ -47,8 +47,18 @@ export async function executeTransaction(store: Store, request: TxnRequest): Pro
   requireSize(transaction);
   const command = commandOf(transaction);
   const result = as("txn", await (writes(transaction) ? store.write(command) : store.read(command)));
+  // A Compact may have finished meanwhile. A write has taken effect, so it cannot fail any more.
+  if (!writes(transaction)) requireKept(store, request);
   const executed = executedOf(transaction, result);
   return answerOf(store, executed, { revision: result.revision, seen: seenBy(store, executed, result.revision) });
+}
+
+/** @throws EtcdError */
+function requireKept(store: Store, { success, failure }: TxnRequest): void {
+  for (const { request_range: range, request_txn: txn } of [...success, ...failure]) {
+    if (range) store.compaction.requireKept(readRevisionOf(range.revision));
+    else if (txn) requireKept(store, txn);
+  }
 }
 
 /** @throws EtcdError */

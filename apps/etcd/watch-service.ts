@@ -2,6 +2,7 @@
  * etcd's `Watch` service: one call carries several watches. Guarantees:
  * - The "created" response precedes the first event of the new watch.
  * - Responses are in request order.
+ * - The progress of a watch never falls below a revision that it has delivered or reported.
  * - The fragments of a large response are contiguous, as etcd clients expect.
  */
 import Long from "long";
@@ -84,6 +85,8 @@ class Watches {
   readonly #store: Store;
   readonly #call: StreamCall<WatchResponse>;
   readonly #watchers = new Map<string, Watcher>();
+  /** By watch id, the newest revision up to which the client was told that it has every change. */
+  readonly #told = new Map<string, number>();
   /** The tail of the response queue. */
   #turn: Promise<void> = Promise.resolve();
   #nextId = 0;
@@ -179,7 +182,7 @@ class Watches {
     const tell = async (all: readonly WatchedChange[], upTo: number): Promise<void> => {
       const changes = all.filter(({ change }) => !isFiller(change.key));
       if (changes.length > 0) await this.#tell(id, { events: changes.map(eventOf), upTo, fragment });
-      else if (progress) await this.#send({ header: this.#store.header(upTo), watch_id: id });
+      else if (progress) await this.#sendUpTo(upTo, { watch_id: id });
     };
     const watcher = new Watcher(this.#store, { id, place, wanted, after, previous, tell });
     this.#watchers.set(id.toString(), watcher);
@@ -210,6 +213,7 @@ class Watches {
   async #end(watcher: Watcher, compact_revision: number, cancel_reason = compacted().details): Promise<void> {
     watcher.close();
     if (!this.#watchers.delete(watcher.id.toString())) return;
+    this.#told.delete(watcher.id.toString());
     await this.#send({ watch_id: watcher.id, canceled: true, compact_revision, cancel_reason });
   }
 
@@ -218,6 +222,7 @@ class Watches {
     if (!watcher) return;
     watcher.close();
     this.#watchers.delete(id.toString());
+    this.#told.delete(id.toString());
     await this.#send({ watch_id: id, canceled: true });
   }
 
@@ -233,11 +238,32 @@ class Watches {
       if (watchers.some(({ position }) => position > this.#store.revision)) return;
       await Promise.all(watchers.map((watcher) => (watcher.position < newest ? watcher.renew() : undefined)));
       if (this.#call.signal.aborted) return;
-      const revision = Math.min(newest, ...[...this.#watchers.values()].map(({ position }) => position));
-      await this.#send({ header: this.#store.header(revision), watch_id: NO_WATCH });
+      await this.#sendProgress();
     } finally {
       this.#asksForProgress = false;
     }
+  }
+
+  /** One response for all watches, unless a watch was already told a later revision than another has reached. */
+  async #sendProgress(): Promise<void> {
+    const reached = [...this.#watchers].map(([name, { id, position }]) => {
+      const told = this.#told.get(name) ?? 0;
+      return { name, id, told, revision: Math.max(told, position) };
+    });
+    if (reached.length === 0 || reached.some(({ revision }) => revision > this.#store.revision)) return;
+    const common = reached.reduce((lowest, { revision }) => Math.min(lowest, revision), Number.POSITIVE_INFINITY);
+    if (reached.some(({ told }) => told > common)) {
+      await Promise.all(reached.map(({ id, revision }) => this.#sendUpTo(revision, { watch_id: id })));
+      return;
+    }
+    for (const { name } of reached) this.#told.set(name, common);
+    await this.#send({ header: this.#store.header(common), watch_id: NO_WATCH });
+  }
+
+  #sendUpTo(revision: number, answer: Omit<WatchResponse, "header">): Promise<void> {
+    const name = answer.watch_id.toString();
+    if (this.#watchers.has(name)) this.#told.set(name, revision);
+    return this.#send({ header: this.#store.header(revision), ...answer });
   }
 
   /** Splits large responses between revisions, and with `fragment` also within one. */
@@ -254,9 +280,13 @@ class Watches {
       const end = endOfAnswer(events, at, fragment);
       const last = events[end - 1]?.kv.mod_revision ?? upTo;
       const continues = last === events[end]?.kv.mod_revision;
-      const header = this.#store.header(end === events.length ? upTo : last);
+      const revision = end === events.length ? upTo : last;
       // No await between the fragments of a revision, so that no other watch's response comes between them.
-      ready = this.#send({ header, watch_id, events: events.slice(at, end), ...(continues ? { fragment: true } : {}) });
+      ready = this.#sendUpTo(revision, {
+        watch_id,
+        events: events.slice(at, end),
+        ...(continues ? { fragment: true } : {}),
+      });
       if (!continues) await ready;
       at = end;
     }

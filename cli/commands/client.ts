@@ -225,10 +225,14 @@ async function granteeOf(
   return { keys: found.keys, present: found };
 }
 
-/** `--sign-only` also works offline, and then uses this machine's clock. */
+const OFFLINE_MS = 500;
+
+/** `--sign-only` also works offline: without a quick answer, it uses this machine's clock. */
 async function clusterTimeMs(invocation: Invocation, { adminKey, signOnly }: ProposeOptions): Promise<number> {
+  const { globals } = invocation;
+  const caller = signOnly === undefined ? invocation : { ...invocation, globals: { ...globals, timeout: OFFLINE_MS } };
   try {
-    return await administered(invocation, adminKey, ({ nowMs }) => Math.floor(nowMs));
+    return await administered(caller, adminKey, ({ nowMs }) => Math.floor(nowMs));
   } catch (error) {
     if (signOnly === undefined || !(error instanceof QuorateError)) throw error;
     return Date.now();

@@ -22,7 +22,7 @@ import { administered, administratorsOf } from "../view/administrators.ts";
 const TIMEOUT_MS = 10_000;
 
 /** Timeout for a replica's status report. */
-const REPORT_MS = 1_000;
+const REPORT_MS = 5_000;
 
 type ListenOptions = Omit<ApiServerOptions, "connect" | "ask" | "warn" | "moveLeader">;
 

@@ -176,6 +176,7 @@ export function exportCommand(io: Io): Command {
       const globals = globalsOf(command);
       requireFormat(globals, ["simple", "json"]);
       const { consistency, revision } = options;
+      if (options.prefix === "") throw usageError("--prefix is empty; omit it to export all keys");
       const selection = { ...rangeOf(options), consistency, revision };
       await withKv(globals, io, (kv) => writeLines(io, entriesWithLeases(kv, selection), recordLine), {
         consistency,

@@ -1,8 +1,10 @@
 /** Connection options and error advice for `kv import --from-etcd`. Options and variables follow etcdctl. */
+
 import { readFileSync } from "node:fs";
 import { createSecureContext } from "node:tls";
 import type { EtcdClientOptions } from "../../apps/etcd/index.ts";
 import { type EtcdError, status } from "../../apps/etcd/index.ts";
+import { trustedCertificates } from "../../files/trusted-certificates.ts";
 import { CommandExit, EXIT, usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 
@@ -36,7 +38,8 @@ export function clientOptionsOf(
     throw usageError(`${url} does not use TLS; use https://, or omit the certificates`);
   }
   try {
-    return { url, tls: { secureContext: createSecureContext({ ca, cert, key }) }, user: userOf(options, env) };
+    const secureContext = createSecureContext({ ca: ca && trustedCertificates(ca.toString("latin1")), cert, key });
+    return { url, tls: { secureContext }, user: userOf(options, env) };
   } catch (error) {
     if (error instanceof CommandExit) throw error;
     throw usageError(

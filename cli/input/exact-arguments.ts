@@ -67,6 +67,10 @@ export function argumentBytes(text: string): Uint8Array {
 
 const takesBytes = new WeakSet<Argument | Option>();
 
+export function takesAnyBytes(what: Argument | Option): boolean {
+  return takesBytes.has(what);
+}
+
 export function bytesArgument(name: string, description: string): Argument {
   const argument = new Argument(name, description);
   takesBytes.add(argument);

@@ -43,6 +43,10 @@ export function addGlobalOptions(program: Command): void {
       "--secure",
       "connect to the replicas over TLS (wss: and https:), such as through a proxy (default: $KV_SECURE)",
     )
+    .option(
+      "--utf8",
+      "write non-ASCII characters in JSON to files and pipes as UTF-8, not as \\u escapes (default: $KV_UTF8)",
+    )
     .setOptionValueWithSource("output", "simple", "default");
 }
 

@@ -60,7 +60,7 @@ export async function writeFounding({ directory, charter, replica, snapshot, mir
     [CLUSTER_FILE]: clusterFileText(file),
   };
   const data = resolve(directory, parseNodeFile(texts[NODE_FILE], at(NODE_FILE)).dataDir);
-  const written = writtenOver({ directory, data }, charter, clusterId);
+  const written = writtenOver({ directory, data, replica }, charter, clusterId);
   if (written !== "unchanged") {
     mkdirSync(data, { recursive: true, mode: 0o700 });
     await inScratchFolder(data, async (staging) => {
@@ -97,8 +97,12 @@ async function moveFiles(
 }
 
 /** @throws QuorateError DIRECTORY_EXISTS */
-function writtenOver(folders: { directory: string; data: string }, charter: Charter, clusterId: string): Written {
-  const { directory, data } = folders;
+function writtenOver(
+  own: { directory: string; data: string; replica: ReplicaId },
+  charter: Charter,
+  clusterId: string,
+): Written {
+  const { directory, data, replica } = own;
   const charterWas = textIn(join(directory, CHARTER_FILE));
   const clusterWas = textIn(join(directory, CLUSTER_FILE));
   const earlier = charterIn(charterWas ?? "");
@@ -111,7 +115,10 @@ function writtenOver(folders: { directory: string; data: string }, charter: Char
   if (isUnused && charterWas === null && clusterWas === null) return "founded";
   if (isUnused && inData.includes(FOUNDING_MARKER)) return "replaced";
   const why = `the replica in ${directory} has started, and these files and options would produce a different ${CLUSTER_FILE}`;
-  const todo = "to found another cluster, all parties start over with kv party init, each in a new directory";
+  const todo =
+    `if the others already run that cluster, stop your replica, copy their ${CLUSTER_FILE} and ${CHARTER_FILE} into ${directory}, ` +
+    `delete ${CLUSTER_FILE + VIEWS_SUFFIX} there, and run: kv recover --cluster ${join(directory, CLUSTER_FILE)} --replica ${replica}; ` +
+    "to found another cluster, all parties start over with kv party init, each in a new directory";
   throw new QuorateError("DIRECTORY_EXISTS", `${why}; ${todo}`, { directory });
 }
 

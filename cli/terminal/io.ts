@@ -26,6 +26,10 @@ export interface Io {
   readonly stderr: OutputStream;
   /** Whether long lines on stdout must not be wrapped. */
   readonly isVerbatim?: () => boolean;
+  /** Whether stdout gets JSON that must be ASCII unless it is a terminal. */
+  readonly escapesJson?: () => boolean;
+  /** Keeps the process running if the reader of stdout closes the pipe. */
+  readonly outliveStdout?: () => void;
   /** Reserves stdout for a file's content and returns it. Later writes to `stdout` go to stderr. */
   readonly takeStdout?: () => OutputStream;
   readonly env: Readonly<Record<string, string | undefined>>;
@@ -49,7 +53,9 @@ function shownOn({ isTTY, columns }: OutputStream, text: string): string {
 
 /** Respects backpressure, so that an export does not exhaust memory. */
 async function write(stream: OutputStream, chunk: string | Uint8Array): Promise<void> {
-  if (!stream.write(chunk)) await once(stream, "drain");
+  if (stream.write(chunk)) return;
+  // main.ts decides whether a closed pipe ends the command.
+  await once(stream, "drain").catch((error: NodeJS.ErrnoException) => error.code === "EPIPE" || Promise.reject(error));
 }
 
 /** Writes to stdout. Bytes (a stored value or a file) are never wrapped. */
@@ -59,9 +65,15 @@ export function writeOut(io: Io, chunk: string | Uint8Array): Promise<void> {
 }
 
 /** Writes text that users copy, such as JSON and commands. On a terminal, only control characters are escaped. */
-export function writeVerbatim({ stdout }: Io, chunk: string | Uint8Array): Promise<void> {
-  if (!stdout.isTTY) return write(stdout, chunk);
+export function writeVerbatim({ stdout, escapesJson }: Io, chunk: string | Uint8Array): Promise<void> {
+  if (!stdout.isTTY) return write(stdout, typeof chunk === "string" && escapesJson?.() ? asciiJson(chunk) : chunk);
   return write(stdout, typeof chunk === "string" ? terminalText(chunk) : terminalBytes(chunk));
+}
+
+/** Windows PowerShell 5.1 decodes redirected output in the console's code page, which garbles everything but ASCII. */
+function asciiJson(text: string): string {
+  if (!/^[[{]/.test(text)) return text;
+  return text.replace(/[\u0080-\uffff]/g, (unit) => `\\u${unit.charCodeAt(0).toString(16).padStart(4, "0")}`);
 }
 
 export function writeErr({ stderr }: Pick<Io, "stderr">, text: string): void {

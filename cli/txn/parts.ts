@@ -100,6 +100,10 @@ function operationOf(fields: Fields, lines: ReadonlyMap<unknown, number>, at: st
       if (!["prefix", "from", "to"].some((name) => has(fields, name))) return op.delete(keyIn(fields));
       if (has(fields, "key")) throw new LineError("specify either a key, or a range");
       if (has(fields, "prefix")) prefixToDelete(part(fields, "prefix"));
+      if (has(fields, "from") && part(fields, "from").length === 0)
+        throw new LineError(
+          "from is empty, so the deletion would begin at the first key; if you mean that, specify only to",
+        );
       return op.deleteRange(boundsIn(fields));
     }
     case "range": {
@@ -157,6 +161,8 @@ function boundsIn(fields: Fields): BytesBounds {
   if (has(fields, "prefix") && (has(fields, "from") || has(fields, "to"))) {
     throw new LineError("specify either a prefix, or from and to");
   }
+  if (has(fields, "to") && part(fields, "to").length === 0)
+    throw new LineError("to is empty, so the range has no keys; omit it for a range without an end");
   const bound = (name: string) => (has(fields, name) ? { [name]: part(fields, name) } : {});
   return { ...bound("prefix"), ...bound("from"), ...bound("to") };
 }

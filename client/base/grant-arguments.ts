@@ -1,6 +1,8 @@
 /** Validates the arguments for granting and revoking rights. */
+
 import { fromHex, latin1 } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
+import { GRANT_PREFIXES_MAX } from "../../protocol/base/limits.ts";
 import { isSmallOrder } from "../../protocol/crypto/ed25519.ts";
 import { PUBLIC_KEYS_BYTES } from "../../protocol/crypto/identity.ts";
 import { encodeGrant } from "../../protocol/ordering/grants.ts";
@@ -33,6 +35,11 @@ export function grantBody({ keys, read = [], write = [], expiresMs = 0 }: GivenG
   const body = { keys, expiresMs, read: prefixes(read), write: prefixes(write) };
   if (body.read.length + body.write.length === 0) {
     throw new QuorateError("INVALID_ARGUMENT", "a grant must include at least one prefix to read or to write");
+  }
+  const most = Math.max(body.read.length, body.write.length);
+  if (most > GRANT_PREFIXES_MAX) {
+    const message = `a grant may have ${GRANT_PREFIXES_MAX} prefixes to read and ${GRANT_PREFIXES_MAX} to write, not ${most}; use shorter prefixes that cover several`;
+    throw new QuorateError("INVALID_ARGUMENT", message);
   }
   return encodeGrant(body);
 }

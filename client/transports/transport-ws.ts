@@ -20,9 +20,6 @@ const OPTIONS = {
   maxPayload: FRAME_BYTES_MAX,
   // After a close frame or a protocol error, the channel ends without waiting for the server.
   closeTimeout: 0,
-  // RFC 6455 masks payloads to protect proxies from hostile scripts in web pages, and Node runs none. With a mask of zero, `ws` sends a
-  // frame without a copy. A random mask costs the client 50% more CPU time for puts of 64 KiB (decision 075).
-  generateMask: (mask: Buffer) => void mask.fill(0),
 };
 
 const HUNG_UP =

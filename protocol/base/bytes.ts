@@ -58,15 +58,19 @@ export function allocate(length: number): ByteBuffer {
   return node ? node.allocUnsafe(length) : new Uint8Array(length);
 }
 
+/** A fast copy for short-lived bytes. For others, use `keepable`. */
 export function copyOf(bytes: Uint8Array): Uint8Array {
   const copy = allocate(bytes.length);
   copy.set(bytes);
   return copy;
 }
 
-/** Copies bytes that fill less than half of their buffer, so that retaining them does not keep the whole buffer alive. */
+/**
+ * The way to retain bytes for long. Bytes that fill less than half of their buffer get one of their own, because a slice or a
+ * `copyOf` keeps a whole frame or 8 KiB of Node's pool alive.
+ */
 export function keepable(bytes: Uint8Array): Uint8Array {
-  return 2 * bytes.length >= bytes.buffer.byteLength ? bytes : copyOf(bytes);
+  return 2 * bytes.length >= bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
 }
 
 export function bufferOver(bytes: Uint8Array): ByteBuffer {

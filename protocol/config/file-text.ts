@@ -122,7 +122,7 @@ export function keyFileFrom(bytes: Uint8Array, name: string): { role: Role; iden
   const invalid = (why: string): QuorateError =>
     new QuorateError(
       "KEY_FILE_INVALID",
-      `${name} is not a key file: it ${why}; restore it, or make a new client key with kv client-key`,
+      `${name} is not a key file: it ${why}; restore it from a backup, or replace the key (docs/operating/security.md)`,
       { name },
     );
   return parseKeyFile(jsonFileText(bytes, invalid), name);

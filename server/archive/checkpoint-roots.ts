@@ -4,7 +4,7 @@
  *
  * Layout: u32 count, then for each root u8 kind, u53 instance, root (32), signature (64).
  */
-import { copyOf, type Digest } from "../../protocol/base/bytes.ts";
+import { type Digest, keepable } from "../../protocol/base/bytes.ts";
 import { Malformed } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
 import { ROOTS_KEPT } from "../../protocol/base/limits.ts";
@@ -44,7 +44,7 @@ export function decodeRoots(bytes: Uint8Array): OwnRoot[] {
     if (!kind) throw new Malformed("ROOTS_KIND");
     const instance = reader.u53();
     const root: Digest = reader.rawLatin1(32);
-    roots.push({ kind, instance, root, signature: copyOf(reader.raw(SIGNATURE_BYTES)) });
+    roots.push({ kind, instance, root, signature: keepable(reader.raw(SIGNATURE_BYTES)) });
   }
   reader.end();
   return roots;

@@ -1,5 +1,5 @@
 /** Compares the free space under the data directory with `diskReserveBytes` (protocol section 8). */
-import { statfs } from "node:fs/promises";
+import { diskSpace } from "../../files/disk-space.ts";
 
 /** Refusals end when the free space exceeds the reserve by this factor, or has not been below it for `SETTLED_MS`. */
 const HYSTERESIS = 1.1;
@@ -19,7 +19,7 @@ export class DiskReserve {
   sizeBytes = Number.POSITIVE_INFINITY;
   freeBytes = Number.POSITIVE_INFINITY;
 
-  constructor(directory: string, bytes: number, measure: Measure = statfs) {
+  constructor(directory: string, bytes: number, measure: Measure = diskSpace) {
     this.#measure = measure;
     this.#directory = directory;
     this.#bytes = bytes;

@@ -1,6 +1,6 @@
 /** One replica with all its real parts: host, links, gateway and admin HTTP. library.ts is the public interface. */
 
-import { statfs } from "node:fs/promises";
+import { diskSpace } from "../../files/disk-space.ts";
 import { GcTrigger } from "../../files/gc-trigger.ts";
 import { isLoopback } from "../../files/this-machine.ts";
 import { latin1, utf8 } from "../../protocol/base/bytes.ts";
@@ -347,7 +347,7 @@ export async function startServer(
 /** Returns true if the free space cannot be read, so that the next write attempt decides. */
 async function hasSpace(directory: string): Promise<boolean> {
   try {
-    const { bavail, bsize } = await statfs(directory);
+    const { bavail, bsize } = await diskSpace(directory);
     return bavail * bsize >= SPACE_BYTES_MIN;
   } catch {
     return true;

@@ -8,7 +8,7 @@
  *
  * `client` has 32 bytes, and numbers in keys have 8 bytes, big-endian. So keys sort by client, session and sequence.
  */
-import { type Digest, EMPTY, latin1Part } from "../../protocol/base/bytes.ts";
+import { type Digest, EMPTY, keepable, latin1Part } from "../../protocol/base/bytes.ts";
 import { assert, Malformed } from "../../protocol/base/errors.ts";
 import { Reader, Writer } from "../../protocol/base/layout.ts";
 import type { ReplyStatus } from "../../protocol/gateway/client-frames.ts";
@@ -129,7 +129,7 @@ export function newExecuted(
     status,
     digest,
     resultDigest,
-    result,
+    result: result && keepable(result),
     instance,
     index,
     older: null,

@@ -8,7 +8,7 @@
  *
  *   a u53 position  -> see `encodeRecordEntry`
  */
-import { bytesOf, type Digest } from "../../protocol/base/bytes.ts";
+import { bytesOf, type Digest, keepable } from "../../protocol/base/bytes.ts";
 import { assert, Malformed, QuorateError } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -156,7 +156,7 @@ export class StatementRecord {
 
   #index(entry: RecordEntry, bytes: number): void {
     const { number, digest, result } = this.#judged(entry);
-    this.#results.set(digest, result);
+    this.#results.set(digest, keepable(result));
     const subject = this.#subjectOf(entry);
     this.#numbers.set(subject, number);
     const removal = removalIn(entry);

@@ -2,6 +2,7 @@
  * The data directory on a file system, with stores on LevelDB (protocol section 6; docs/internals/formats.md). Every write is synced,
  * because a crash could otherwise leave a gap between writes. LevelDB's lock keeps a second server out.
  */
+
 import { chmod, mkdir, open, readdir, readFile, rename, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { syncFile, syncPath } from "../../files/sync.ts";
@@ -21,8 +22,9 @@ import {
 import { type DiskObserver, watchedStore } from "../base/watched-store.ts";
 import { damageIn } from "../leveldb/damaged-files.ts";
 import { lockedError, systemError } from "../leveldb/errors.ts";
-import { isLocked } from "../leveldb/lock-probe.ts";
+import { isLockedElsewhere } from "../leveldb/lock-probe.ts";
 import { misplacedVersions, noteOrder } from "../leveldb/older-versions.ts";
+import { lockHere } from "../leveldb/own-locks.ts";
 import { QuietStore } from "../leveldb/quiet-store.ts";
 import { FILE_BYTES, SplitStore } from "../leveldb/split-store.ts";
 import { LevelStore, memtableBytes, scaleFor } from "../leveldb/store.ts";
@@ -130,14 +132,27 @@ class DataDirectory implements Directory {
   }
 
   async open(place: "journal" | "state" | "staging"): Promise<ByteStore> {
-    const path = join(this.#path, place);
     await this.#try("written", () => this.#make());
+    if (place !== "journal") return this.#open(place);
+    const release = await this.#try("read", async () => lockHere(this.#path));
+    if (!release) throw lockedError(place, join(this.#path, place));
+    try {
+      return await this.#open(place, release);
+    } catch (error) {
+      release();
+      throw error;
+    }
+  }
+
+  async #open(place: "journal" | "state" | "staging", onClosed?: () => void): Promise<ByteStore> {
+    const path = join(this.#path, place);
     const damage = await this.#try("read", () => damageIn(path));
     if (damage) await this.#refuseLocked(place);
     if (damage) throw damaged(place, damage);
     // See older-versions.ts. The journal needs no check: it is read in ranges, which always give the newest version.
     const misplaced = place === "journal" ? null : await this.#try("read", () => misplacedVersions(path));
     const opened = await LevelStore.open(place, path, this.#memtableBytes, this.#scale);
+    opened.onClosed = onClosed;
     try {
       await this.#try("written", () => syncPath(this.#path));
       if (misplaced && misplaced.length > 0) await opened.write(misplaced);
@@ -153,7 +168,7 @@ class DataDirectory implements Directory {
   /** A repair renames the store, so no other server may have it open. The journal's lock covers all stores. */
   async #refuseLocked(place: StoreName): Promise<void> {
     // If the lock cannot be tested, as without hard links, the repair goes ahead.
-    const locked = place === "journal" && (await isLocked(this.#path, place).catch(() => false));
+    const locked = place === "journal" && (await isLockedElsewhere(this.#path, place).catch(() => false));
     if (locked) throw lockedError(place, join(this.#path, place));
   }
 

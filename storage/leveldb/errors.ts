@@ -3,8 +3,10 @@
  * system errors come only as text, which differs between C libraries. So the disk is probed here, to get error
  * numbers.
  */
-import { closeSync, existsSync, fsyncSync, openSync, rmSync, statfsSync, writeSync } from "node:fs";
+
+import { closeSync, existsSync, fsyncSync, openSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
+import { diskSpaceSync } from "../../files/disk-space.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { damaged, failed, type StoreName } from "../base/byte-store.ts";
 import { textOf } from "../base/files.ts";
@@ -49,7 +51,7 @@ function tryWriting(directory: string, mebibytes: number): string {
 
 function isFull(directory: string): boolean {
   try {
-    const { bavail, bsize } = statfsSync(directory);
+    const { bavail, bsize } = diskSpaceSync(directory);
     if (bavail * bsize < SPACE_BYTES) return true;
     return ["ENOSPC", "EDQUOT"].includes(tryWriting(directory, TRIED_MIB));
   } catch {

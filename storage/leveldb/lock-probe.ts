@@ -1,13 +1,20 @@
 /** Checks whether a server has a store open, without opening or changing the store. */
+
 import { existsSync, linkSync, mkdtempSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { Level } from "level";
+import { isLockedHere } from "./own-locks.ts";
 
 /**
  * Opens an empty database whose lock file is a hard link to the store's: LevelDB locks the file, not its name. The
  * store must not be open in this process, or it would lose its lock.
  */
 export async function isLocked(dataDir: string, store: string): Promise<boolean> {
+  return (existsSync(dataDir) && isLockedHere(dataDir)) || isLockedElsewhere(dataDir, store);
+}
+
+/** Only for a store that this process does not have open, because the probe would drop its lock. */
+export async function isLockedElsewhere(dataDir: string, store: string): Promise<boolean> {
   const lock = join(dataDir, store, "LOCK");
   if (!existsSync(lock)) return false;
   const probe = mkdtempSync(join(dataDir, ".lock-probe-"));

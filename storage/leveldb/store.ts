@@ -115,6 +115,7 @@ interface Sizes {
 export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   readonly #name: StoreName;
   readonly #path: string;
+  onClosed: (() => void) | undefined;
   readonly #level: ClassicLevel<Buffer, Buffer>;
   readonly #inode: number | null;
   readonly #sizes: Sizes;
@@ -255,8 +256,12 @@ export class LevelStore implements Omit<BareStore, "write" | "rewriteSparse"> {
   }
 
   async close(): Promise<void> {
-    await this.#level.close();
-    await removeCopies(this.#path);
+    try {
+      await this.#level.close();
+      await removeCopies(this.#path);
+    } finally {
+      this.onClosed?.();
+    }
   }
 
   #error(what: string, cause: unknown): QuorateError {

@@ -1,7 +1,9 @@
 /** What value files need from the operating system. The simulator has its own file system, which loses unsynced data. */
+
 import { closeSync, existsSync, openSync, read, readSync } from "node:fs";
-import { mkdir, open, readdir, rm, stat, statfs } from "node:fs/promises";
+import { mkdir, open, readdir, rm, stat } from "node:fs/promises";
 import { promisify } from "node:util";
+import { diskSpace } from "../../files/disk-space.ts";
 import { syncFile, syncPath } from "../../files/sync.ts";
 import { exists } from "../base/files.ts";
 import { isUnreadable, systemError } from "./errors.ts";
@@ -68,7 +70,7 @@ export const NODE_SYSTEM: ValueSystem = {
   link: linkOrCopy,
   remove: (path) => rm(path, { recursive: true, force: true }),
   async freeBytes(directory) {
-    const { bavail, blocks, bsize } = await statfs(directory);
+    const { bavail, blocks, bsize } = await diskSpace(directory);
     return blocks === 0 ? Number.POSITIVE_INFINITY : bavail * bsize;
   },
   isUnreadable,

@@ -74,6 +74,14 @@ message StatusResponse {
   repeated string errors = 8;
   int64 dbSizeInUse = 9;
   bool isLearner = 10;
+  string storageVersion = 11;
+  int64 dbSizeQuota = 12;
+  DowngradeInfo downgradeInfo = 13;
+}
+
+message DowngradeInfo {
+  bool enabled = 1;
+  string targetVersion = 2;
 }
 
 message DefragmentRequest {}

@@ -71,7 +71,11 @@ export async function openWsGateway(
   const { sessions } = options;
   const { limits } = sessions;
   const carriers = new Set<WsCarrier>();
-  const server = createServer({ headersTimeout: limits.handshakeMs, requestTimeout: limits.handshakeMs });
+  const server = createServer({
+    headersTimeout: limits.handshakeMs,
+    requestTimeout: limits.handshakeMs,
+    connectionsCheckingInterval: Math.ceil(limits.handshakeMs / 10),
+  });
   server.maxConnections = options.socketsMax;
   server.on("drop", () => sessions.full());
   server.on("request", (_request, response) => {

@@ -78,6 +78,8 @@ function packedBinary(): string {
 
 /** Prefers the packed binary to the installed package. @throws Error when neither runs here */
 export async function loadUws(): Promise<Uws> {
+  // The library reads this when it is loaded. Its default of 4 KiB is too small for the cookies that browsers send; ws accepts 16 KiB.
+  process.env.UWS_HTTP_MAX_HEADERS_SIZE ??= String(16 * 1024);
   const packed = packedBinary();
   return createRequire(packed)(existsSync(packed) ? packed : "uWebSockets.js") as Uws;
 }

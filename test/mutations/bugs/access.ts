@@ -323,8 +323,8 @@ export const BUGS: readonly Mutation[] = [
     rule: "2: every frame after the handshake is encrypted",
     foundBy: "test/component/network/gateway/gateway-thread.test.ts",
     file: "server/network/gateway/thread/relay.ts",
-    find: "this.cipher?.seal(frame) ?? keepable(frame)",
-    replace: "keepable(frame)",
+    find: "this.cipher?.seal(frame) ?? copyOf(frame)",
+    replace: "copyOf(frame)",
   },
   {
     name: "thread-passes-changed-frames",

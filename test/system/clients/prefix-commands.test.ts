@@ -55,6 +55,10 @@ test("a prefix can be listed, exported, imported and restored", async () => {
   for (const prefix of ["", "other"])
     expect(await kv("restore", saved(exported), "--prefix", prefix, "--yes")).toMatchObject({ code: 2 });
 
+  await client.put("köln", "€");
+  expect(await out("export", "--prefix", "k")).toBe('{"key":"k\\u00f6ln","value":"\\u20ac"}\n');
+  expect(await out("export", "--prefix", "k", "--utf8")).toBe('{"key":"köln","value":"€"}\n');
+
   await client.put("shop/b", "newest");
   const listings = [
     ["get", "shop/b"],

@@ -217,6 +217,7 @@ test("other machines can connect only if the user allows it; TLS can demand a ce
   };
   expect(await count(first)).toBe("1");
   await expect(count({ ca: first.ca })).rejects.toThrow();
+  await eventually(() => expect(program.stderr).toContain("refused a TLS handshake"));
 
   const renewed = issued("renewed");
   expect(await count(renewed)).toBe("1");

@@ -2,7 +2,7 @@
  * Handles connections on the gateway's thread: passes their messages to the event loop, executes its commands (records.ts), and encrypts
  * frames once it has a connection's keys.
  */
-import { bytesOf, copyOf, keepable, latin1 } from "../../../../protocol/base/bytes.ts";
+import { bytesOf, copyOf, latin1 } from "../../../../protocol/base/bytes.ts";
 import { readU32 } from "../../../../protocol/base/layout.ts";
 import type { Crypto } from "../../../../protocol/crypto/contract.ts";
 import { FrameCipher, payloadOf } from "../../../../protocol/crypto/frame-cipher.ts";
@@ -63,7 +63,7 @@ class Connection implements Receiver {
       for (const frame of frames) {
         bytes += frame.length;
         // Copy the frame: the library may retain it, which would keep the whole shared buffer alive.
-        if (this.closed || carrier.send(this.cipher?.seal(frame) ?? keepable(frame))) continue;
+        if (this.closed || carrier.send(this.cipher?.seal(frame) ?? copyOf(frame))) continue;
         this.gone("TOO_SLOW");
         carrier.end(CLOSE_CODES.TOO_SLOW, "TOO_SLOW");
       }

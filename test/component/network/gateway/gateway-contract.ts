@@ -669,6 +669,18 @@ export function gatewayContract(
       expect(server.requests).toEqual([]);
     });
 
+    test("accepts an upgrade request with 12 KB of cookies", async () => {
+      await openWith({});
+      const url = `${ca === null ? "ws" : "wss"}://127.0.0.1:${gateway.port}`;
+      const socket = new WebSocket(url, {
+        headers: { Cookie: `a=${"x".repeat(12_000)}` },
+        ...(ca === null ? {} : { ca }),
+      });
+      const opened = new Promise((resolve, reject) => socket.once("open", () => resolve(true)).once("error", reject));
+      expect(await opened).toBe(true);
+      socket.terminate();
+    });
+
     test("who does not authenticate in time is closed, who did stays", async () => {
       fakeTimers("Interval", "performance");
       await openWith({ handshakeMs: 2_000 });

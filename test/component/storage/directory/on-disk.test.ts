@@ -1,5 +1,5 @@
 /** Storage on LevelDB: the contract, and what only real directories can show (docs/internals/formats.md). */
-import { spawn } from "node:child_process";
+import { execFileSync, spawn } from "node:child_process";
 import { chmod, cp, mkdir, readdir, rename, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
 import { createInterface } from "node:readline";
@@ -162,6 +162,21 @@ describe("opening", () => {
     } finally {
       await storage.close();
     }
+  });
+
+  it("keeps other processes out after a second open in this process was refused", async () => {
+    await prepare();
+    const [first, second] = await Promise.allSettled([open(), open()]);
+    const storage = [first, second].find((each) => each.status === "fulfilled")?.value;
+    try {
+      expect([first.status, second.status].sort()).toEqual(["fulfilled", "rejected"]);
+      const child = fileURLToPath(new URL("../open-child.ts", import.meta.url));
+      const printed = execFileSync(process.execPath, ["--import", "tsx", child, directory], { encoding: "utf8" });
+      expect(JSON.parse(printed)).toEqual({ code: "STORAGE_LOCKED" });
+    } finally {
+      await storage?.close();
+    }
+    await (await open()).close();
   });
 
   it("says that it cannot be read, not that it is damaged, where it links to a disk that is not there", async () => {

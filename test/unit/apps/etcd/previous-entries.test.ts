@@ -39,3 +39,15 @@ test("memory is limited", async () => {
   await entries.before(change(3, 3, "3"));
   expect(read).toEqual([1]);
 });
+
+test("a cached entry keeps neither its frame nor a pooled buffer alive", async () => {
+  const entries = new PreviousEntries(async () => null);
+  const frame = Buffer.alloc(64 * 1024, "a");
+  await entries.before({
+    ...change(1, 1, frame.subarray(1, 101)),
+    key: frame.subarray(0, 1),
+    lease: frame.subarray(0, 8),
+  });
+  const kept = await entries.before(change(2, 2, "2"));
+  expect([kept?.key, kept?.value, kept?.lease].map((bytes) => bytes?.buffer.byteLength)).toEqual([1, 100, 8]);
+});

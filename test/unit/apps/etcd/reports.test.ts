@@ -29,5 +29,16 @@ test("an alarm counts when the replicas without it are no quorum", async () => {
 test("a lying replica cannot make the store look larger than it is at a correct one", async () => {
   expect(await shown(report(1e12), report(30), report(20), report(10))).toMatchObject({ dbSize: 30 });
   expect(await shown(report(0), report(30), report(20))).toMatchObject({ dbSize: 20 });
-  expect(await shown(report(30), report(30), report(null))).toMatchObject({ dbSize: 0 });
+  expect(await shown(report(30), report(30), report(null))).toMatchObject({ dbSize: 1 });
+});
+
+test("Status and /version report etcd 3.6, which kubeadm and RejectOldCluster require", async () => {
+  const apiServer = await startApiServer();
+  const status = await apiServer.call("etcdserverpb.Maintenance/Status");
+  expect(status).toMatchObject({ version: "3.6.5", storageVersion: "3.6.0", downgradeInfo: { enabled: false } });
+  expect((await apiServer.page("/version")).body).toEqual({
+    etcdserver: "3.6.5",
+    etcdcluster: "3.6.0",
+    storage: "3.6.0",
+  });
 });

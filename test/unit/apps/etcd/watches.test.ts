@@ -121,3 +121,45 @@ test("a large revision is divided only for clients that allow it", async () => {
   expect(eventsOf(stream, 1).map((event) => event.slice(-2))).toEqual(["@1", "@1", "@2"]);
   stream.cancel();
 });
+
+test.each([1, 2])("progress never falls below what a watch was told, with %i watches in the call", async (watches) => {
+  const apiServer = await startApiServer();
+  const stream = apiServer.stream(WATCH);
+  for (const key of ["busy", "idle"].slice(0, watches)) await create(stream, { key: base64(key) });
+  // A write is delivered between the request's read of the revision and its response.
+  const { store } = apiServer;
+  const history = store.history.bind(store);
+  store.history = async (options) => {
+    const result = await history(options);
+    const delivered = eventsOf(stream, 0).length;
+    await store.write({ type: "put", key: Buffer.from("busy"), value: Buffer.from("v"), ifRevision: null });
+    while (eventsOf(stream, 0).length === delivered)
+      await new Promise<void>((resolve) => apiServer.clock.after(1, resolve));
+    return result;
+  };
+  await stream.send({ progress_request: {} });
+  const own = stream.answers.filter(({ watch_id, created }) => watch_id !== 1 && !created);
+  expect(own.map(({ header, events }) => `${events.length > 0 ? "event" : "progress"} ${header.revision}`)).toEqual([
+    "event 1",
+    "progress 1",
+  ]);
+  stream.cancel();
+});
+
+test.each([
+  ["KV/Range", { key: base64("a"), revision: 1 }],
+  ["KV/Txn", { success: [{ request_range: { key: base64("a"), revision: 1 } }] }],
+  ["Maintenance/HashKV", { revision: 1 }],
+])("%s fails if its revision is compacted while it is being read", async (name, request) => {
+  const apiServer = await startApiServer();
+  for (const value of ["1", "2", "3"]) await put(apiServer, "a", value);
+  const { store } = apiServer;
+  const read = store.read.bind(store);
+  store.read = async (...given) => {
+    store.read = read;
+    const result = await read(...given);
+    await store.compaction.compact(3);
+    return result;
+  };
+  await expect(apiServer.call(`etcdserverpb.${name}`, request)).rejects.toThrow("compacted");
+});

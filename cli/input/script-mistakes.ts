@@ -1,0 +1,58 @@
+/** Refuses arguments that come from a variable that is empty, missing, quoted or ends in CR. Keys and values may be any bytes. */
+import type { Command, Option } from "commander";
+import { variableFault } from "../../protocol/config/variable-text.ts";
+import { usageError } from "../terminal/exit.ts";
+import { takesAnyBytes } from "./exact-arguments.ts";
+
+/** Free text, prefixes, and lists that their commands check or trim. */
+const FREE_TEXT = ["--note", "--read", "--write", "--mirrored", "--from-etcd", "--keys"];
+/** An empty value means "none", also if etcdctl's variable is set. */
+const MAY_BE_EMPTY = /^--etcd-/;
+
+function optionsOf(command: Command | null): Option[] {
+  return command ? [...command.options, ...optionsOf(command.parent)] : [];
+}
+
+/** `argv` is the whole command line. @throws CommandExit (usage) */
+export function refuseScriptMistakes(command: Command, argv: readonly string[]): void {
+  const options = optionsOf(command);
+  refuseSwallowedOptions(options, argv);
+  const values = command.optsWithGlobals();
+  for (const option of options) {
+    const flag = option.long ?? "";
+    const value: unknown = values[option.attributeName()];
+    // The other bounds may be empty, but nothing is below an empty end.
+    if (flag === "--to" && value === "") check(flag, value);
+    if (takesAnyBytes(option) || FREE_TEXT.includes(flag) || (value === "" && MAY_BE_EMPTY.test(flag))) continue;
+    const isVariable = command.getOptionValueSourceWithGlobals(option.attributeName()) === "env";
+    check(isVariable ? `KV_${option.attributeName().toUpperCase()}` : flag, value);
+  }
+  for (const [at, argument] of command.registeredArguments.entries()) {
+    const value: unknown = command.processedArgs[at];
+    // The words of a command belong to another program, and a lock's name is a key.
+    if (takesAnyBytes(argument) || argument.name() === "command" || command.name() === "lock") continue;
+    check(argument.name().toUpperCase(), value);
+  }
+  const runs = command.registeredArguments.some((argument) => argument.name() === "command");
+  if (runs && argv.includes("--") && argv[argv.indexOf("--") + 1] === "") check("COMMAND", "");
+}
+
+function check(name: string, value: unknown): void {
+  for (const each of [value].flat()) {
+    const fault = typeof each === "string" && variableFault(each);
+    if (fault) throw usageError(`${name} ${fault}`);
+  }
+}
+
+/** With `--note $UNSET --dry-run`, the note would be "--dry-run", and the change would be made. */
+function refuseSwallowedOptions(options: readonly Option[], argv: readonly string[]): void {
+  const named = (word: string | undefined): Option | undefined => options.find(({ long }) => long === word);
+  for (const [at, word] of argv.entries()) {
+    if (word === "--") return;
+    const next = argv[at + 1];
+    if (named(word)?.required && next !== undefined && named(next))
+      throw usageError(
+        `${word} has no value, because ${next} follows it; is a variable not set? If that is the value, write ${word}=${next}`,
+      );
+  }
+}

@@ -1,0 +1,11 @@
+import { statfsSync } from "node:fs";
+import { tmpdir } from "node:os";
+import { expect, test } from "vitest";
+import { inRealUnit } from "../../../files/disk-space.ts";
+
+const VIRTIOFS = { bavail: 10, blocks: 20, bsize: 1024 * 1024 };
+
+test.skipIf(process.platform !== "linux")("blocks are counted in f_frsize, also if Node.js does not report it", () => {
+  expect(inRealUnit(tmpdir(), { ...VIRTIOFS, frsize: 512 })).toEqual({ bavail: 10, blocks: 20, bsize: 512 });
+  expect(inRealUnit(tmpdir(), VIRTIOFS).bsize).toBeLessThanOrEqual(statfsSync(tmpdir()).bsize);
+});
