@@ -30,7 +30,8 @@ export function refuseScriptMistakes(command: Command, argv: readonly string[]):
   for (const [at, argument] of command.registeredArguments.entries()) {
     const value: unknown = command.processedArgs[at];
     // The words of a command belong to another program, and a lock's name is a key.
-    if (takesAnyBytes(argument) || argument.name() === "command" || command.name() === "lock") continue;
+    if (takesAnyBytes(argument) || argument.parseArg || argument.name() === "command" || command.name() === "lock")
+      continue;
     check(argument.name().toUpperCase(), value);
   }
   const runs = command.registeredArguments.some((argument) => argument.name() === "command");
@@ -50,7 +51,10 @@ function refuseSwallowedOptions(options: readonly Option[], argv: readonly strin
   for (const [at, word] of argv.entries()) {
     if (word === "--") return;
     const next = argv[at + 1];
-    if (named(word)?.required && next !== undefined && named(next))
+    const option = named(word);
+    if (!option?.required || next === undefined) continue;
+    // A key may look like an option of another command.
+    if (named(next) || (/^--[a-z][a-z-]*$/.test(next) && !takesAnyBytes(option)))
       throw usageError(
         `${word} has no value, because ${next} follows it; is a variable not set? If that is the value, write ${word}=${next}`,
       );

@@ -434,7 +434,8 @@ describe("the roots of one's own", () => {
 
   it("decode to what was encoded", () => {
     const roots = [root(9), root(7, "common"), root(5, "requested")];
-    expect(decodeRoots(encodeRoots(roots))).toEqual(roots);
+    const copies = roots.map((each) => ({ ...each, signature: new Uint8Array(each.signature) }));
+    expect(decodeRoots(encodeRoots(roots))).toEqual(copies);
     expect(decodeRoots(encodeRoots([]))).toEqual([]);
     expect(() => decodeRoots(encodeRoots(roots).subarray(1))).toThrow();
   });

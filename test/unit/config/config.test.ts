@@ -197,7 +197,7 @@ describe("node.yaml", () => {
       "CONFIG_INVALID",
       /^QUORATE_LOG_LEVEL: "loud" is not one of/,
     );
-    refuses(() => load({ logLevel: "" }), "CONFIG_INVALID", /^--log-level: ""/);
+    refuses(() => load({ logLevel: "" }), "CONFIG_INVALID", /^--log-level is empty/);
     refuses(() => load({}, { QUORATE_DATA_DIR: "" }), "CONFIG_INVALID", /QUORATE_DATA_DIR is empty/);
   });
 });

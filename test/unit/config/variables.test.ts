@@ -104,7 +104,7 @@ describe("variables", () => {
 
   test.each([
     ["QUORATE_WORKERS", "many", /must be of type number, not "many"/],
-    ["QUORATE_WORKERS", "2\r", /not "2\\r"/],
+    ["QUORATE_WORKERS", "2\r", /ends with a carriage return/],
     ["QUORATE_WORKERS", "1.5", /int/],
     ["QUORATE_WORKERS", "65", /64/],
     ["QUORATE_WORKERS", "", /is empty/],

@@ -66,7 +66,7 @@ describe("the same sequence again", () => {
   test("twice in one batch: executed once", () => {
     const bench = new Bench();
     const [first, again] = bench.batch([request(), request()]);
-    expect(again?.result).toEqual(first?.result);
+    expect([...(again?.result ?? [])]).toEqual([...(first?.result ?? [0])]);
     expect(bench.executor.revision).toBe(1);
   });
 

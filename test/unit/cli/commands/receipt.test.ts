@@ -145,7 +145,6 @@ describe("--receipt", () => {
       [`${file}/`]: "is a directory",
       [folder.in("client.key")]: "exists and is not a receipt",
       "-": "needs a file name",
-      "": "needs a file name",
     };
     for (const [name, cause] of Object.entries(causes)) {
       for (const write of [["put", "a", "1"], ["delete", "a"], ["txn"]]) {

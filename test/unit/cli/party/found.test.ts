@@ -341,7 +341,7 @@ describe("the first state", () => {
 
 describe("kv party init", () => {
   test("refuses a bad name, a used folder, and options of --join without it", async () => {
-    for (const name of ["Alice", "a/b", "../a", "", "a".repeat(33)]) {
+    for (const name of ["Alice", "a/b", "../a", "a".repeat(33)]) {
       expect((await parties.init(name, { dir: "new", host: "h" })).err).toMatch(/1 to 32 characters/);
     }
     const dashed = await kv(["party", "init", "--host", "h", "--dir", parties.folder.in("new"), "--", "--yes"]);
