@@ -34,6 +34,7 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
   ["overload", ["capacity/overload.ts", "twice the load that saturates, and ten clients beside a flood"]],
   ["watchers", ["capacity/watchers.ts", "how fast changes reach 1,000 watchers, and what a watcher costs the writers"]],
   ["readers", ["capacity/readers.ts", "a cache compared with a range, and a listing with a get, among 1,000,000 keys"]],
+  ["long-run", ["capacity/long-run.ts", "whether memory, descriptors and disk stay flat during an hour of mixed use"]],
   ["leases", ["capacity/leases.ts", "what 100,000 leases cost, and how exactly they end"]],
   [
     "start",

@@ -14,6 +14,7 @@ const STAGES: Readonly<Record<string, string>> = {
   distant: `npm run sim -- --from ${seed} --seeds 50 --distant`,
   cores: `npm run sim -- --core --from ${seed} --seeds 300`,
   progress: `npm run sim -- --progress --from ${seed} --seeds 300 --mutate 120`,
+  memory: "npm run bench -- long-run",
   fuzz: "npm run fuzz -- 60",
   "planted-bugs": "npm run planted-bugs",
 };

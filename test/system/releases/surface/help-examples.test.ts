@@ -71,6 +71,14 @@ const CASES: readonly (readonly [RegExp, Case])[] = [
         "rm -f *.receipt; kv put greeting v; for name in greeting mine theirs; do kv receipt greeting >$name.receipt; done",
     },
   ],
+  [
+    /^kv restore/,
+    {
+      before: "REVISION=$(kv put shop/a v -o raw); rm -f backup.qsnap; kv snapshot save backup.qsnap",
+      options: "--yes",
+    },
+  ],
+  [/^kv get names/, { before: "kv put names/elm v" }],
   [/^kv party found.*--from-snapshot/, { place: "alone", before: `${PARTIES}; kv snapshot save backup.qsnap` }],
   [/^kv party found/, { place: "empty", before: PARTIES }],
   [/^kv party init.*--join/, { place: "alone" }],
