@@ -121,7 +121,7 @@ test("etcd's command line", async ({ skip }) => {
   expect(await run(["member", "list"])).toContain(`http://${apiServer.address}`);
   // Some commands of etcd write their result to standard error.
   expect((await etcdctl(apiServer, ["endpoint", "health", "--cluster"])).code).toBe(0);
-  expect(await run(["endpoint", "status"])).toContain("3.5.");
+  expect(await run(["endpoint", "status"])).toContain("3.6.");
   expect(await run(["endpoint", "hashkv"])).toContain(apiServer.address);
   expect(await run(["alarm", "list"])).toBe("");
   expect(await refused(["user", "add", "ada:secret"])).toContain("this API server uses its own client key");

@@ -56,7 +56,8 @@ test("granted, used within its rights, refused outside, revoked; all of it survi
     "--write",
     "b/",
   ]);
-  expect(granted).toMatchObject({ code: 0, stdout: `granted ${alice.id}\n`, stderr: "" });
+  const shown = `granted ${alice.id} (read "a/", "b/"; write "b/"; expires never)\n`;
+  expect(granted).toMatchObject({ code: 0, stdout: shown, stderr: "" });
   expect((await states(cluster)).get(alice.id)).toBe("granted");
   const administrators = [join(cluster.directory, "admin.key")];
   const administration = await connectAdministration({
