@@ -192,7 +192,6 @@ test("a large range is deleted at one revision, a watch gets all deletions, and 
     const url = `http://${apiServer.address}/v3/maintenance/${call}`;
     return (await (await fetch(url, { method: "POST", body: "{}" })).json()) as { dbSize?: string; alarms?: unknown[] };
   };
-  const size = await eventually(async () => Number((await ask("status")).dbSize) || null, { everyMs: 500 });
-  expect(size).toBeGreaterThan(count);
+  await eventually(async () => expect(Number((await ask("status")).dbSize)).toBeGreaterThan(count), { everyMs: 500 });
   expect((await ask("alarm")).alarms ?? []).toEqual([]);
 });

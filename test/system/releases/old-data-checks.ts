@@ -31,7 +31,7 @@ async function command(cluster: TestCluster, words: readonly string[]): Promise<
 }
 
 async function printed(cluster: TestCluster, ...args: string[]): Promise<string> {
-  const { code, out, err } = await command(cluster, [...args, "-o", "json"]);
+  const { code, out, err } = await command(cluster, [...args, "-o", "json", "--utf8"]);
   expect(code, err).toBe(0);
   return out;
 }
