@@ -41,7 +41,7 @@ export async function summaryOf(review: Review, read: () => Promise<PresentAcces
   );
 }
 
-function knowsEffects({ effects }: Review): boolean {
+function knowsEffects({ effects = [] }: Review): boolean {
   return !effects.some(({ code }) => code === EFFECTS_UNKNOWN);
 }
 
@@ -55,7 +55,7 @@ export function summaryLines(review: Review, present: PresentAccess | null): str
   ];
 }
 
-function shortEffects({ effects }: Review): string[] {
+function shortEffects({ effects = [] }: Review): string[] {
   const hidden = effects.length - EFFECTS_MAX;
   const short = (text: string): string =>
     text.length > EFFECT_LENGTH_MAX

@@ -59,10 +59,10 @@ export interface Review {
   readonly dropsOldClients: boolean;
   /** A one-line summary, derived from the steps. */
   readonly title: string;
-  /** The difference between now and afterwards: seats and rights gained and lost, and keys that change their owner. */
-  readonly effects: readonly Finding[];
-  /** The new keys, which approvers should confirm with their owners. */
-  readonly keysToConfirm: readonly Field[];
+  /** The difference between now and afterwards: seats and rights gained and lost, and keys that change their owner. Always set by the SDK. */
+  readonly effects?: readonly Finding[];
+  /** The new keys, which approvers should confirm with their owners. Always set by the SDK. */
+  readonly keysToConfirm?: readonly Field[];
   readonly steps: readonly Description[];
   /** The highest level that a step raises the cluster to, or null. */
   readonly raisesLevelTo: number | null;
@@ -169,7 +169,7 @@ export function reviewLines(review: Review): string[] {
   ];
 }
 
-export function effectLines({ effects, keysToConfirm: keys }: Review): string[] {
+export function effectLines({ effects = [], keysToConfirm: keys = [] }: Review): string[] {
   return [
     ...effects.map(({ text }) => `effect: ${text}`),
     ...keys.map(({ label, value }) => `key to confirm, ${label}: ${value}`),

@@ -313,7 +313,7 @@ export class Executor {
   }
 
   get successors(): StoreResultOf<"succession">["successors"] {
-    return this.#shared?.succession().successors ?? [];
+    return this.#shared?.succession?.().successors ?? [];
   }
 
   get parties(): Pick<Parties, "parties" | "isManaged" | "managedBy" | "managesClients" | "hasExpired"> {
@@ -388,7 +388,10 @@ export class Executor {
     for (const reply of replies) if (reply.request.kind !== "ordered") this.#chargeRepeatable(reply);
     const [shared, keysOf] = [this.#shared, (party: string): string[] => this.#names.keysOf(party)];
     if (shared)
-      this.#clients.endBatch({ parties: this.#parties.parties, quotaOf: shared.quotaOf, keysOf }, timestampMs);
+      this.#clients.endBatch(
+        { parties: this.#parties.parties, quotaOf: shared.quotaOf ?? (() => null), keysOf },
+        timestampMs,
+      );
     this.#service.endBatch?.();
     this.#level.endBatch();
     this.#applied = { instance, digest, timestampMs };

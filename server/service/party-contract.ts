@@ -53,9 +53,10 @@ export interface SharedStore {
   readonly takesJointWrites: boolean;
   renamed(client: Digest): void;
   report(): RulesReport;
-  succession(): StoreResultOf<"succession">;
+  /** This and `quotaOf` are missing in services that were written for level 7. */
+  succession?(): StoreResultOf<"succession">;
   /** Null means unlimited. */
-  quotaOf(party: string): number | null;
+  quotaOf?(party: string): number | null;
 }
 
 /** The directory for a service that is not run directly by a replica. */

@@ -92,13 +92,13 @@ export function proposalPage(proposal: ProposalInfo, administrators: readonly Na
   const commands = commandsFor(proposal, command);
   return [
     heading(capital(review.title), standing(proposal), reason === null ? null : `. ${sentence(reason)}`),
-    review.effects.length > 0
+    review.effects?.length
       ? section(
           "Effect",
           make("ul", { class: "effects" }, ...review.effects.map(({ text }) => make("li", {}, sentence(text)))),
         )
       : null,
-    review.keysToConfirm.length > 0 ? section("Keys to confirm with their owner", fields(review.keysToConfirm)) : null,
+    review.keysToConfirm?.length ? section("Keys to confirm with their owner", fields(review.keysToConfirm)) : null,
     noteOf(review.note),
     isOpen(proposal) ? findings(review) : null,
     section("Approvals", ballots(proposal, administrators)),

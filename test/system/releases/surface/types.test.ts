@@ -20,10 +20,13 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
   // Programs for 3b6550c make contexts without it. The library always sets it, and it reads as a boolean (first-programs.test.ts).
   ec15e44a: ["ExecutionContext.allRights may be absent"],
   b39d6f0e: [],
-  // These are reached only through the internal constructors, whose arguments (`KvParts`, `Session`) no program can obtain.
+  // These are reached only through the internal constructors, whose arguments (`KvParts`, `Session`) no program can obtain,
+  // or are made only by the library (`PartyClients`, `Present`).
   c5c64f63: [
     "Kv() has fewer parameters",
     "Kv() needs more arguments",
+    "PartyClients.rightsOf is required",
+    "Present.rules may be absent",
     "Uploads.capable is gone",
     "Uploads.negotiate is gone",
     "Uploads.onCapabilities is gone",

@@ -27,7 +27,7 @@ async function proposed(cluster: Shared, change: ProposedChange) {
   const signed = steps(change, { ...context, present });
   const review = reviewed(signed, { ...context, chain, present });
   const plain = (findings: readonly { text: string }[]) => findings.map(({ text }) => text.replace(/ \(\w{8}\)/g, ""));
-  return { signed, review, effects: plain(review.effects), warnings: plain(review.warnings).join("\n") };
+  return { signed, review, effects: plain(review.effects ?? []), warnings: plain(review.warnings).join("\n") };
 }
 
 describe("the effect", () => {
