@@ -2,7 +2,7 @@
  * Executes batches as a replica does, and reports who changed what (protocol section 12, "Audit"). Writers and times come from the batches,
  * so they are known even at levels where the store does not record them.
  */
-import { copyOf, type Digest, keepable, latin1, sameBytes } from "../../protocol/base/bytes.ts";
+import { type Digest, latin1, ownCopyOf, sameBytes } from "../../protocol/base/bytes.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import type { Position } from "../../protocol/base/position.ts";
 import type { Crypto } from "../../protocol/crypto/contract.ts";
@@ -168,7 +168,7 @@ export class Replay {
 
 function putOf(found: Version): AuditedChange["put"] {
   const { createRevision, version, lease } = found;
-  return { createRevision, version, lease, value: keepable(copyOf(found.value())) };
+  return { createRevision, version, lease, value: ownCopyOf(found.value()) };
 }
 
 function refusalIn(reply: OrderedReply | undefined): string | null {

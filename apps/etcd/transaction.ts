@@ -46,9 +46,10 @@ export async function executeTransaction(store: Store, request: TxnRequest): Pro
   const transaction = transactionOf(store, request);
   requireSize(transaction);
   const command = commandOf(transaction);
-  const result = as("txn", await (writes(transaction) ? store.write(command) : store.read(command)));
+  const isWrite = writes(transaction);
+  const result = as("txn", await (isWrite ? store.write(command) : store.read(command)));
   // A Compact may have finished meanwhile. A write has taken effect, so it cannot fail any more.
-  if (!writes(transaction)) requireKept(store, request);
+  if (!isWrite) requireKept(store, request);
   const executed = executedOf(transaction, result);
   return answerOf(store, executed, { revision: result.revision, seen: seenBy(store, executed, result.revision) });
 }

@@ -9,7 +9,7 @@ import { named } from "../cluster/writer-names.ts";
 import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, base64Option, keyArgument } from "../input/keys.ts";
-import { integerIn, parseRevision } from "../input/numbers.ts";
+import { limitOption, parseRevision } from "../input/numbers.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { type JointOptions, proposes, submitJoint, withJointOptions } from "../proposal/joint.ts";
 import { changeJson, changeLine, type ShownChange, shownValue } from "../terminal/change-text.ts";
@@ -32,11 +32,7 @@ export function historyCommand(io: Io, end: (code: ExitCode) => void): Command {
   return new Command("history")
     .description("list the retained versions of a key, newest first")
     .addArgument(bytesArgument("<key>", "key, 1 to 4096 bytes"))
-    .addOption(
-      new Option("--limit <count>", "maximum number of versions").argParser(
-        integerIn({ min: 1, max: Number.MAX_SAFE_INTEGER }),
-      ),
-    )
+    .addOption(limitOption("versions"))
     .addOption(new Option("--before <revision>", "only versions before this revision").argParser(parseRevision))
     .option("--keys-only", "omit the values")
     .addOption(stampsOption())

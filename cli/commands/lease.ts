@@ -3,10 +3,10 @@ import { setTimeout as pause } from "node:timers/promises";
 import { Argument, Command } from "commander";
 import type { LeaseState } from "../../client/base/kv-types.ts";
 import type { LeaseId } from "../../client/base/lease.ts";
-import { refusal } from "../../client/base/results.ts";
+import { expected } from "../../client/base/results.ts";
 import { hex } from "../../protocol/base/bytes.ts";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
-import type { StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
+import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { isNoAnswer, withLastingKv } from "../cluster/lasting.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
@@ -59,7 +59,7 @@ function grantCommand(io: Io): Command {
 }
 
 function grantedOf(result: StoreResult): Granted {
-  const { id, seconds } = resultOf(result, "leaseGranted");
+  const { id, seconds } = expected("leaseGranted")(result);
   return { id: hex(id), seconds };
 }
 
@@ -147,7 +147,7 @@ function revokeCommand(io: Io): Command {
       const globals = globalsOf(command);
       const outcome = await withKv(globals, io, (kv) =>
         settledWrite(kv, kv.revokeLease(id, { owner }), (result) => {
-          const { deleted, revision } = resultOf(result, "leaseRevoked");
+          const { deleted, revision } = expected("leaseRevoked")(result);
           return { deleted, revision: BigInt(revision) };
         }),
       );
@@ -188,10 +188,4 @@ export async function writeLeases(
   }
   const json = ({ id, seconds, leftMs, owner }: LeaseState) => JSON.stringify({ id, seconds, leftMs, owner });
   await writeLines(io, leases, format === "json" ? json : (lease) => cells(lease).join("\t"));
-}
-
-/** @throws QuorateError when the result has another type */
-function resultOf<T extends StoreResult["type"]>(result: StoreResult, type: T): StoreResultOf<T> {
-  if (result.type === type) return result as StoreResultOf<T>;
-  throw refusal(result);
 }

@@ -1,12 +1,12 @@
 /** `kv list`: prints one level below a prefix, as folders and keys. */
-import { Command, Option } from "commander";
+import { Command } from "commander";
 import type { Child, Consistency, Entry, KeyEntry } from "../../client/base/kv-types.ts";
 import { bytesField } from "../../protocol/base/bytes.ts";
 import { withKv } from "../cluster/session.ts";
 import { bytesArgument, bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { type ArgumentForm, argumentIn, base64Option } from "../input/keys.ts";
-import { integerIn } from "../input/numbers.ts";
+import { limitOption } from "../input/numbers.ts";
 import { usageError } from "../terminal/exit.ts";
 import type { Io } from "../terminal/io.ts";
 import { entryJson } from "../terminal/result-text.ts";
@@ -30,11 +30,7 @@ export function listCommand(io: Io): Command {
     .addArgument(bytesArgument("[prefix]", "prefix, usually ending with the delimiter (default: the top level)"))
     .addOption(bytesOption("--prefix <prefix>", "the same as the argument"))
     .addOption(bytesOption("--delimiter <text>", "separates the levels of a key (default: /)"))
-    .addOption(
-      new Option("--limit <count>", "maximum number of lines").argParser(
-        integerIn({ min: 1, max: Number.MAX_SAFE_INTEGER }),
-      ),
-    )
+    .addOption(limitOption("lines"))
     .option("--keys-only", "omit the values")
     .addOption(ownerOption())
     .addOption(base64Option())

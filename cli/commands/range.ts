@@ -1,5 +1,5 @@
 /** `kv range`: prints the entries with a prefix or between two keys, reading them page by page. */
-import { Command, Option } from "commander";
+import { Command } from "commander";
 import type { Consistency } from "../../client/base/kv-types.ts";
 import type { Mirror } from "../../client/proofs/mirror.ts";
 import { type BytesKv, withKv } from "../cluster/session.ts";
@@ -7,7 +7,7 @@ import { named } from "../cluster/writer-names.ts";
 import { bytesOption } from "../input/exact-arguments.ts";
 import { globalsOf, helpTail, requireFormat } from "../input/globals.ts";
 import { base64Option } from "../input/keys.ts";
-import { integerIn } from "../input/numbers.ts";
+import { limitOption } from "../input/numbers.ts";
 import { type RangeBounds, rangeOf } from "../input/range-bounds.ts";
 import { addMirrorOptions, type FromMirrors, MIRROR_NOTES, usesMirrors } from "../mirror/read-options.ts";
 import { type Io, writeOut } from "../terminal/io.ts";
@@ -34,11 +34,7 @@ export function rangeCommand(io: Io): Command {
     .addOption(bytesOption("--prefix <prefix>", "only keys with this prefix"))
     .addOption(bytesOption("--from <key>", "start of the key range (inclusive)"))
     .addOption(bytesOption("--to <key>", "end of the key range (exclusive)"))
-    .addOption(
-      new Option("--limit <count>", "maximum number of entries").argParser(
-        integerIn({ min: 1, max: Number.MAX_SAFE_INTEGER }),
-      ),
-    )
+    .addOption(limitOption("entries"))
     .option("--reverse", "list in descending key order")
     .option("--keys-only", "omit the values")
     .addOption(stampsOption())

@@ -6,6 +6,7 @@ import { systemCause } from "../../files/system-cause.ts";
 import { latin1 } from "../../protocol/base/bytes.ts";
 import { compressionOf } from "../../protocol/config/compression.ts";
 import { fileText } from "../../protocol/config/file-text.ts";
+import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import {
   checkedRecord,
   decodedPieces,
@@ -51,7 +52,7 @@ const SNAPSHOTS = [
   ],
   [
     0,
-    "QSNAP1",
+    SNAPSHOT_MAGIC,
     "this is a Quorate snapshot; create a cluster from it with: kv init --from-snapshot FILE (parties: kv party found --from-snapshot FILE), or restore some keys with: kv restore FILE --prefix PREFIX",
   ],
 ] as const;

@@ -50,7 +50,7 @@ export function addGlobalOptions(program: Command): void {
     .setOptionValueWithSource("output", "simple", "default");
 }
 
-function variableOf(option: Option): string {
+export function variableOf(option: Option): string {
   return `KV_${option.attributeName().toUpperCase()}`;
 }
 

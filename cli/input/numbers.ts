@@ -1,5 +1,5 @@
 /** Parsers for numbers on the command line. The whole text must be a number in range. */
-import { InvalidArgumentError } from "commander";
+import { InvalidArgumentError, Option } from "commander";
 
 export function integerIn(range: { min: number; max: number }): (text: string) => number {
   return (text) => {
@@ -9,6 +9,12 @@ export function integerIn(range: { min: number; max: number }): (text: string) =
     }
     return value;
   };
+}
+
+export function limitOption(things: string): Option {
+  return new Option("--limit <count>", `maximum number of ${things}`).argParser(
+    integerIn({ min: 1, max: Number.MAX_SAFE_INTEGER }),
+  );
 }
 
 export function numberIn(range: { min: number; max: number }): (text: string) => number {

@@ -1,8 +1,10 @@
 /** Refuses arguments that come from a variable that is empty, missing, quoted or ends in CR. Keys and values may be any bytes. */
+
 import type { Command, Option } from "commander";
 import { variableFault } from "../../protocol/config/variable-text.ts";
 import { usageError } from "../terminal/exit.ts";
 import { takesAnyBytes } from "./exact-arguments.ts";
+import { variableOf } from "./globals.ts";
 
 /** Free text, prefixes, and lists that their commands check or trim. */
 const FREE_TEXT = ["--note", "--read", "--write", "--mirrored", "--from-etcd", "--keys"];
@@ -25,7 +27,7 @@ export function refuseScriptMistakes(command: Command, argv: readonly string[]):
     if (flag === "--to" && value === "") check(flag, value);
     if (takesAnyBytes(option) || FREE_TEXT.includes(flag) || (value === "" && MAY_BE_EMPTY.test(flag))) continue;
     const isVariable = command.getOptionValueSourceWithGlobals(option.attributeName()) === "env";
-    check(isVariable ? `KV_${option.attributeName().toUpperCase()}` : flag, value);
+    check(isVariable ? variableOf(option) : flag, value);
   }
   for (const [at, argument] of command.registeredArguments.entries()) {
     const value: unknown = command.processedArgs[at];

@@ -6,7 +6,7 @@ import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import type { Earlier } from "./sources.ts";
 
-export const STEP_CHANGES_MAX = 128;
+const STEP_CHANGES_MAX = 128;
 const STEP_BYTES_MAX = 512 * 1024;
 
 export interface Change {

@@ -1,6 +1,8 @@
 /** Reads the earlier state of a prefix for `kv restore`: from the history, a snapshot, or a file that `kv import` reads. */
+
 import { closeSync, openSync, readSync } from "node:fs";
-import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
+import { latin1 } from "../../protocol/base/bytes.ts";
+import { SNAPSHOT_MAGIC } from "../../server/snapshot/file.ts";
 import { entriesWithLeases } from "../cluster/entries-with-leases.ts";
 import type { BytesKv } from "../cluster/session.ts";
 import { openFile, readerOf } from "../import/files.ts";
@@ -55,14 +57,13 @@ export async function earlierFile(io: Io, globals: Globals, file: string, prefix
 }
 
 function isSnapshot(file: string): boolean {
-  const magic = bytesOf("QSNAP1");
   let descriptor: number | undefined;
   try {
     if (isStdin(file) || isPipe(file)) return false;
     descriptor = openSync(file, "r");
-    const begin = new Uint8Array(magic.length);
+    const begin = new Uint8Array(SNAPSHOT_MAGIC.length);
     readSync(descriptor, begin);
-    return latin1(begin) === latin1(magic);
+    return latin1(begin) === SNAPSHOT_MAGIC;
   } catch {
     // `openFile` names the cause.
     return false;

@@ -3,8 +3,7 @@
 import { InvalidArgumentError } from "commander";
 import { LEASE_SECONDS_MAX, LEASE_SECONDS_MIN } from "../../protocol/base/limits.ts";
 
-const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000 } as const;
-const DAY_MS = 24 * UNIT_MS.h;
+const UNIT_MS = { ms: 1, s: 1_000, m: 60_000, h: 3_600_000, d: 86_400_000 } as const;
 
 /** @throws InvalidArgumentError unless it is from 1 ms to one day */
 export function parseDurationMs(text: string): number {
@@ -12,7 +11,7 @@ export function parseDurationMs(text: string): number {
   if (!match) throw new InvalidArgumentError("Expected a number and a unit: 500ms, 3s, 1m.");
   const [, amount, unit] = match as unknown as [string, string, keyof typeof UNIT_MS];
   const durationMs = Math.round(Number(amount) * UNIT_MS[unit]);
-  if (durationMs < 1 || durationMs > DAY_MS) throw new InvalidArgumentError("It must be from 1ms to 24h.");
+  if (durationMs < 1 || durationMs > UNIT_MS.d) throw new InvalidArgumentError("It must be from 1ms to 24h.");
   return durationMs;
 }
 
@@ -22,9 +21,9 @@ const VALID_DAYS_MAX = 30;
 export function parseValidityMs(text: string): number {
   const match = /^(\d+(?:\.\d+)?)(ms|s|m|h|d)$/.exec(text);
   if (!match) throw new InvalidArgumentError("Expected a number and a unit: 10m, 12h, 7d.");
-  const [, amount, unit] = match as unknown as [string, string, keyof typeof UNIT_MS | "d"];
-  const durationMs = Math.round(Number(amount) * (unit === "d" ? DAY_MS : UNIT_MS[unit]));
-  if (durationMs < 1 || durationMs > VALID_DAYS_MAX * DAY_MS)
+  const [, amount, unit] = match as unknown as [string, string, keyof typeof UNIT_MS];
+  const durationMs = Math.round(Number(amount) * UNIT_MS[unit]);
+  if (durationMs < 1 || durationMs > VALID_DAYS_MAX * UNIT_MS.d)
     throw new InvalidArgumentError("It must be from 1ms to 30d.");
   return durationMs;
 }
@@ -33,8 +32,8 @@ export function parseValidityMs(text: string): number {
 export function parseTtl(text: string): number {
   const match = /^(\d+)(s|m|h|d)?$/.exec(text.trim());
   if (!match) throw new InvalidArgumentError("Expected whole seconds, or a whole number and a unit: 90, 10m, 12h, 7d.");
-  const [, amount, unit = "s"] = match as unknown as [string, string, keyof typeof UNIT_MS | "d" | undefined];
-  const seconds = (Number(amount) * (unit === "d" ? DAY_MS : UNIT_MS[unit])) / 1_000;
+  const [, amount, unit = "s"] = match as unknown as [string, string, keyof typeof UNIT_MS | undefined];
+  const seconds = (Number(amount) * UNIT_MS[unit]) / 1_000;
   if (seconds >= LEASE_SECONDS_MIN && seconds <= LEASE_SECONDS_MAX) return seconds;
   throw new InvalidArgumentError(`It must be from ${LEASE_SECONDS_MIN} to ${LEASE_SECONDS_MAX} seconds.`);
 }

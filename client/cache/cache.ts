@@ -43,8 +43,8 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
   readonly #waiters = new Set<() => void>();
   #contents: Contents<T>;
   #revision = 0;
-  /** Why the cache may be out of date. Each loss gets a new object, which outdates earlier attempts to catch up. */
-  #stale: { readonly why: string } | null = null;
+  /** Set while the cache may be out of date. Each loss gets a new object, which outdates earlier attempts to catch up. */
+  #stale: object | null = null;
   #isAsking = false;
 
   private constructor(commands: Commands, scope: Scope<T>, options: CacheOptions) {
@@ -285,7 +285,7 @@ export class Cache<T> implements Iterable<Entry<T>>, AsyncDisposable, Disposable
 
   #lose(why: string): void {
     const wasStale = this.stale;
-    this.#stale = { why };
+    this.#stale = {};
     if (!wasStale || this.error) tell(this.#staleListeners, true, why);
   }
 

@@ -1,29 +1,22 @@
 /** Turns the entries that replicas send into those that callers get, with stamps and owners, and without invalid ones. */
-import { concat, hex, latin1 } from "../../protocol/base/bytes.ts";
+import { concat, latin1 } from "../../protocol/base/bytes.ts";
 import { shownName } from "../../protocol/governance/names.ts";
 import { ownerNamed } from "../../protocol/governance/permissions.ts";
 import { RuleFinder } from "../../protocol/governance/rules.ts";
-import { NO_STAMP, stampIn, type WireStamp } from "../../protocol/store/stamp.ts";
-import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import type { CallOptions, Entry, EntryOptions, KeyEntry } from "../base/kv-types.ts";
 import { expected } from "../base/results.ts";
 import type { Commands } from "./commands.ts";
 import { isInvalidEntry, naming, sifted, type Undecoded } from "./invalid.ts";
 import type { Scope, WireEntry } from "./scope.ts";
-import { isBelowLevel, readStamped, WriterNames, withStamp } from "./stamps.ts";
+import { isBelowLevel, readStamped, stampOf, WriterNames, withStamp } from "./stamps.ts";
 
 /** The error of an invalid entry waits this long for each answer about its writer. */
 const WRITER_MS = 1_000;
 
 export type Decoding = EntryOptions & { readonly keysOnly?: boolean | undefined };
 
-function writerOf(wire: object): string | null {
-  const writer = stampIn("writer" in wire ? (wire as WireStamp) : NO_STAMP)?.writer;
-  return writer ? hex(writer) : null;
-}
-
 export function undecoded(scope: Scope<unknown>, wire: Pick<WireEntry, "key" | "value">, revision: number): Undecoded {
-  return { keyBytes: scope.seen(wire.key), value: wire.value, revision, writer: writerOf(wire) };
+  return { keyBytes: scope.seen(wire.key), value: wire.value, revision, writer: stampOf(wire).writer };
 }
 
 /** Null for an invalid entry that is left out. @throws QuorateError DECODE_FAILED */
@@ -47,7 +40,7 @@ export async function withWriter(
   try {
     const command = () => ({ type: "versions", key, below: Number(revision) + 1, limit: 1, keysOnly: true }) as const;
     const [version] = (await readStamped(commands, options, command, expected("versions"))).versions;
-    const writer = version?.revision === Number(revision) ? writerOf(version) : null;
+    const writer = version?.revision === Number(revision) ? stampOf(version).writer : null;
     if (!writer) return error;
     return naming(error, writer, shownName(await new WriterNames(commands).of(writer, options), writer));
   } catch {
@@ -63,13 +56,7 @@ export function ownersOf(commands: Commands, scope: Scope<unknown>, { signal, ti
   const names = new WriterNames(commands);
   const atLevel = <R>(read: Promise<R>) => read.catch((error) => (isBelowLevel(error) ? null : Promise.reject(error)));
   const ask = <K extends "whoami" | "succession">(type: K) =>
-    atLevel(
-      commands.repeat(
-        options,
-        () => ({ type }) as { type: "whoami" },
-        (result: StoreResult) => expected(type)(result),
-      ),
-    );
+    atLevel(commands.repeat(options, () => ({ type }) as { type: "whoami" }, expected(type)));
   const readPolicy = async () => {
     const [me, succession] = await Promise.all([ask("whoami"), ask("succession")]);
     return {

@@ -1,7 +1,7 @@
 /** Reads a key, its history, several keys at one revision, the limits of the history, and the level. */
 import { QuorateError } from "../../protocol/base/errors.ts";
 import { RANGE_ENTRIES_MAX } from "../../protocol/base/limits.ts";
-import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
+import type { StoreCommandOf, StoreResult } from "../../protocol/store/store-commands.ts";
 import { countOf, numberOf, readRevisionOf } from "../base/arguments.ts";
 import type { Entry, GetOptions, HistoryOptions, HistoryState, Key, ReadOptions } from "../base/kv-types.ts";
 import { expected, refusal, unexpected } from "../base/results.ts";
@@ -53,10 +53,7 @@ export function getAtCommand(scope: Scope<unknown>, key: Key, revision: number):
   return { type: "getAt", key: scope.key(key), revision };
 }
 
-export function entryAtOf(result: StoreResult): StoreResultOf<"entryAt"> {
-  if (result.type !== "entryAt") throw refusal(result);
-  return result;
-}
+export const entryAtOf = expected("entryAt");
 
 export function getEntry<T>(
   commands: Commands,

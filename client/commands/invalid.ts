@@ -13,7 +13,7 @@ export interface Undecoded {
   readonly writer: string | null;
 }
 
-export const ADVICE = 'pass onInvalid: "skip" or a function to continue';
+const ADVICE = 'pass onInvalid: "skip" or a function to continue';
 
 /** Whether the replicas must send stamps. @throws QuorateError INVALID_ARGUMENT */
 export function needsStamps({ stamps, owner, onInvalid }: EntryOptions): boolean {

@@ -19,7 +19,7 @@ import type {
   ScanOptions,
   WriteOptions,
 } from "../base/kv-types.ts";
-import { refusal, unexpected } from "../base/results.ts";
+import { expected, refusal, unexpected } from "../base/results.ts";
 import type { Commands } from "./commands.ts";
 import { type Decoding, entryOf, ownersOf, withWriter } from "./decoding.ts";
 import type { Scope, WireEntry } from "./scope.ts";
@@ -148,10 +148,7 @@ export function countCommand(scope: Scope<unknown>, options: CountOptions): Stor
   return { type: "count", ...scope.range(options), revision: readRevisionOf(options.revision) };
 }
 
-export function countedOf(result: StoreResult): StoreResultOf<"counted"> {
-  if (result.type !== "counted") throw refusal(result);
-  return result;
-}
+export const countedOf = expected("counted");
 
 export async function countKeys(commands: Commands, scope: Scope<unknown>, options: CountOptions): Promise<number> {
   let count = 0;
@@ -168,10 +165,7 @@ export function deleteRangeCommand(scope: Scope<unknown>, bounds: Bounds): Store
   return { type: "deleteRange", ...scope.range(bounds) };
 }
 
-export function deletedRangeOf(result: StoreResult): StoreResultOf<"deletedRange"> {
-  if (result.type !== "deletedRange") throw refusal(result);
-  return result;
-}
+export const deletedRangeOf = expected("deletedRange");
 
 /** Sends as many commands as needed, because each deletes a limited number of keys. */
 export async function deletePrefix(

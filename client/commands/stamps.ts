@@ -55,11 +55,14 @@ export function readStamped<R>(
     .then(decode, (error: unknown) => (isBelowLevel(error) ? plain() : Promise.reject(error)));
 }
 
+export function stampOf(wire: object): { writer: string | null; timeMs: number | null } {
+  const stamp = stampIn("writer" in wire ? (wire as WireStamp) : NO_STAMP);
+  return { writer: stamp?.writer ? hex(stamp.writer) : null, timeMs: stamp?.timeMs ?? null };
+}
+
 /** Copies `writer` and `timeMs` from `wire` if the caller asked for stamps. */
 export function withStamp<T extends object>(made: T, wire: object, { stamps }: StampOptions): T {
-  if (!stamps) return made;
-  const stamp = stampIn("writer" in wire ? (wire as WireStamp) : NO_STAMP);
-  return Object.assign(made, { writer: stamp?.writer ? hex(stamp.writer) : null, timeMs: stamp?.timeMs ?? null });
+  return stamps ? Object.assign(made, stampOf(wire)) : made;
 }
 
 export function nowOf(result: StoreResult): Now {

@@ -1,7 +1,9 @@
 /** Which writers' keys change their owner between two states, for each prefix that is under an `owned` rule in either. */
+
 import { ownerNamed } from "../../protocol/governance/permissions.ts";
 import { RuleFinder } from "../../protocol/governance/rules.ts";
 import { type AccessState, successionOf } from "./access-state.ts";
+import { partyOfKey } from "./parties.ts";
 
 /** A party; null for a key that has no owner under an `owned` rule; undefined without such a rule. */
 export type Owner = string | null | undefined;
@@ -24,9 +26,9 @@ export function ownersIn(state: AccessState, prefix: string): (writer: string) =
 export function ownerMoves(before: AccessState, after: AccessState): OwnerMove[] {
   const owned = [...before.rules, ...after.rules].filter(({ kind }) => kind === "owned");
   // One writer for each pair of party names is enough. The empty one stands for those without a name.
-  const partyIn = ({ names }: AccessState, id: string): string | undefined => names.get(id)?.split("/")[0];
+  const partiesOf = (id: string): string => JSON.stringify([partyOfKey(before.names, id), partyOfKey(after.names, id)]);
   const ids = ["", ...before.names.keys(), ...after.names.keys()];
-  const samples = [...new Map(ids.map((id) => [`${partyIn(before, id)} ${partyIn(after, id)}`, id])).values()];
+  const samples = [...new Map(ids.map((id) => [partiesOf(id), id])).values()];
   return [...new Set(owned.map(({ prefix }) => prefix))].flatMap((prefix) => {
     const [was, will] = [ownersIn(before, prefix), ownersIn(after, prefix)];
     const pairs = new Map(

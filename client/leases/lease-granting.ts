@@ -5,7 +5,7 @@
 import { bytesOf, latin1 } from "../../protocol/base/bytes.ts";
 import { isCounted, randomReservedId } from "../../protocol/store/lease-ids.ts";
 import type { StoreCommandOf, StoreResult, StoreResultOf } from "../../protocol/store/store-commands.ts";
-import { refusal } from "../base/results.ts";
+import { expected } from "../base/results.ts";
 
 type Write = (command: StoreCommandOf<"grantLease" | "revokeLease">) => Promise<StoreResult>;
 
@@ -43,7 +43,4 @@ export class LeaseGranting {
   }
 }
 
-function grantedOf(result: StoreResult): StoreResultOf<"leaseGranted"> {
-  if (result.type !== "leaseGranted") throw refusal(result);
-  return result;
-}
+const grantedOf = expected("leaseGranted");

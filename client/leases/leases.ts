@@ -16,7 +16,7 @@ import type {
   Written,
 } from "../base/kv-types.ts";
 import { Lease, type LeaseId } from "../base/lease.ts";
-import { refusal, writtenOf } from "../base/results.ts";
+import { expected, refusal, writtenOf } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 import { Expiries } from "./expiries.ts";
 import { LeaseGranting } from "./lease-granting.ts";
@@ -118,10 +118,7 @@ export class Leases {
     let after: Uint8Array | null = null;
     for (;;) {
       const command = () => ({ type: "leases", after }) as const;
-      const page = await this.#commands.read(options, command, (result) => {
-        if (result.type !== "leases") throw refusal(result);
-        return result;
-      });
+      const page = await this.#commands.read(options, command, expected("leases"));
       for (const { id, owner, ...times } of page.leases) yield { id: hex(id), owner: hex(owner), ...times };
       const last = page.leases.at(-1);
       if (!page.more || last === undefined) return;

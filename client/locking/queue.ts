@@ -9,7 +9,7 @@ import type { StoreEntry, StoreResultOf } from "../../protocol/store/store-comma
 import { aborted, onAbort } from "../base/cancelling.ts";
 import { bytes } from "../base/codecs.ts";
 import type { ReadOptions } from "../base/kv-types.ts";
-import { refusal } from "../base/results.ts";
+import { expected } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 import { entryAtOf, getAtCommand } from "../commands/history.ts";
 import { Scope } from "../commands/scope.ts";
@@ -91,10 +91,7 @@ export async function readQueue(commands: Commands, prefix: Uint8Array, options:
     const page: StoreResultOf<"pageAt"> = await commands.read(
       options,
       () => ({ type: "rangeAt", from: next ?? prefix, to, revision, ...WHOLE_PAGE }) as const,
-      (result) => {
-        if (result.type !== "pageAt") throw refusal(result);
-        return result;
-      },
+      expected("pageAt"),
     );
     ({ revision, next } = page);
     for (const entry of page.entries) {

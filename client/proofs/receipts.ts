@@ -12,10 +12,9 @@ import { noteEvidence } from "../../protocol/proofs/note-evidence.ts";
 import { noteKey, receiptText, type SignedNote } from "../../protocol/proofs/receipt.ts";
 import type { Question } from "../../protocol/proofs/sign.ts";
 import { joinedRanges, type KeyRange, rangeOfKey } from "../../protocol/store/key-ranges.ts";
-import type { StoreResult } from "../../protocol/store/store-commands.ts";
 import { countOf, numberOf, readRevisionOf, timeoutOf } from "../base/arguments.ts";
 import type { Bounds, CallOptions, Key } from "../base/kv-types.ts";
-import { refusal } from "../base/results.ts";
+import { expected } from "../base/results.ts";
 import type { Commands } from "../commands/commands.ts";
 import { historyStateOf } from "../commands/history.ts";
 import type { Scope } from "../commands/scope.ts";
@@ -57,10 +56,7 @@ export async function takeReceipt(
 }
 
 function now(commands: Commands, options: CallOptions): Promise<{ revision: number; timeMs: number }> {
-  const momentOf = (result: StoreResult) => {
-    if (result.type !== "now") throw refusal(result);
-    return result;
-  };
+  const momentOf = expected("now");
   return commands.repeat(options, () => ({ type: "now" }) as const, momentOf);
 }
 

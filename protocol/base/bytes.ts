@@ -58,19 +58,21 @@ export function allocate(length: number): ByteBuffer {
   return node ? node.allocUnsafe(length) : new Uint8Array(length);
 }
 
-/** A fast copy for short-lived bytes. For others, use `keepable`. */
+/** A fast copy for short-lived bytes. For others, use `ownCopyOf` or `keepable`. */
 export function copyOf(bytes: Uint8Array): Uint8Array {
   const copy = allocate(bytes.length);
   copy.set(bytes);
   return copy;
 }
 
-/**
- * The way to retain bytes for long. Bytes that fill less than half of their buffer get one of their own, because a slice or a
- * `copyOf` keeps a whole frame or 8 KiB of Node's pool alive.
- */
+/** A copy with its own buffer. A slice or a `copyOf` keeps a whole frame or 8 KiB of Node's pool alive. */
+export function ownCopyOf(bytes: Uint8Array): Uint8Array {
+  return new Uint8Array(bytes);
+}
+
+/** For retaining bytes that nobody will change: copies them only if they fill less than half of their buffer. */
 export function keepable(bytes: Uint8Array): Uint8Array {
-  return 2 * bytes.length >= bytes.buffer.byteLength ? bytes : new Uint8Array(bytes);
+  return 2 * bytes.length >= bytes.buffer.byteLength ? bytes : ownCopyOf(bytes);
 }
 
 export function bufferOver(bytes: Uint8Array): ByteBuffer {

@@ -3,7 +3,7 @@
  * is the SHA-256 of its public keys. Two identities derive a permanent MAC key for each purpose with X25519 and HKDF.
  */
 import nacl from "tweetnacl";
-import { bytesOf, concat, copyOf, type Digest, fromHex, hex, inThisRealm, keepable, utf8 } from "../base/bytes.ts";
+import { bytesOf, concat, type Digest, fromHex, hex, inThisRealm, ownCopyOf, utf8 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
 import type { Crypto, MacKey } from "./contract.ts";
 
@@ -48,7 +48,7 @@ export function publicKeysBytes(keys: PublicKeys): Uint8Array {
 }
 
 export function publicKeysFrom(bytes: Uint8Array): PublicKeys {
-  return { signKey: keepable(copyOf(bytes.subarray(0, 32))), boxKey: keepable(copyOf(bytes.subarray(32, 64))) };
+  return { signKey: ownCopyOf(bytes.subarray(0, 32)), boxKey: ownCopyOf(bytes.subarray(32, 64)) };
 }
 
 export function clientIdOf(crypto: Crypto, keys: PublicKeys): Digest {

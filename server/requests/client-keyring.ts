@@ -2,7 +2,7 @@
  * A bounded cache of clients' public keys and of the MAC keys derived from them (protocol section 2). A client id is a
  * hash of the public keys, so it proves which keys belong to the client.
  */
-import { copyOf, type Digest, keepable } from "../../protocol/base/bytes.ts";
+import { type Digest, ownCopyOf } from "../../protocol/base/bytes.ts";
 import { QuorateError } from "../../protocol/base/errors.ts";
 import type { Crypto, MacKey } from "../../protocol/crypto/contract.ts";
 import {
@@ -52,7 +52,7 @@ export class ClientKeyring {
     try {
       const keys: ClientKeys = {
         publicKeys,
-        publicBytes: keepable(copyOf(given)),
+        publicBytes: ownCopyOf(given),
         incoming: sharedMacKey(this.#crypto, { ...shared, purpose: "client-to-replica" }),
         outgoing: sharedMacKey(this.#crypto, { ...shared, purpose: "replica-to-client" }),
       };

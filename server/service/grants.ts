@@ -14,7 +14,7 @@
  *   g client  -> form u8 (1 granted, 2 revoked, 3 added, 4 revoked by its party), the parent (if added), body of the GRANT
  */
 
-import { bytesOf, copyOf, type Digest, keepable, latin1Part } from "../../protocol/base/bytes.ts";
+import { bytesOf, type Digest, latin1Part, ownCopyOf } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection, Malformed } from "../../protocol/base/errors.ts";
 import { Reader } from "../../protocol/base/layout.ts";
 import { GRANT_PREFIXES_MAX, GRANTS_PAGE_BYTES, GRANTS_PAGE_MAX } from "../../protocol/base/limits.ts";
@@ -142,7 +142,7 @@ export class Grants {
     const grant = decoded(() => decodeGrant(body));
     if (isRejection(grant)) return administrationRefused("INVALID_ARGUMENT", `the bytes are no grant (${grant.code})`);
     if (this.#founding === "open") return administrationRefused("INVALID_ARGUMENT", OPEN_CLUSTER);
-    const keys = keepable(copyOf(grant.keys));
+    const keys = ownCopyOf(grant.keys);
     return this.admit(clientIdOf(this.#crypto, publicKeysFrom(keys)), { ...grant, keys }, nowMs);
   }
 

@@ -7,7 +7,7 @@
  * 2. A client that its party has revoked never gets rights again.
  */
 
-import { bytesOf, copyOf, type Digest, keepable, latin1 } from "../../protocol/base/bytes.ts";
+import { bytesOf, type Digest, latin1, ownCopyOf } from "../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../protocol/base/errors.ts";
 import { SINCE } from "../../protocol/base/levels.ts";
 import { ADDED_CLIENTS_MAX, PARTY_NAMES_MAX } from "../../protocol/base/limits.ts";
@@ -180,7 +180,7 @@ export class Parties implements PartyClients {
     if (party === null) return this.#notMain(caller, "add");
     if (!isName(name) || !name.startsWith(`${party}/`))
       return refused("INVALID_ARGUMENT", `the name must be ${party}/LABEL; ${NAME_RULE}`);
-    const grant = decoded(() => decodeGrant(keepable(copyOf(command.grant))));
+    const grant = decoded(() => decodeGrant(ownCopyOf(command.grant)));
     if (isRejection(grant)) return refused("INVALID_ARGUMENT", `the grant is malformed (${grant.code})`);
     const keys = publicKeysFrom(grant.keys);
     if (!crypto.verify(keys.signKey, consentBytes({ cluster: view().cluster, parent }), command.consent)) {

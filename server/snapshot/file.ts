@@ -27,7 +27,8 @@ import { type View, writeTag } from "../../protocol/ordering/view.ts";
 /** The name of the initial snapshot in a replica's data directory. */
 export const SNAPSHOT_FILE = "snapshot";
 
-const MAGIC = utf8("QSNAP1");
+export const SNAPSHOT_MAGIC = "QSNAP1";
+const MAGIC = utf8(SNAPSHOT_MAGIC);
 const RECORD_HEADER_BYTES = 5;
 const SHA_BYTES = 32;
 const MIB = 1024 * 1024;

@@ -2,7 +2,9 @@
  * The difference between two values, as rows to show: lines of text, of indented JSON, or of hexadecimal bytes. The
  * time and the size of the result are bounded for any values.
  */
+
 import { diffArrays } from "diff";
+import { indented } from "./formatted-json.ts";
 import { charactersOf, HEX_BYTES_MAX, hexOf, ROW_BYTES, textIn, visibleText } from "./value-text.ts";
 
 const SEARCH_MS_MAX = 250;
@@ -41,7 +43,7 @@ export function differenceOf(from: Uint8Array, to: Uint8Array): Difference {
   const [older, newer] = [textIn(from), textIn(to)];
   if (older === null || newer === null) return ofBytes(from, to, ends);
   const isPacked = [older, newer].some((text) => text !== "" && !text.trim().includes("\n"));
-  const [olderJson, newerJson] = isPacked ? [indented(older), indented(newer)] : [null, null];
+  const [olderJson, newerJson] = isPacked ? [indented(older, INDENTS_MAX), indented(newer, INDENTS_MAX)] : [null, null];
   if (olderJson === null || newerJson === null) return ofText(older, newer, "");
   if (olderJson === newerJson) return ofText(older, newer, " The JSON differs only in whitespace.");
   return ofText(olderJson, newerJson, " The JSON is indented here.");
@@ -54,26 +56,6 @@ function equalEnds<T>(a: ArrayLike<T>, b: ArrayLike<T>): { readonly start: numbe
   while (start < most && a[start] === b[start]) start++;
   while (end < most - start && a[a.length - 1 - end] === b[b.length - 1 - end]) end++;
   return { start, end };
-}
-
-/** Null for text that is not JSON. Only white space changes: parsing would round numbers and drop repeated names. */
-function indented(text: string): string | null {
-  if (text === "") return text;
-  try {
-    if (typeof JSON.parse(text) !== "object") return null;
-  } catch {
-    return null;
-  }
-  let depth = 0;
-  const newline = (): string => `\n${"  ".repeat(Math.min(depth, INDENTS_MAX))}`;
-  return text.replace(/"[^"\\]*(?:\\.[^"\\]*)*"|[{[]\s*[}\]]|[{}[\],:]|\s+/g, (token) => {
-    if (token === "{" || token === "[") depth++;
-    else if (token === "}" || token === "]") depth--;
-    if (token === "{" || token === "[" || token === ",") return token + newline();
-    if (token === "}" || token === "]") return newline() + token;
-    if (token === ":") return ": ";
-    return token.startsWith('"') ? token : token.replace(/\s/g, "");
-  });
 }
 
 function ofText(older: string, newer: string, remark: string): Difference {
