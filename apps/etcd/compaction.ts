@@ -12,9 +12,16 @@ import { codeOf, compacted, futureRevision, timedOut } from "./errors.ts";
 import { ALL_KEYS } from "./key-range.ts";
 import { together } from "./together.ts";
 
+interface ReadOptions {
+  readonly timeoutMs?: number | undefined;
+  readonly signal?: AbortSignal | undefined;
+  readonly serializable?: boolean;
+}
+
 interface Store {
   readonly revision: number;
-  history(options?: { readonly timeoutMs: number }): Promise<StoreResultOf<"history">>;
+  history(options?: ReadOptions): Promise<StoreResultOf<"history">>;
+  read(command: StoreCommand, options: ReadOptions): Promise<StoreResult>;
   write(command: StoreCommand): Promise<StoreResult>;
   watch(wanted: Wanted, after: number): Subscription;
 }
@@ -26,6 +33,7 @@ const KEPT_CHANGES_MAX = 16;
 const CHANGES_MS = 10_000;
 const LOOK_EVERY_MS = 5_000;
 const LOOK_MS = 1_000;
+const MARK = { type: "compactionMark" } as const;
 
 export function isFiller(key: Uint8Array): boolean {
   return sameBytes(key, FILLER);
@@ -34,8 +42,10 @@ export function isFiller(key: Uint8Array): boolean {
 export class Compaction {
   readonly #store: Store;
   readonly #clock: Clock;
-  /** The last compaction through this API server. The replicas keep older revisions for a few more seconds. */
+  /** The last known compaction. The replicas keep older revisions for a few more seconds. */
   #compacted = -1;
+  /** When the cluster's level was last too low for the compaction mark. */
+  #markMissingMs = Number.NEGATIVE_INFINITY;
   #lookedMs = Number.NEGATIVE_INFINITY;
   #filling: Promise<void> | null = null;
 
@@ -53,13 +63,38 @@ export class Compaction {
     if (revision > 0 && !this.keeps(revision)) throw compacted();
   }
 
+  /** Learns of compactions through other API servers, and returns the newest revision. @throws QuorateError */
+  async refresh(options: ReadOptions = {}): Promise<number> {
+    // A single replica could report a false mark.
+    const result = options.serializable ? null : await this.#ifMarked(() => this.#store.read(MARK, options));
+    if (result === null) return (await this.#store.history(options)).revision;
+    if (result.type !== "compactionMark") throw refusal(result);
+    this.#compacted = Math.max(this.#compacted, result.mark ?? -1);
+    return result.revision;
+  }
+
+  /** Null if the cluster's level has no compaction mark. */
+  async #ifMarked(send: () => Promise<StoreResult>): Promise<StoreResult | null> {
+    if (this.#clock.monotonicMs() < this.#markMissingMs + LOOK_EVERY_MS) return null;
+    try {
+      return await send();
+    } catch (error) {
+      if (codeOf(error) !== "LEVEL_TOO_LOW") throw error;
+      this.#markMissingMs = this.#clock.monotonicMs();
+      return null;
+    }
+  }
+
   /** Deletes the history before `revision`. @throws QuorateError, EtcdError */
   async compact(revision: number): Promise<void> {
     if (revision <= this.#compacted) throw compacted();
     const history = await this.#store.history();
     if (revision > history.revision) throw futureRevision();
     const oldest = revision > 0 && (await this.#changesAt(revision)) <= KEPT_CHANGES_MAX ? revision - 1 : revision;
-    const result = await this.#store.write({ type: "compact", revision: oldest });
+    const result =
+      (await this.#ifMarked(() => this.#store.write({ type: "markCompaction", mark: revision, revision: oldest }))) ??
+      (await this.#store.write({ type: "compact", revision: oldest }));
+    if (result.type === "compactionMark") throw compacted();
     if (result.type !== "compacted" && !(await this.#isLeftToRetention(result))) throw refusal(result);
     if ((result.type === "compacted" ? result : history).oldest > oldest) throw compacted();
     this.#compacted = Math.max(this.#compacted, revision);
@@ -98,7 +133,7 @@ export class Compaction {
 
   /** The revision of the last compaction, which can still be read; -1 without one, as in etcd. */
   async last(): Promise<number> {
-    const { oldest, revision } = await this.#store.history();
+    const [{ oldest, revision }] = await Promise.all([this.#store.history(), this.refresh()]);
     return Math.max(oldest === 0 ? -1 : Math.min(oldest + 1, revision), this.#compacted);
   }
 

@@ -56,13 +56,13 @@ export class KvService {
       isPlainRange(request)
         ? this.#plainRanges.read(request, call)
         : this.#execute(rangeOperation(request), { serializable }),
-      asked > 0 ? this.#store.history({ serializable }) : null,
+      asked > 0 ? this.#store.compaction.refresh({ serializable }) : 0,
     ]);
     // A Compact may have finished meanwhile, and the header may already show a later write.
     this.#store.compaction.requireKept(asked);
     // The header has the revision of the entries, because many clients start a watch there and must not miss changes. As in etcd, only a
     // read at an older revision reports the newest revision.
-    return { header: this.#store.header(Math.max(revision, newest?.revision ?? 0)), ...fields };
+    return { header: this.#store.header(Math.max(revision, newest)), ...fields };
   }
 
   /** Sends a range in parts, all from one revision. Only the last part has `header`, `more` and `count`. */
@@ -82,7 +82,7 @@ export class KvService {
       };
       const asked = readRevisionOf(request.revision);
       if (asked === 0 && !request.serializable) await store.compaction.beforeRead();
-      const newest = asked > 0 ? await store.newestHeader(options) : null;
+      const newest = asked > 0 ? store.header(await store.compaction.refresh(options)) : null;
       store.compaction.requireKept(asked);
       const first = as("pageAt", await store.read(pageCommand(wanted, asked), options));
       store.compaction.requireKept(asked);

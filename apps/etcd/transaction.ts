@@ -43,45 +43,49 @@ const isStep = (part: Step | Transaction): part is Step => "operation" in part;
 
 /** @throws EtcdError, QuorateError */
 export async function executeTransaction(store: Store, request: TxnRequest): Promise<TxnResponse> {
-  const transaction = transactionOf(store, request);
+  const transaction = transactionOf(request);
   requireSize(transaction);
   const command = commandOf(transaction);
   const isWrite = writes(transaction);
+  const pastRevisions = pastRevisionsOf(request);
+  // A write cannot fail once it has taken effect. A read is checked last, because a Compact may finish while it runs.
+  if (isWrite && pastRevisions.length > 0) await requireKept(store, pastRevisions);
   const result = as("txn", await (isWrite ? store.write(command) : store.read(command)));
-  // A Compact may have finished meanwhile. A write has taken effect, so it cannot fail any more.
-  if (!isWrite) requireKept(store, request);
+  if (!isWrite && pastRevisions.length > 0) await requireKept(store, pastRevisions);
   const executed = executedOf(transaction, result);
   return answerOf(store, executed, { revision: result.revision, seen: seenBy(store, executed, result.revision) });
 }
 
-/** @throws EtcdError */
-function requireKept(store: Store, { success, failure }: TxnRequest): void {
-  for (const { request_range: range, request_txn: txn } of [...success, ...failure]) {
-    if (range) store.compaction.requireKept(readRevisionOf(range.revision));
-    else if (txn) requireKept(store, txn);
-  }
+/** @throws EtcdError, QuorateError */
+async function requireKept({ compaction }: Store, revisions: readonly number[]): Promise<void> {
+  await compaction.refresh();
+  for (const revision of revisions) compaction.requireKept(revision);
+}
+
+function pastRevisionsOf({ success, failure }: TxnRequest): number[] {
+  return [...success, ...failure]
+    .flatMap(({ request_range: range, request_txn: txn }) =>
+      range ? readRevisionOf(range.revision) : txn ? pastRevisionsOf(txn) : [],
+    )
+    .filter((revision) => revision > 0);
 }
 
 /** @throws EtcdError */
-function transactionOf(store: Store, { compare, success, failure }: TxnRequest): Transaction {
-  const partOf = (request: RequestOp): Step | Transaction => stepOf(store, request);
+function transactionOf({ compare, success, failure }: TxnRequest): Transaction {
   return {
     conditions: compare.flatMap(comparisonOf),
-    success: success.map(partOf),
-    failure: failure.map(partOf),
+    success: success.map(stepOf),
+    failure: failure.map(stepOf),
   };
 }
 
 /** @throws EtcdError */
-function stepOf(store: Store, request: RequestOp): Step | Transaction {
+function stepOf(request: RequestOp): Step | Transaction {
   const { request_range: range, request_put: put, request_delete_range: remove, request_txn: txn } = request;
-  if (range) {
-    store.compaction.requireKept(readRevisionOf(range.revision));
-    return { name: "response_range", operation: rangeOperation(range) };
-  }
+  if (range) return { name: "response_range", operation: rangeOperation(range) };
   if (put) return { name: "response_put", operation: putOperation(put) };
   if (remove) return { name: "response_delete_range", operation: deleteOperation(remove) };
-  if (txn) return transactionOf(store, txn);
+  if (txn) return transactionOf(txn);
   throw keyNotFound();
 }
 

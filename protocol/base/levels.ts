@@ -54,6 +54,8 @@ export const SINCE = {
   /** Joint writes (APPLY), key rules, quotas, and clients that a party adds itself. */
   rules: 7,
   spaceReports: 7,
+  /** All API servers share the revision of etcd's last Compact. */
+  compactionMark: 8,
   /** Old changes are removed as fast as new ones are added, in bytes too. */
   historyCleanup: 8,
   /** The deletions of a revoked lease are judged like any others. */

@@ -113,6 +113,10 @@ export const storeCommandSchema = union({
   stamped: [27, { command: union(READS) }],
   /** The name that the administrators have given to a client. From level 6 on. */
   name: [28, { client: bytes({ min: 32, max: 32 }) }],
+  /** The compaction mark: the revision of the last Compact of the etcd API, which all API servers share. From level 8 on. */
+  compactionMark: [34, {}],
+  /** Raises the mark to `mark`, and executes `compact` with `revision`. From level 8 on. */
+  markCompaction: [35, { mark: u53, revision: u53 }],
 });
 export type StoreCommand = Infer<typeof storeCommandSchema>;
 export type StoreCommandOf<T extends StoreCommand["type"]> = Extract<StoreCommand, { type: T }>;
@@ -184,6 +188,8 @@ export const storeResultSchema = union({
   stampedChanges: [28, { after: u53, upTo: u53, changes: list(stampedChange, { max: REVISION_CHANGES_MAX }) }],
   /** The name is empty if the client has none. */
   name: [29, { name: text({ max: 128 }) }],
+  /** `mark` is null if none is set. `markCompaction` gets this result only if it came too late, and `compacted` otherwise. */
+  compactionMark: [34, { revision: u53, mark: nullable(u53) }],
 });
 /** The largest result is an answer to a watch, with up to nine items for each change: a list and eight fields. */
 const RESULT_ITEMS_MAX = 10 * REVISION_CHANGES_MAX;
@@ -232,6 +238,8 @@ const LEVELS: Readonly<Record<StoreCommand["type"], number>> = {
   addClient: SINCE.rules,
   revokeClient: SINCE.rules,
   succession: SINCE.successors,
+  compactionMark: SINCE.compactionMark,
+  markCompaction: SINCE.compactionMark,
 };
 
 /**

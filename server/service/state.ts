@@ -24,6 +24,7 @@ export const NAME_SPACE = "n";
 export const META_SPACE = "m";
 /** The key-value service's only entry in `META_SPACE` (store/stamps.ts). */
 export const SINCE_ENTRY = "msince";
+export const COMPACTION_MARK_ENTRY = "mcompaction";
 
 const VALUE_CACHE_BYTES_MAX = 32 * 1024 * 1024;
 const CACHED_PER_READ_MAX = 4;
@@ -130,7 +131,9 @@ export function numberName(value: number): string {
 }
 
 export function isStoreEntry(name: string): boolean {
-  return (name !== "" && STORE_SPACES.includes(name.charAt(0))) || name === SINCE_ENTRY;
+  return (
+    (name !== "" && STORE_SPACES.includes(name.charAt(0))) || name === SINCE_ENTRY || name === COMPACTION_MARK_ENTRY
+  );
 }
 
 export class ServiceSpace implements ServiceState {

@@ -255,15 +255,17 @@ export class Inputs {
     if (random.chance(0.9)) return this.#changed(this.#commands.next(level));
     const { revision, leases } = this.#known;
     const key = utf8("a");
-    const ofLevel6: StoreCommand[] = [
+    const fromLevel6: StoreCommand[] = [
       { type: "raiseRevision", revision: revision + 1 },
+      { type: "markCompaction", mark: revision, revision },
+      { type: "compactionMark" },
       { type: "now" },
       { type: "name", client: new Uint8Array(32) },
       { type: "revokeLeaseOf", id: leases.at(-1) ?? utf8("lease--1"), owner: new Uint8Array(32) },
       { type: "stamped", command: { type: "getAt", key, revision } },
       { type: "stamped", command: { type: "versions", key, below: 0, limit: 0, keysOnly: false } },
     ];
-    return this.#changed(encodeStoreCommand(random.pick(ofLevel6)));
+    return this.#changed(encodeStoreCommand(random.pick(fromLevel6)));
   }
 
   #changed(bytes: Uint8Array): Uint8Array {

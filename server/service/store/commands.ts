@@ -2,15 +2,22 @@
  * The table of key-value commands, with the rights that each needs and its implementation. Codecs and levels are in
  * protocol/store/store-commands.ts, which clients share.
  */
+
 import { EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
+import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { RAISED_REVISION_MAX, REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { QUOTA_PREFIX, RULE_PREFIX } from "../../../protocol/governance/rules.ts";
 import { NO_COMMAND } from "../../../protocol/store/commands.ts";
 import { EVERY_KEY, type KeyRange, rangeOfKey, rangeOfPrefix } from "../../../protocol/store/key-ranges.ts";
-import type { StoreCommand, StoreCommandOf, StoreResult } from "../../../protocol/store/store-commands.ts";
+import type {
+  StoreCommand,
+  StoreCommandOf,
+  StoreResult,
+  StoreResultOf,
+} from "../../../protocol/store/store-commands.ts";
 import type { Access, ExecutionContext, Resource } from "../contract.ts";
-import { NAME_SPACE } from "../state.ts";
+import { COMPACTION_MARK_ENTRY, NAME_SPACE } from "../state.ts";
 import type { Guard } from "./guard.ts";
 import { type KeyCommand, type KeyCommands, unlessEarly } from "./key-commands.ts";
 import type { KvStore } from "./kv-store.ts";
@@ -179,6 +186,8 @@ const COMMANDS: { readonly [T in StoreCommand["type"]]: Row<StoreCommandOf<T>> }
 
   history: { access: noKeys, ...smallQuery(({ store }) => ({ type: "history", ...store.state() })) },
   compact: { access: everyKey, execute: compact },
+  compactionMark: { access: noKeys, ...smallQuery(compactionMark) },
+  markCompaction: { access: everyKey, execute: markCompaction },
   raiseRevision: { access: everyKey, execute: raiseRevision },
 
   watch: { access: ({ ranges }) => ({ reads: ranges.map(rangeOf), writes: [] }), ...WATCHING },
@@ -217,13 +226,30 @@ export function accessOf(command: StoreCommand, level: number): Access | null {
   return rowOf(command).access(command, level);
 }
 
-function compact({ store, guard }: Parts, { revision }: StoreCommandOf<"compact">): StoreResult {
+function compact({ store, guard }: Parts, { revision }: { readonly revision: number }): StoreResult {
   guard.checkHistoryRemoval();
   if (revision > store.revision) {
     const message = `the newest revision is ${store.revision}; only what has happened can be forgotten`;
     return refused("FUTURE_REVISION", message);
   }
   return { type: "compacted", oldest: store.compact(revision) };
+}
+
+function compactionMark({ store }: Parts): StoreResultOf<"compactionMark"> {
+  const entry = store.named.get(COMPACTION_MARK_ENTRY);
+  return { type: "compactionMark", revision: store.revision, mark: entry ? new Reader(entry).u53() : null };
+}
+
+function markCompaction(parts: Parts, { mark, revision }: StoreCommandOf<"markCompaction">): StoreResult {
+  const { store } = parts;
+  if (mark > store.revision) return compact(parts, { revision: mark });
+  const before = compactionMark(parts);
+  if (before.mark !== null && mark <= before.mark) return before;
+  const result = compact(parts, { revision });
+  if (result.type !== "compacted") return result;
+  if (before.mark !== null) store.named.delete(COMPACTION_MARK_ENTRY);
+  store.named.set(COMPACTION_MARK_ENTRY, new Writer(8).u53(mark).finish());
+  return result;
 }
 
 function raiseRevision({ store, guard }: Parts, { revision }: StoreCommandOf<"raiseRevision">): StoreResult {

@@ -299,7 +299,7 @@ export class KvStore implements Store, StoreHistory {
     return this.#keys.leases.size;
   }
 
-  /** The lease entries. `set` requires a new name and `delete` an existing one, or the summary's count will be wrong. */
+  /** The entries of leases and of the compaction mark. `set` requires a new name and `delete` an existing one, or the summary's count will be wrong. */
   readonly named: NamedEntries = {
     get: (name) => this.#entries.get(name),
     set: (name, value) => {

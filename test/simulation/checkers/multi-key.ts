@@ -231,6 +231,7 @@ class LogIndex {
       case "name":
       case "rules":
       case "succession":
+      case "compactionMark":
       case "level":
       case "refused":
       case "compacted":

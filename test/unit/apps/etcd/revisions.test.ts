@@ -1,5 +1,7 @@
 /** Every revision that an answer names can be used as etcd's clients use it (docs/reference/etcd.md, "Revisions"). */
+
 import { expect, test } from "vitest";
+import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
 import { ETCD_LEVEL, STORE_LEVEL } from "../../../support/levels.ts";
 import { answerOf } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
@@ -21,7 +23,7 @@ async function started(level: number = ETCD_LEVEL) {
       await answerOf(clock, kv.delete("absent"));
     }
   };
-  return { one, other, clock, kv, put, age };
+  return { one, other, clock, kv, put, age, startOther: () => startApiServer([], service) };
 }
 
 async function watched(apiServer: ApiServer, start_revision: number) {
@@ -65,6 +67,26 @@ test("after a compaction, its revision can be read and watched, through every AP
   await stream.send({ create_request: { ...ALL, start_revision: 4, prev_kv: true } });
   expect(stream.answers.at(-1).events).toMatchObject([{ kv: { key: "a" }, prev_kv: null }]);
   await expect(other.call(`${KV}/Compact`, { revision: 3 })).rejects.toThrow("has been compacted");
+});
+
+test("a Compact through one API server takes effect at once in every read of another", async () => {
+  const { one, put, startOther } = await started(LEVEL_NEWEST);
+  for (const key of ["a", "b", "c", "d"]) await put(key);
+  await one.call(`${KV}/Compact`, { revision: 2 });
+  await one.call(`${KV}/Compact`, { revision: 3 });
+  const calls = (revision: number) =>
+    [
+      [`${KV}/Range`, { ...ALL, revision }],
+      [`${KV}/Txn`, { success: [{ request_txn: { success: [{ request_range: { ...ALL, revision } }] } }] }],
+      ["etcdserverpb.Maintenance/HashKV", { revision }],
+    ] as const;
+  for (const [method, request] of [...calls(2), [`${KV}/Compact`, { revision: 3 }] as const]) {
+    await expect((await startOther()).call(method, request), method).rejects.toThrow("has been compacted");
+  }
+  const stream = (await startOther()).stream(`${KV}/RangeStream`);
+  await stream.send({ ...ALL, revision: 2 });
+  expect(stream.answers).toEqual([]);
+  for (const [method, request] of calls(3)) await (await startOther()).call(method, request);
 });
 
 test("a compaction at a large deletion frees its values, and a watch that ends names a revision that exists", async () => {

@@ -15,7 +15,14 @@ import { STORE_LEVEL } from "../../../support/levels.ts";
 
 type Type = Exclude<
   StoreCommand["type"],
-  "revokeLeaseOf" | "raiseRevision" | "now" | "stamped" | "name" | keyof typeof PARTY_COMMANDS
+  | "revokeLeaseOf"
+  | "raiseRevision"
+  | "now"
+  | "stamped"
+  | "name"
+  | "compactionMark"
+  | "markCompaction"
+  | keyof typeof PARTY_COMMANDS
 >;
 
 const KEYS = ["a", "a/1", "a/2", "a/3", "a/4", "b", "b/1", "b/2", "b/3", "b/4", "c", "c/1", "n/0007", "n/1100", "é"];
