@@ -96,6 +96,11 @@ export class Program {
     this.#child.stdin?.write(text);
   }
 
+  /** Closes the reading end of the program's standard output. */
+  closeStdout(): void {
+    this.#child.stdout?.destroy();
+  }
+
   signal(signal: NodeJS.Signals): void {
     if (!this.ended) this.#child.kill(signal);
   }

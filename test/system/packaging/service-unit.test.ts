@@ -2,6 +2,7 @@
  * docs/quorate.service without systemd: the same user, limits, mounts and filters of system calls. What a replica has to write outside its data,
  * its keys when they are changed and erased, must be possible there.
  */
+
 import { execFileSync, spawnSync } from "node:child_process";
 import { existsSync, readFileSync, statSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -9,6 +10,8 @@ import { fileURLToPath } from "node:url";
 import { expect, onTestFinished, test } from "vitest";
 import { TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
+import { Party } from "../../support/parties.ts";
+import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program, run } from "../../support/programs.ts";
 
 const ROOT = fileURLToPath(new URL("../../..", import.meta.url));
@@ -104,6 +107,24 @@ test.skipIf(!possible)("a replica under the unit changes its keys, and erases th
   expect(await server.exited, server.stderr).toEqual({ code: 0, signal: null });
   expect(server.stdout).toContain("its secret keys were erased");
   expect([existsSync(key), existsSync(`${key}.retired`)]).toEqual([false, true]);
+});
+
+test.skipIf(!possible)("a party's replica runs under the unit after the steps in its header", async () => {
+  const alice = new Party("alice", { folder: temporaryFolder(), index: 0, ownUser: false });
+  const state = join(alice.home, "state");
+  const steps = readFileSync(join(ROOT, "docs/quorate.service"), "utf8").match(/(?<=^# {5})\S.*/gm) ?? [];
+  for (const command of [
+    `kv party init alice --host ${alice.host} --base-port ${await freeBasePort(1)} --dir q`,
+    "kv party found --dir q q/alice.party.json",
+    ...steps.map((step) => step.replaceAll("/var/lib/quorate", state)),
+    `chown -R ${NOBODY}:${NOBODY} ${state}`,
+  ]) {
+    expect(await alice.run(command), command).toMatchObject({ code: 0 });
+  }
+  const server = new Program("unshare", ["--mount", "sh", "-c", script(state)]);
+  onTestFinished(() => void server.kill("SIGKILL"));
+  await server.line((line) => line.startsWith("ready replica=0 "), 30_000);
+  expect(await alice.run("kv put alice/a b --cluster q/cluster.json")).toMatchObject({ code: 0 });
 });
 
 test("the unit has no restriction that these tests leave out", () => {

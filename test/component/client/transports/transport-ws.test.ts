@@ -274,3 +274,20 @@ test.each(["localhost:7000", "1.2.3.4.5", ":::"])(
     expect(await dial(1, "ws", host).ended()).toEqual({ code: 0, reason: expect.stringContaining(host) });
   },
 );
+
+test("masks each frame with a new key (RFC 6455, section 5.3)", async () => {
+  const [frames, frameBytes] = [4, 7];
+  let wire = Buffer.alloc(0);
+  const port = await rawServer((socket, accepting) => {
+    socket.write(Buffer.concat([Buffer.from(accepting), serverFrame(OPCODES.BINARY, GREETING)]));
+    socket.on("data", (bytes) => {
+      wire = Buffer.concat([wire, bytes]);
+    });
+  });
+  const { channel, received } = dial(port);
+  await received(1);
+  for (let sent = 0; sent < frames; sent++) channel.send(Uint8Array.of(1));
+  await expect.poll(() => wire.length, PATIENT).toBe(frames * frameBytes);
+  const masks = Array.from({ length: frames }, (_, at) => wire.readUInt32BE(at * frameBytes + 2));
+  expect(new Set(masks).size).toBe(frames);
+});

@@ -1,5 +1,6 @@
 /** The suite that every carrier of the client gateway must pass (server/network/base/contract.ts, client-session.ts). */
 
+import { once } from "node:events";
 import { connect as dialTcp, type Socket } from "node:net";
 import { afterEach, beforeEach, describe, expect, test, vi } from "vitest";
 import WebSocket from "ws";
@@ -680,6 +681,21 @@ export function gatewayContract(
       expect(await opened).toBe(true);
       socket.terminate();
     });
+
+    // uWebSockets.js has a fixed timeout for HTTP requests (limits.md).
+    if (implementation === "ws" && ca === null) {
+      test.each(["", "GET / HTTP/1.1\r\n"])(
+        "drops a connection that sends only %j, after handshakeMs",
+        async (text) => {
+          await openWith({ handshakeMs: 100 });
+          const socket = dialTcp(gateway.port, "127.0.0.1").resume();
+          socket.write(text);
+          // By default, Node.js would first check after 30 s.
+          await once(socket, "close", { signal: AbortSignal.timeout(25_000) });
+          expect(socket.bytesRead, "the answer 408").toBeGreaterThan(0);
+        },
+      );
+    }
 
     test("who does not authenticate in time is closed, who did stays", async () => {
       fakeTimers("Interval", "performance");

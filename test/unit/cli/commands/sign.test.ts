@@ -92,6 +92,17 @@ test.each([
   expect((decodeGrant(body).expiresMs - Date.now()) / 3_600_000).toBeCloseTo(hours, 0);
 });
 
+test("--sign-only --expires does not wait for the timeout of an unreachable cluster", async () => {
+  for (const replica of cluster.replicas) replica.down = true;
+  const grant = ["client", "grant", "--keys", hex(publicKeysBytes(newIdentity(crypto))), "--read", "a/"];
+  const virtualMs = await inVirtualTime(async () => {
+    const startMs = performance.now();
+    expect((await as("alice", ...grant, "--expires", "1h", "--sign-only", order, "--timeout", "30s")).code).toBe(0);
+    return performance.now() - startMs;
+  });
+  expect(virtualMs).toBeLessThan(30_000);
+});
+
 test("limits of the history can be passed round", async () => {
   found(STORE_LEVEL);
   const limits = ["--seconds", "86400", "--changes", "5000000", "--bytes", "4294967296"];

@@ -163,7 +163,12 @@ describe("a second run", () => {
   test("refuses another founding once the replica has started, also after it has lost its disk", async () => {
     await parties.foundWith("alice");
     mkdirSync(parties.of("alice", "data/journal"));
-    await expectRefused(/has started/, undefined, "--threshold", "2");
+    await expectRefused(
+      /has started.*if the others already run that cluster.*kv recover .* --replica 0;/,
+      undefined,
+      "--threshold",
+      "2",
+    );
     rmSync(parties.of("alice", "data"), { recursive: true });
     await expectRefused(/has started/, undefined, "--threshold", "2");
   });

@@ -258,6 +258,7 @@ describe("identities", () => {
       text.replace("client", "king"),
     ]) {
       expect(() => parseKeyFile(broken, "client.key")).toThrow(/client\.key is not a key file/);
+      expect(() => parseKeyFile(broken, "admin.key")).toThrow(/^admin\.key is not a key file (?!.*client.key)/);
     }
   });
 });
