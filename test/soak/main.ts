@@ -4,12 +4,15 @@ import { randomInt } from "node:crypto";
 
 const seed = process.env.QUORATE_TEST_SEED ?? String(randomInt(1_000_000_000));
 const tier = (name: string): string => `npx vitest run --project ${name}`;
+/** Runs alone, because each call that times out makes the validation slower. */
+const ETCD_ROBUSTNESS = "test/soak/etcd-robustness.test.ts";
 
 const STAGES: Readonly<Record<string, string>> = {
   unit: tier("unit"),
   component: tier("component"),
   simulation: tier("simulation"),
-  system: tier("system"),
+  system: `${tier("system")} --exclude ${ETCD_ROBUSTNESS}`,
+  etcd: `${tier("system")} ${ETCD_ROBUSTNESS}`,
   seeds: `npm run sim -- --from ${seed} --seeds 300`,
   distant: `npm run sim -- --from ${seed} --seeds 50 --distant`,
   cores: `npm run sim -- --core --from ${seed} --seeds 300`,

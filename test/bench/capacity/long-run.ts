@@ -93,7 +93,8 @@ function judge(name: string, file: string, [middleMs, endMs]: readonly [number, 
     );
   const growth = (field: string): number => before(endMs, field) - before(middleMs, field);
   const [heap, buffers] = [growth("heapUsed") / MIB, growth("external") / MIB];
-  const seen = `heap ${heap.toFixed(2)} MiB, buffers ${buffers.toFixed(2)} MiB, ${growth("descriptors")} descriptors`;
+  const code = `compiled code ${(growth("code") / MIB).toFixed(2)}`;
+  const seen = `heap ${heap.toFixed(2)} MiB (${code}), buffers ${buffers.toFixed(2)} MiB, ${growth("descriptors")} descriptors`;
   findings.require(
     `growth of ${name}`,
     "<= 1 MiB, <= 10 descriptors",

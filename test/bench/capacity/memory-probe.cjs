@@ -9,7 +9,9 @@ if (require("node:worker_threads").isMainThread) {
     collect();
     collect();
     const { heapUsed, external } = process.memoryUsage();
-    const sample = { atMs: Date.now(), heapUsed, external, descriptors: readdirSync("/dev/fd").length };
+    const { code_and_metadata_size, bytecode_and_metadata_size } = require("node:v8").getHeapCodeStatistics();
+    const code = code_and_metadata_size + bytecode_and_metadata_size;
+    const sample = { atMs: Date.now(), heapUsed, external, code, descriptors: readdirSync("/dev/fd").length };
     appendFileSync(`${process.env.QUORATE_TEST_SAMPLES}/${process.pid}`, `${JSON.stringify(sample)}\n`);
   }, 20_000).unref();
 }
