@@ -101,8 +101,8 @@ async function bundle(entryPoints: string[], options: BuildOptions): Promise<Bun
     bundle: true,
     format: "esm",
     logLevel: "warning",
-    // Otherwise `ws` looks for an optional native package at each start.
-    define: { QUORATE_BUILD, "process.env.WS_NO_BUFFER_UTIL": "true" },
+    define: { QUORATE_BUILD },
+    alias: { bufferutil: "./build/word-mask.ts" },
     ...options,
     metafile: true,
   });

@@ -8,7 +8,6 @@ import { readFileSync, renameSync, unlinkSync, writeFileSync } from "node:fs";
 import { createRequire } from "node:module";
 import { dirname } from "node:path";
 import { fileURLToPath } from "node:url";
-import { setFlagsFromString } from "node:v8";
 import { Script } from "node:vm";
 
 interface Program {
@@ -66,10 +65,6 @@ const program: Program = { exports: {} };
 (script.runInThisContext() as Start)(program.exports, createRequire(file), program, file, dirname(file));
 if (!cachedData || script.cachedDataRejected) {
   process.once("exit", () => {
-    if (!program.exports.isTypical?.()) return;
-    // V8 accepts a cache only with the options of the run that wrote it, and some programs change this one
-    // (files/garbage-limit.ts).
-    setFlagsFromString("--heap-growing-percent=0");
-    keep(script.createCachedData());
+    if (program.exports.isTypical?.()) keep(script.createCachedData());
   });
 }
