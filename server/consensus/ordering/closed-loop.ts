@@ -47,9 +47,9 @@ export class ClosedLoop {
     this.#limits = limits;
   }
 
-  /** True if the callers may form a closed loop. They can be counted only while proposals are not pipelined. */
+  /** True if the callers may form a closed loop that fits into one batch. They can be counted only while proposals are not pipelined. */
   get suspected(): boolean {
-    return this.#population > 1 && this.#reached >= REACHED_SUSPECTED;
+    return this.#population > 1 && this.#reached >= REACHED_SUSPECTED && this.#fits;
   }
 
   /** Call after `requests` have left the queue. */

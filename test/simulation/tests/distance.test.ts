@@ -1,10 +1,12 @@
 /** The message delays of puts and gets over distance, in virtual time (protocol section 4, "Distance"). */
+
 import { expect, it } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { variants } from "../../support/soak.ts";
 import { runSeed } from "../run.ts";
 import { type Distances, DistantWorld } from "../service/distant-world.ts";
 import { judgeService, SHARES, serviceWorld } from "../service/judge.ts";
+import { limitedWrites } from "../service/limited-writes.ts";
 
 type Load = (world: DistantWorld, sessions: Kv<string>[]) => Promise<number>;
 
@@ -77,3 +79,9 @@ it.each(variants(["writes now and then"], ["counts, ordered"]))(
 it("two followers that are nearer to the leader than to each other stop forwarding an executed request", async () => {
   expect((await runSeed({ seed: 900_174, distant: true })).failure).toBeNull();
 }, 120_000);
+
+it("a closed loop of large writers keeps 70% of a thin uplink busy at 80 ms", async () => {
+  const outcome = await limitedWrites({ mbit: 10, rttMs: 80, writers: 8, valueBytes: 100_000, seconds: 15 });
+  expect(outcome).toMatchObject({ leaderChanges: 0, errors: {} });
+  expect(outcome.share).toBeGreaterThan(0.7);
+});
