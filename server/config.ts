@@ -7,6 +7,7 @@
  */
 
 import { existsSync, readFileSync, statSync } from "node:fs";
+import { availableParallelism } from "node:os";
 import { dirname, resolve } from "node:path";
 import { parse as parseYaml, YAMLParseError } from "yaml";
 import { z } from "zod";
@@ -42,6 +43,7 @@ import { type Cluster, type ClusterFile, clusterOf, firstIssue } from "../protoc
 import { decodeChain, VIEWS_SUFFIX } from "../protocol/membership/view-chain.ts";
 import { BANDWIDTH_MBIT_MIN } from "../protocol/ordering/progress.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../protocol/ordering/view.ts";
+import { defaultWorkers } from "./default-workers.ts";
 import { areErased } from "./ports/erase-keys.ts";
 
 export { FOUNDING_MARKER, prepareDirectory as prepareDataDirectory } from "../storage/directory/on-disk.ts";
@@ -101,9 +103,9 @@ export const nodeFileSchema = z.strictObject({
   logLevel: z.enum(LOG_LEVELS).default("info"),
   /**
    * The number of threads that check signed and large requests; with 0, Node.js's thread pool does. Above 0, one more thread serves
-   * the sockets of clients.
+   * the sockets of clients. The default is 1 for a replica with four cores to itself, and otherwise 0.
    */
-  workers: z.int().min(0).max(WORKERS_MAX).default(0),
+  workers: z.int().min(0).max(WORKERS_MAX).optional(),
   /** The request timeout T. A request that has waited for T is forwarded to all replicas. After 2 T the replica asks for another leader. */
   requestTimeoutMs: z.int().min(50).max(600_000).default(1_000),
   /** The minimum site bandwidth that timeouts assume. A faulty leader can slow the cluster down to this. */
@@ -223,6 +225,7 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
     const source = sources.get(`tls.${field}`);
     if (source !== undefined) naming(source, () => readConfigBytes(named, "a PEM file"));
   }
+  const machine = { cores: availableParallelism(), replicasHere: (overrides.env ?? process.env).QUORATE_REPLICAS_HERE };
   const hosts = { listenHost: node.listen.host ?? null, listenAdminHost: node.listen.adminHost ?? null };
   return {
     file: settings.file,
@@ -240,7 +243,7 @@ export function loadServerConfig(file: string | null, overrides: ConfigOverrides
     admin: node.admin ? { access: node.admin.access, token } : null,
     tls: node.tls ? { certFile: beside(node.tls.certFile), keyFile: beside(node.tls.keyFile) } : null,
     logLevel: node.logLevel,
-    workers: node.workers,
+    workers: node.workers ?? defaultWorkers(machine, member.host, cluster.view.members),
     requestTimeoutMs: node.requestTimeoutMs,
     bandwidthMbitMin: node.bandwidthMbitMin,
     diskReserveBytes: node.diskReserveBytes,

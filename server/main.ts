@@ -66,7 +66,7 @@ Environment:
   QUORATE_CONFIG               the same as --config, which takes precedence
   QUORATE_MEMORY_MIB           the memory for the whole process, in MiB; by default that of the machine or container
   QUORATE_HEAP_MIB             the heap for keys, in MiB; by default three quarters of that memory beyond 256 MiB
-  QUORATE_REPLICAS_HERE        how many replicas share the memory of the machine or container
+  QUORATE_REPLICAS_HERE        how many replicas share the memory and cores of the machine or container
   QUORATE_STOP_ON_STDIN_END=1  stop when stdin is closed, as on SIGTERM
 
 Examples:

@@ -1,4 +1,5 @@
 /** A replica's configuration: what loads, and that everything wrong is one line which says what to do. */
+
 import {
   chmodSync,
   cpSync,
@@ -11,7 +12,7 @@ import {
   symlinkSync,
   writeFileSync,
 } from "node:fs";
-import { tmpdir } from "node:os";
+import { availableParallelism, tmpdir } from "node:os";
 import { dirname, join } from "node:path";
 import { afterAll, afterEach, beforeAll, beforeEach, describe, expect, test } from "vitest";
 import { parse as parseYaml, stringify as yamlText } from "yaml";
@@ -77,7 +78,7 @@ describe("what loads", () => {
       listen: { host: "127.0.0.1", adminHost: "127.0.0.1", clientPort: 7010, peerPort: 7011, adminPort: 7012 },
       logLevel: "info",
       requestTimeoutMs: 1_000,
-      workers: 0,
+      workers: availableParallelism() < 16 ? 0 : 1,
     });
     expect(config.batch.requestsMax).toBeGreaterThan(0);
     expect(config.member.id).toBe(1);

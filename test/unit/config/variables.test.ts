@@ -155,7 +155,10 @@ describe("variables", () => {
     ["QUORATE_PORT", "kv-server --help lists the variables"],
   ])("%s gets a warning", (variable, todo) => {
     const { warnings, workers } = loadServerConfig(file, { env: { [variable]: "7" } });
-    expect([warnings, workers]).toEqual([[`the variable ${variable} is not a setting and is ignored; ${todo}`], 0]);
+    expect([warnings, workers]).toEqual([
+      [`the variable ${variable} is not a setting and is ignored; ${todo}`],
+      loadServerConfig(file).workers,
+    ]);
   });
 
   test("of Kubernetes, kv and the launcher change nothing, and get no warning", () => {
