@@ -18,9 +18,9 @@ import {
   sign,
   verify,
 } from "node:crypto";
-import { type Digest, latin1, writeLatin1 } from "../base/bytes.ts";
+import { type Digest, EMPTY, latin1, writeLatin1 } from "../base/bytes.ts";
 import { QuorateError } from "../base/errors.ts";
-import type { Crypto, MacKey, SealedParts, SealedWith, Signer } from "./contract.ts";
+import type { Crypto, KeyStream, MacKey, SealedParts, SealedWith, Signer } from "./contract.ts";
 import { isAcceptable, satisfiesEquation } from "./ed25519.ts";
 import { PIECE_BYTES, piecesOf } from "./pieces.ts";
 
@@ -127,6 +127,32 @@ function decrypt(cipher: DecipherGCM, encrypted: Uint8Array, overwrite: boolean)
   return data;
 }
 
+const ZEROS = new Uint8Array(1_024);
+
+/** Computes the key stream of several short frames at once, because a call of the cipher costs far more than its bytes. */
+function keyStream(key: Uint8Array): KeyStream {
+  const cipher = createCipheriv("aes-256-ctr", key, new Uint8Array(16));
+  let stream: Uint8Array = EMPTY;
+  let used = 0;
+  return (data) => {
+    const out = Buffer.allocUnsafe(data.length);
+    for (let at = 0; at < data.length; ) {
+      if (used === stream.length) {
+        if (data.length - at >= ZEROS.length) {
+          out.set(cipher.update(data.subarray(at)), at);
+          break;
+        }
+        stream = cipher.update(ZEROS);
+        used = 0;
+      }
+      const [from, shift, end] = [stream, used - at, Math.min(data.length, at + stream.length - used)];
+      for (; at < end; at++) out[at] = (data[at] as number) ^ (from[at + shift] as number);
+      used = end + shift;
+    }
+    return out;
+  };
+}
+
 export const nodeCrypto: Crypto = {
   sha256: (data) => hash("sha256", data, LATIN1),
 
@@ -185,10 +211,7 @@ export const nodeCrypto: Crypto = {
 
   boxKeyOf: (secretKey) => publicKeyFrom(boxSecretOf(secretKey)),
 
-  keyStream(key) {
-    const cipher = createCipheriv("aes-256-ctr", key, new Uint8Array(16));
-    return (data) => cipher.update(data);
-  },
+  keyStream,
 
   seal(used, data) {
     const { parts, tag } = sealParts(used, [data]);
