@@ -12,7 +12,10 @@ export const BENCHMARKS: ReadonlyMap<string, readonly [program: string, about: s
   ["leader-move", ["speed/leader-move.ts", "a put after the move that kv status suggests, and the pause of a move"]],
   ["etcd-api", ["etcd/etcd-api.ts", "a program for etcd, on kv etcd and on etcd itself"]],
   ["etcd-range", ["etcd/etcd-range.ts", "the CPU time of a list of 300 MB, on kv etcd and on etcd itself"]],
-  ["against", ["speed/against.ts", "puts beside those of another commit, or of the released package"]],
+  [
+    "against",
+    ["speed/against.ts", "seven workloads, compared with the best release for each, another commit, or etcd"],
+  ],
   ["rules", ["speed/rules.ts", "puts without rules, and under a rule with quotas, compared with another commit"]],
   [
     "lone-put",

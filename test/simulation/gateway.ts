@@ -110,8 +110,13 @@ export class GatewayHub {
 
   /** The SDK's way to the replicas from this endpoint. */
   transport(client: Endpoint, onFrame: (frame: Uint8Array) => void = () => undefined): Transport {
-    const wire: Transport = { open: (member, events) => this.#dial(client, member, events) };
+    const wire = this.wire(client);
     return observed(this.#encrypts ? encrypting(wire, this.#crypto) : wire, onFrame);
+  }
+
+  /** Without encryption. */
+  wire(client: Endpoint): Transport {
+    return { open: (member, events) => this.#dial(client, member, events) };
   }
 
   #dial(client: Endpoint, member: Member, events: ChannelEvents): Channel {

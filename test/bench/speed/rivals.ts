@@ -11,6 +11,9 @@ export interface Release extends Programs {
   readonly name: string;
 }
 
+/** Today's programs come last. */
+type Compare<T> = (releases: readonly Release[], folder: string) => Promise<T>;
+
 /** The `kv bench` of the first release has no option `--keys`. This line of its program sets the number of keys. */
 const FIXED_KEYS = "KEYS = 1e4;";
 
@@ -23,16 +26,21 @@ export function takePlace(): string | undefined {
  * Calls `compare` with the rival and with today's programs. `place` is a commit or the folder of a built checkout. Without it, the rival is
  * the released package. Everything that was made for the comparison is removed afterwards, and so is what `compare` writes into `folder`.
  */
-export async function withRival<T>(
-  place: string | undefined,
-  compare: (releases: readonly Release[], folder: string) => Promise<T>,
-): Promise<T> {
+export function withRival<T>(place: string | undefined, compare: Compare<T>): Promise<T> {
+  return withRivals(
+    async (checkout) => [place === undefined ? await firstRelease() : rivalFrom(place, checkout)],
+    compare,
+  );
+}
+
+/** `rivals` may build a commit in the folder `checkout`. */
+export async function withRivals<T>(rivals: (checkout: string) => Promise<Release[]>, compare: Compare<T>): Promise<T> {
   const today = { name: "today", ...programsIn("dist") };
   if (!existsSync(today.server)) throw new Error("the compiled programs are missing; run: npm run build");
   const folder = mkdtempSync(join(tmpdir(), "quorate-released-"));
   const checkout = join(folder, "checkout");
   try {
-    return await compare([place === undefined ? await firstRelease() : rivalFrom(place, checkout), today], folder);
+    return await compare([...(await rivals(checkout)), today], folder);
   } finally {
     if (existsSync(checkout)) run("git", ["worktree", "remove", "--force", checkout]);
     rmSync(folder, { recursive: true, force: true });
