@@ -101,7 +101,8 @@ async function bundle(entryPoints: string[], options: BuildOptions): Promise<Bun
     bundle: true,
     format: "esm",
     logLevel: "warning",
-    define: { QUORATE_BUILD },
+    // `ws` would read this variable before it uses `bufferutil`, which needs a permission in Deno.
+    define: { QUORATE_BUILD, "process.env.WS_NO_BUFFER_UTIL": "false" },
     alias: { bufferutil: "./build/word-mask.ts" },
     ...options,
     metafile: true,

@@ -11,6 +11,7 @@ import { availableParallelism } from "node:os";
 import { dirname, resolve } from "node:path";
 import { parse as parseYaml, YAMLParseError } from "yaml";
 import { z } from "zod";
+import { defaultWorkers } from "../files/default-workers.ts";
 import { refuseReadable } from "../files/key-file-access.ts";
 import { systemCause } from "../files/system-cause.ts";
 import { sameBytes } from "../protocol/base/bytes.ts";
@@ -43,7 +44,6 @@ import { type Cluster, type ClusterFile, clusterOf, firstIssue } from "../protoc
 import { decodeChain, VIEWS_SUFFIX } from "../protocol/membership/view-chain.ts";
 import { BANDWIDTH_MBIT_MIN } from "../protocol/ordering/progress.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../protocol/ordering/view.ts";
-import { defaultWorkers } from "./default-workers.ts";
 import { areErased } from "./ports/erase-keys.ts";
 
 export { FOUNDING_MARKER, prepareDirectory as prepareDataDirectory } from "../storage/directory/on-disk.ts";

@@ -256,6 +256,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "",
   },
   {
+    name: "compaction-mark-ignored",
+    breaks: "safety",
+    rule: "10: no read outlives a Compact through another API server",
+    foundBy: "test/unit/apps/etcd/revisions.test.ts",
+    file: "apps/etcd/compaction.ts",
+    find: "result.mark ?? -1",
+    replace: "-1",
+  },
+  {
     name: "count-of-another-revision",
     breaks: "safety",
     rule: "10: a kept count is that of a quorum, for the same range and revision",

@@ -1,6 +1,7 @@
 /** Chooses `workers` where it is not set. Threads help only a replica that has free cores (decision 077). */
-import { isLoopback } from "../files/this-machine.ts";
+
 import type { Member } from "../protocol/ordering/view.ts";
+import { isLoopback } from "./this-machine.ts";
 
 const CORES_MIN = 4;
 

@@ -1,5 +1,5 @@
 import { expect, test } from "vitest";
-import { defaultWorkers } from "../../../server/default-workers.ts";
+import { defaultWorkers } from "../../../files/default-workers.ts";
 
 const APART = ["a.example", "b.example", "c.example", "d.example"];
 const LOCAL = ["127.0.0.1", "127.0.0.2", "localhost", "::1"];
