@@ -1,6 +1,6 @@
 /**
  * Measures what rules and quotas cost. One client with a grant makes the same closed loop of puts on three new clusters in each round: one of
- * another commit, one of this release without rules, and one on which its prefix is `owned` and its party has a quota.
+ * this release without rules, and one each of another commit and of this release on which its prefix is `owned` and its party has a quota.
  *
  *   npm run bench -- rules COMMIT --seconds 5 --rounds 7
  *
@@ -19,7 +19,8 @@ import { type Measured, measuredBy } from "../load/bench-once.ts";
 import { type Release, takePlace, withRival } from "./rivals.ts";
 
 const MINUTES_MAX = 120;
-const WITHOUT_RULES_MIN = 0.97;
+/** Under rules, relative to the other commit and to the cluster without rules. */
+const RIVAL_MIN = 0.95;
 const OWNED_MIN = 0.85;
 
 async function prepare({ clusterPath: cluster, directory }: BenchCluster, withRules: boolean): Promise<void> {
@@ -51,7 +52,7 @@ async function main(): Promise<void> {
   const all = await withRival(place, (releases) => {
     const [rival, today] = releases as [Release, Release];
     const cases = [
-      caseOf(rival, rival.name, false),
+      caseOf(rival, `${rival.name}, owned, quota`, true),
       caseOf(today, "no rules", false),
       caseOf(today, "owned, quota", true),
     ];
@@ -59,7 +60,7 @@ async function main(): Promise<void> {
   });
   reportErrors(all);
   const [before, plain, owned] = all as [Rounds<Measured>, Rounds<Measured>, Rounds<Measured>];
-  if (ratioOf(THROUGHPUT, plain, before) < WITHOUT_RULES_MIN || ratioOf(THROUGHPUT, owned, before) < OWNED_MIN)
+  if (ratioOf(THROUGHPUT, owned, before) < RIVAL_MIN || ratioOf(THROUGHPUT, owned, plain) < OWNED_MIN)
     process.exitCode = 1;
 }
 
