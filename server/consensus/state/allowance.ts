@@ -14,8 +14,11 @@ import { BATCH_FETCH_RETRY_US, type Candidate, type RunningInstance } from "./ru
 const SYNCS = 3;
 /** Round trips allowed per instance: its own messages, and two consecutive retransmission timeouts of TCP. */
 const ROUND_TRIPS = 6;
-/** Clients may share the downlink. And 2% loss at a round trip of 400 ms slows TCP to an eighth of the default minimum rate. */
-const CONGESTED_TIMES = 8;
+/**
+ * Clients may share the downlink. And 2% loss at a round trip of 400 ms slows TCP to a fifth of the default minimum rate on average, and
+ * to a third of that for some seconds.
+ */
+const CONGESTED_TIMES = 16;
 /** A member that is also fetching the log gets a proposal at half the rate, because the two lanes of a link take turns. */
 const SLOWEST_MEMBER_TIMES = 2;
 

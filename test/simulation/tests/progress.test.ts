@@ -72,6 +72,14 @@ describe("a correct leader stays", () => {
         load: { ...SMALL_PUTS, clients: 10, valueBytes: 125_400 },
       },
     ],
+    [
+      "when loss slows a proposal to a third of the average rate",
+      {
+        seed: 2_141_959_654,
+        links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
+        load: { ...SMALL_PUTS, clients: 30, valueBytes: 125_400, pauseMs: 0 },
+      },
+    ],
     ["in its first turn of the malicious fault model at 400 ms", { rotation: 1_000 }],
   ])("%s", async (_, plan) => {
     const links = { rttMs: 400, lossRate: 0, mbit: null };
