@@ -17,9 +17,13 @@ interface End extends Required<Pick<LinkEvents, "onMessage" | "onProgress">> {
 export function pacedEnd(scheduler: Scheduler, end: End): PacedLinks {
   const frame: Uint8Array[] = [];
   const nothing = (): void => undefined;
+  const at = (us: number, callback: () => void): (() => void) => {
+    const timer = scheduler.at(us, callback);
+    return () => timer.cancel();
+  };
   const links = new PacedLinks(
     { ...end, onConnected: nothing, onDisconnected: nothing, onFault: nothing },
-    { nowUs: () => scheduler.nowUs, defer: (callback) => scheduler.after(0, callback) },
+    { nowUs: () => scheduler.nowUs, defer: (callback) => scheduler.after(0, callback), at },
   ).over({
     send: (_, payload) => frame.push(payload),
     flush: () => frame.length > 0 && end.transmit(frame.splice(0)),

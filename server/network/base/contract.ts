@@ -95,6 +95,8 @@ export interface ClientConnection {
   readonly encrypted: boolean;
   /** True if the client has proved that it holds an administrator's or a member's signing key. */
   readonly administers?: boolean;
+  /** True if each request arrives in new memory, which the receiver may keep. */
+  readonly ownsFrames?: boolean;
   readonly acceptsLargeAnswers?: boolean;
   readonly readsLargeValues?: boolean;
   /** True if the flood guard has closed the connection. */

@@ -177,6 +177,11 @@ export class ClientSession implements ClientConnection, Receiver {
     return this.encryption?.begun === true;
   }
 
+  /** Decrypting on this thread has already copied the frame. */
+  get ownsFrames(): boolean {
+    return this.encrypted && !this.#carrier.encryption;
+  }
+
   send(frame: Uint8Array): boolean {
     if (this.ping === "BLIND_PING" && frame.length > SLOW_BYTES) this.send(encodeNotice(frame.length));
     if (this.closed) return false;

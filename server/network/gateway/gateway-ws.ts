@@ -14,8 +14,28 @@ const SEND = { binary: true, compress: false, fin: true } as const;
 /** How long clients have to read the close frame before their connections are cut. */
 const GOODBYE_MS = 100;
 const IDLE_LOOKS = 6;
-/** Limits corking, because corked bytes count as unread and would make a fast reader look slow. */
-const CORKED_BYTES_MAX = 16 * 1024;
+/** Larger frames are not joined, because the copy would cost more than it saves. */
+const JOINED_BYTES_MAX = 16 * 1024;
+/** The first byte of a final, binary frame, and the largest length that fits into the second (RFC 6455, section 5.2). */
+const FINAL_BINARY = 0x82;
+const SHORT_BYTES_MAX = 125;
+const HEADER_BYTES_MAX = 4;
+
+/** Joins frames with their WebSocket headers. `ws` would write each header separately, which adds a tenth to the cost of a read. */
+function joined(frames: readonly Uint8Array[]): Uint8Array {
+  let bytes = 0;
+  for (const { length } of frames) bytes += length + (length > SHORT_BYTES_MAX ? HEADER_BYTES_MAX : 2);
+  const out = Buffer.allocUnsafe(bytes);
+  let at = 0;
+  for (const frame of frames) {
+    out[at++] = FINAL_BINARY;
+    out[at++] = Math.min(frame.length, SHORT_BYTES_MAX + 1);
+    if (frame.length > SHORT_BYTES_MAX) at = out.writeUInt16BE(frame.length, at);
+    out.set(frame, at);
+    at += frame.length;
+  }
+  return out;
+}
 
 class WsCarrier implements Carrier {
   readonly remote: string;
@@ -25,6 +45,10 @@ class WsCarrier implements Carrier {
   readonly stream: Socket;
   readonly socket: WebSocket;
   readonly #queueBytesMax: number;
+  /** Frames for the next write, which is delayed while `#holding` is above 0. */
+  #held: Uint8Array[] = [];
+  #heldBytes = 0;
+  #holding = 0;
 
   constructor(socket: WebSocket, options: { stream: Socket; queueBytesMax: number }) {
     this.socket = socket;
@@ -32,31 +56,51 @@ class WsCarrier implements Carrier {
     this.remote = options.stream.remoteAddress ?? "unknown";
     this.#queueBytesMax = options.queueBytesMax;
     // As in uWebSockets.js, the immediate answers to the frames of one read are sent in one write.
-    this.stream.prependListener("data", () => this.stream.cork()).on("data", () => this.stream.uncork());
+    this.stream.prependListener("data", () => this.#holding++).on("data", () => this.#release());
   }
 
   get queuedBytes(): number {
-    return this.socket.bufferedAmount;
+    return this.stream.writableLength;
   }
 
   send(frame: Uint8Array): boolean {
-    const waiting = this.socket.bufferedAmount;
-    if (waiting > 0 && waiting + frame.length > this.#queueBytesMax) return false;
-    while (waiting + frame.length > CORKED_BYTES_MAX && this.stream.writableCorked > 0) this.stream.uncork();
-    this.socket.send(frame, SEND);
+    if (this.#heldBytes + frame.length > JOINED_BYTES_MAX) this.#write();
+    const waiting = this.queuedBytes;
+    if (waiting > 0 && waiting + this.#heldBytes + frame.length > this.#queueBytesMax) return false;
+    if (frame.length > JOINED_BYTES_MAX) {
+      this.socket.send(frame, SEND);
+      return true;
+    }
+    this.#held.push(frame);
+    this.#heldBytes += frame.length;
+    if (this.#holding === 0) this.#write();
     return true;
   }
 
   readonly together = (send: () => void): void => {
-    this.stream.cork();
+    this.#holding++;
     try {
       send();
     } finally {
-      this.stream.uncork();
+      this.#release();
     }
   };
 
+  #release(): void {
+    if (--this.#holding === 0) this.#write();
+  }
+
+  /** Without compression, `ws` writes at once too, so the order of frames is kept. */
+  #write(): void {
+    const frames = this.#held;
+    if (frames.length === 0) return;
+    this.#held = [];
+    this.#heldBytes = 0;
+    if (this.socket.readyState === this.socket.OPEN) this.stream.write(joined(frames));
+  }
+
   end(code: number, reason: string): void {
+    this.#write();
     this.socket.close(code, reason);
   }
 }

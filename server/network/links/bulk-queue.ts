@@ -49,6 +49,12 @@ export class BulkQueue {
     return this.#window.bytes;
   }
 
+  /** When the pace allows the next piece; null if nothing waits for it. */
+  dueUs(nowUs: number): number | null {
+    const { dueUs } = this.#window;
+    return dueUs > nowUs && (this.#head(0) || this.#head(1)) ? dueUs : null;
+  }
+
   add(type: BulkType, payload: Uint8Array, nowUs: number): void {
     const key = latin1(payload.subarray(0, KEY_BYTES)) + latin1(payload.subarray(-KEY_BYTES));
     const known = this.#byKey.get(key);

@@ -12,7 +12,7 @@ import type { LinkFaultCode } from "./frames.ts";
 import { Assembly, bulkTypeOf, decodeRecord, encodeRecord, isRecord, LANES, type PieceHeader } from "./pieces.ts";
 import { PIECE_BYTES_MAX } from "./send-window.ts";
 
-type Timing = Pick<Clock, "nowUs" | "defer">;
+type Timing = Pick<Clock, "nowUs" | "defer" | "at">;
 
 class Flow {
   readonly queue = new BulkQueue();
@@ -20,6 +20,8 @@ class Flow {
   /** The header of the piece that comes next. */
   header: PieceHeader | null = null;
   unacknowledged = 0;
+  /** Whether a timer will send the next piece. */
+  armed = false;
 }
 
 export class PacedLinks implements Links {
@@ -85,9 +87,11 @@ export class PacedLinks implements Links {
     if (flow) this.#pump(peer, flow);
   }
 
-  #pump(peer: ReplicaId, { queue }: Flow): boolean {
+  #pump(peer: ReplicaId, flow: Flow): boolean {
+    const { queue } = flow;
     let sent = false;
-    for (let piece = queue.next(this.#clock.nowUs()); piece; piece = queue.next(this.#clock.nowUs())) {
+    let nowUs = this.#clock.nowUs();
+    for (let piece = queue.next(nowUs); piece; piece = queue.next(nowUs)) {
       // Flush between pieces, because pieces in one frame would arrive together.
       if (sent) this.#inner.flush();
       this.#transmit(peer, encodeRecord(piece));
@@ -95,8 +99,19 @@ export class PacedLinks implements Links {
       if (piece.bytes.length > PIECE_BYTES_MAX) this.#inner.flush();
       this.#transmit(peer, piece.bytes);
       sent = true;
+      nowUs = this.#clock.nowUs();
     }
+    const dueUs = flow.armed ? null : queue.dueUs(nowUs);
+    if (dueUs !== null) this.#pumpAt(dueUs, peer, flow);
     return sent;
+  }
+
+  #pumpAt(dueUs: number, peer: ReplicaId, flow: Flow): void {
+    flow.armed = true;
+    this.#clock.at(dueUs, () => {
+      flow.armed = false;
+      if (this.#flows.get(peer) === flow && this.#pump(peer, flow)) this.flush();
+    });
   }
 
   #acknowledge(peer: ReplicaId, flow: Flow): void {

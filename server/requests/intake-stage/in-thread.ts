@@ -14,6 +14,9 @@ import type { IntakeStage, Judged, OpenIntakeStage, Outcome, StageOptions } from
 import { examine } from "./examine.ts";
 import { ConnectionOrder, type QueuedRequest } from "./order.ts";
 
+/** A smaller request is always copied, so that it does not keep a larger buffer alive. */
+const KEPT_BYTES_MIN = 8 * 1024;
+
 interface Signed extends Omit<Judged, "proof"> {
   readonly place: QueuedRequest;
   readonly check: SignatureCheck;
@@ -41,7 +44,8 @@ export class InThreadStage implements IntakeStage {
     const { crypto, cluster, keysOf } = this.#options;
     const envelopeBytes = copyOf(envelopeView);
     const by = { crypto, cluster, keysOf, position: this.#options.position() };
-    const examined = examine(by, envelopeBytes, copyOf(requestView));
+    const keeps = requestView.length >= KEPT_BYTES_MIN && connection.ownsFrames;
+    const examined = examine(by, envelopeBytes, keeps ? requestView : copyOf(requestView));
     if (isRejection(examined)) {
       this.#settled(connection, bytes, examined);
       return true;

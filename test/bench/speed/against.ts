@@ -10,7 +10,8 @@
  *
  * Workloads: own-puts and own-gets (100 clients on their own connections), large (puts of 64 KiB), shared (1,000 clients on 50 connections),
  * lone (one client), distant (ten clients at 50 ms), uplink (puts of 100 kB at 10 Mbit/s and 80 ms). --clients, --connections and
- * --value-bytes describe one of your own. A commit, or the folder of a built checkout, replaces the releases. --etcd adds etcd to the table.
+ * --value-bytes describe one of your own. A commit, or the folder of a built checkout, replaces the releases. --etcd adds etcd to the table,
+ * and --releases none leaves only that.
  *
  * Each put chooses one of the keys at random, and the store is empty at first. So with 10,000 keys nearly all measured puts overwrite a key,
  * and with 1,000,000 keys most of them create one.
@@ -39,6 +40,8 @@ const MINUTES_MAX = 240;
 const REQUEST_TIMEOUT_MS = 2_000;
 /** Below this share of the best rival's throughput the evaluation fails: medians of a few rounds differ by so much. */
 const RATIO_MIN = 0.97;
+/** etcd is compiled ahead of time, and a longer warm-up would only enlarge its database. */
+const ETCD_WARMUP_SECONDS_MAX = 6;
 /** The first release does not encrypt, so it is compared only on request. */
 const RIVALS = RELEASES.slice(1).join();
 
@@ -95,9 +98,10 @@ function releaseCase({ name, kv, server }: Release, workload: Workload, folder: 
 }
 
 function etcdCase(programs: EtcdPrograms, workload: Workload): Case<Measured> {
+  const warmup = Math.min(options.warmup, ETCD_WARMUP_SECONDS_MAX);
   const measure = async (): Promise<Measured> => {
     const etcd = await startEtcd(programs, workload.sites);
-    const one = await etcd.measured({ ...options, ...workload }).finally(() => etcd.close());
+    const one = await etcd.measured({ ...options, ...workload, warmup }).finally(() => etcd.close());
     const latencyMs = { p50: one.p50Ms, p99: one.p99Ms, mean: (1_000 * workload.clients) / one.opsPerSecond };
     return { ...one, latencyMs, cpuMicrosPerOp: { client: 0, replicas: one.cpuMicrosPerOp } };
   };
@@ -117,13 +121,11 @@ async function compare(releases: readonly Release[], folder: string): Promise<vo
     reportErrors(all);
     const today = all[releases.length - 1] as Rounds<Measured>;
     const ratios = all.map((other) => ({ name: other.name, ratio: ratioOf(THROUGHPUT, today, other) }));
-    const best = ratios.slice(0, releases.length - 1).reduce((one, other) => (other.ratio < one.ratio ? other : one));
-    findings.require(
-      `${workload.name}, relative to ${best.name}`,
-      `>= ${RATIO_MIN}`,
-      best.ratio.toFixed(2),
-      best.ratio >= RATIO_MIN,
-    );
+    const [best] = ratios.slice(0, releases.length - 1).sort((one, other) => one.ratio - other.ratio);
+    if (best) {
+      const what = `${workload.name}, relative to ${best.name}`;
+      findings.require(what, `>= ${RATIO_MIN}`, best.ratio.toFixed(2), best.ratio >= RATIO_MIN);
+    }
     for (const { name, ratio } of ratios.slice(releases.length))
       findings.note(`${workload.name}, relative to ${name}`, ratio.toFixed(2));
   }
@@ -132,7 +134,7 @@ async function compare(releases: readonly Release[], folder: string): Promise<vo
 
 await evaluate("against", MINUTES_MAX, async () => {
   if (place !== undefined) return withRival(place, compare);
-  const names = selected(RELEASES, (name) => name, options.releases ?? RIVALS);
+  const names = options.releases === "none" ? [] : selected(RELEASES, (name) => name, options.releases ?? RIVALS);
   for (const name of names) await cacheRelease(name);
   return withRivals(async () => names.map((name) => ({ name, ...releasedPrograms(name) })), compare);
 });

@@ -17,7 +17,16 @@ const propose = (instance: number, batch: Uint8Array = BODY) =>
   encodeMessage({ type: "PROPOSE", ...PLACE, instance, batch, envelopes: [] });
 
 function pair({ pieces } = { pieces: true }) {
-  const clock = { us: 0, nowUs: () => clock.us, defer: () => undefined };
+  const timers: { us: number; run: () => void }[] = [];
+  const clock = {
+    us: 0,
+    nowUs: () => clock.us,
+    defer: () => undefined,
+    at(us: number, run: () => void) {
+      timers.push({ us, run });
+      return () => undefined;
+    },
+  };
   const end = () => {
     const seen = {
       wire: [] as Uint8Array[],
@@ -54,6 +63,10 @@ function pair({ pieces } = { pieces: true }) {
       for (const payload of a.wire.splice(0)) b.links.events.onMessage(0, payload);
       b.links.flush();
       for (const payload of b.wire.splice(0)) a.links.events.onMessage(0, payload);
+      for (const { us, run } of timers.splice(0)) {
+        clock.us = Math.max(clock.us, us);
+        run();
+      }
     }
   };
   /** The positions in `sent` of what arrives. */
@@ -63,7 +76,7 @@ function pair({ pieces } = { pieces: true }) {
     deliver();
     return b.messages.splice(0).map((message) => sent.findIndex((payload) => sameBytes(payload, message)));
   };
-  return { a, b, clock, deliver, order };
+  return { a, b, clock, timers, deliver, order };
 }
 
 describe("paced links", () => {
@@ -120,6 +133,39 @@ describe("paced links", () => {
     ).toEqual([0, 3, 4]);
   });
 
+  /** Links whose first piece took 80 ms, and whose next ones took `tookMs`. */
+  function afterOneProposal(tookMs: number) {
+    const links = pair();
+    const { a, b, clock, timers } = links;
+    a.links.send(0, propose(1));
+    for (let waitMs = 80; a.links.queuedBytes(0) > 0; waitMs = tookMs) {
+      clock.us += waitMs * 1_000;
+      for (const payload of a.wire.splice(0)) b.links.events.onMessage(0, payload);
+      b.links.flush();
+      for (const payload of b.wire.splice(0)) a.links.events.onMessage(0, payload);
+      for (const { run } of timers.splice(0)) run();
+    }
+    clock.us += 1_000_000;
+    a.links.send(0, propose(2));
+    const sentBytes = () => a.wire.reduce((sum, { length }) => sum + length, 0);
+    return { sentBytes, windowBytes: a.links.traffic(0).windowBytes ?? 0, ...links };
+  }
+
+  it("send a whole window at once if no piece has waited in a queue", () => {
+    const { sentBytes, windowBytes } = afterOneProposal(80);
+    expect(sentBytes()).toBeGreaterThanOrEqual(Math.min(windowBytes, BODY.length));
+  });
+
+  it("spread a window over time on a saturated link, without waiting for acknowledgements", () => {
+    const { sentBytes, windowBytes, clock, timers } = afterOneProposal(150);
+    expect(sentBytes()).toBeLessThan(windowBytes / 2);
+    for (let timer = timers.shift(); timer; timer = timers.shift()) {
+      clock.us = timer.us;
+      timer.run();
+    }
+    expect(sentBytes()).toBeGreaterThanOrEqual(windowBytes);
+  });
+
   it("throttle only batches, until the limit is lifted", () => {
     const { order, a, b, deliver } = pair();
     a.links.throttle(0, 20_000);
@@ -172,6 +218,10 @@ describe("the send window", () => {
           if (nowUs < 15e6) continue;
           sent += bytes;
           queuedUs = Math.max(queuedUs, freeUs - nowUs);
+        }
+        if (window.dueUs > nowUs && window.dueUs < (acknowledgements[0] ?? Number.POSITIVE_INFINITY)) {
+          nowUs = window.dueUs;
+          continue;
         }
         nowUs = acknowledgements.shift() ?? Number.NaN;
         window.acknowledged(nowUs);
