@@ -19,14 +19,13 @@ const BLOCK_BYTES = 16;
 function keyStream(key: Uint8Array): KeyStream {
   let block = 0;
   let used = 0;
-  return (data) => {
+  return (data, out, at) => {
     const from = new Writer(BLOCK_BYTES).u53(0).u53(block).view();
     const padded = new Uint8Array(used + data.length);
     padded.set(data, used);
-    const result = ctr(inThisRealm(key), Uint8Array.from(from)).encrypt(padded).subarray(used);
+    out.set(ctr(inThisRealm(key), Uint8Array.from(from)).encrypt(padded).subarray(used), at);
     block += Math.floor(padded.length / BLOCK_BYTES);
     used = padded.length % BLOCK_BYTES;
-    return result;
   };
 }
 
