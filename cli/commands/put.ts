@@ -1,7 +1,7 @@
 /** `kv put` and `kv cas`: two ways to write one key. */
 
 import { Command, Option } from "commander";
-import { swapOf, writtenOf } from "../../client/base/results.ts";
+import { casResultOf, writtenOf } from "../../client/base/results.ts";
 import { compare, op } from "../../client/kv/operations.ts";
 import { withKv } from "../cluster/session.ts";
 import { settledWrite } from "../cluster/settled-write.ts";
@@ -129,7 +129,7 @@ export function casCommand(io: Io, end: (code: ExitCode) => void): Command {
       const keyBytes = keyArgument(key, options);
       const valueBytes = await readValue(value, io, options);
       const outcome = await withKv(globals, io, (kv) =>
-        settledWrite(kv, kv.cas(keyBytes, { expect: options.expect, value: valueBytes }), swapOf),
+        settledWrite(kv, kv.cas(keyBytes, { expect: options.expect, value: valueBytes }), casResultOf),
       );
       await writeOut(io, swappedText(globals.output, { key: keyBytes, ...outcome }));
       if (outcome.swapped) return;

@@ -40,7 +40,7 @@ const SILENT_MS = 400;
 /** Connections are kept for this long after the last answer. */
 const KEEP_MS = 5_000;
 const NO_CONNECTION = "no connection in time";
-const OLD_AND_SHUT = "runs an older release, and its admin port is closed";
+const OLD_AND_UNREACHABLE = "runs an older release, and its admin port is closed";
 
 /** Without `clientPort` and the keys, only the admin port is asked. */
 export type MemberAddress = AdminAddress & { readonly clientPort?: number; readonly signKey?: Uint8Array | string };
@@ -110,7 +110,7 @@ async function askWithoutKey(address: MemberAddress, path: string, options: Memb
     connectMs: hasOtherPort ? Math.min(SILENT_MS, timeoutMs / 4) : null,
   });
   if (admin.problem === null) return admin;
-  if (!hasOtherPort || !isShut(admin)) return { ...admin, tried: portText("admin", address.adminPort, admin) };
+  if (!hasOtherPort || !isUnreachable(admin)) return { ...admin, tried: portText("admin", address.adminPort, admin) };
   stranger ??= newIdentity(nodeCrypto);
   const asker = askerOf(clusterId, stranger);
   const answer = await askMember(address, path, { ...options, asker, timeoutMs: msUntil(endMs) });
@@ -122,7 +122,7 @@ function msUntil(endMs: number): number {
   return Math.max(1, Math.ceil(endMs - clock.monotonicMs()));
 }
 
-function isShut({ problem }: Failure): boolean {
+function isUnreachable({ problem }: Failure): boolean {
   return problem === NOT_RUNNING || problem === NO_CONNECTION;
 }
 
@@ -133,8 +133,8 @@ function failureOf({ problem, cause }: MemberProblem, { secret }: MemberGet): Fa
 
 /** Returns the more informative of two failures. */
 function clearerOf(client: Failure, admin: Failure): Failure {
-  if (client.problem === TOO_OLD.problem) return isShut(admin) ? { problem: OLD_AND_SHUT } : admin;
-  return admin.status !== undefined || (client.problem === NOT_RUNNING && !isShut(admin)) ? admin : client;
+  if (client.problem === TOO_OLD.problem) return isUnreachable(admin) ? { problem: OLD_AND_UNREACHABLE } : admin;
+  return admin.status !== undefined || (client.problem === NOT_RUNNING && !isUnreachable(admin)) ? admin : client;
 }
 
 /** Adapts `askMember` to `MemberRequests.ask`. Error responses lose their body. */

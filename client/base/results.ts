@@ -107,7 +107,7 @@ export function deletedOf(result: StoreResult): Deleted {
   return { deleted: result.type === "deleted", revision: BigInt(result.revision) };
 }
 
-export function swapOf(result: StoreResult): Swap {
+export function casResultOf(result: StoreResult): Swap {
   if (result.type !== "written" && result.type !== "conflict") throw refusal(result);
   return { swapped: result.type === "written", revision: BigInt(result.modRevision) };
 }

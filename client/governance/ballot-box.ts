@@ -24,7 +24,7 @@ import {
 import {
   decodeBallots,
   decodeHeads,
-  decodeReceipts,
+  decodePostOutcomes,
   encodeBallots,
   encodeSlots,
   FETCH_PATH,
@@ -33,8 +33,8 @@ import {
   HEADS_PATH,
   POST_PATH,
   POSTED_MAX,
+  type PostOutcome,
   pageOf,
-  type Receipt,
 } from "../../protocol/governance/ballot-requests.ts";
 import type { Member, View } from "../../protocol/ordering/view.ts";
 import type { MemberRequest, MemberRequests } from "../admin/member-requests.ts";
@@ -50,7 +50,7 @@ const HEDGE_MS = 1_000;
 const POST_BACK_MS = 1_000;
 const RETRY_MS = 200;
 
-const UNKEPT: Readonly<Record<Exclude<Receipt, "kept" | "approved">, string>> = {
+const UNKEPT: Readonly<Record<Exclude<PostOutcome, "kept" | "approved">, string>> = {
   stranger: "does not recognize the key as an administrator key",
   forged: "rejects the signature as invalid",
   expired: "says that the proposal has expired",
@@ -251,12 +251,12 @@ export class BallotBox {
   async #postTo(member: Member, page: readonly Ballot[], timeoutMs: number, carried = false): Promise<Failure | null> {
     const body = await this.#ask(member, { path: POST_PATH, body: encodeBallots(page), timeoutMs, bytesMax: 1024 });
     if ("kind" in body) return body;
-    const receipts = decodeReceipts(body);
-    if (isRejection(receipts) || receipts.length !== page.length)
+    const outcomes = decodePostOutcomes(body);
+    if (isRejection(outcomes) || outcomes.length !== page.length)
       return { text: "sent an unexpected response", kind: "lasting" };
-    const unkept = receipts
-      .filter((receipt) => !(carried && (receipt === "quota" || receipt === "busy")))
-      .find((receipt) => receipt !== "kept" && receipt !== "approved");
+    const unkept = outcomes
+      .filter((outcome) => !(carried && (outcome === "quota" || outcome === "busy")))
+      .find((outcome) => outcome !== "kept" && outcome !== "approved");
     // A lagging member may not know a new administrator yet.
     const kind = unkept === "busy" || unkept === "stranger" ? "passing" : "lasting";
     return unkept === undefined ? null : { text: UNKEPT[unkept], kind };

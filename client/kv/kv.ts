@@ -35,7 +35,7 @@ import type {
   Written,
 } from "../base/kv-types.ts";
 import type { Lease, LeaseId } from "../base/lease.ts";
-import { deletedOf, swapOf, writtenOf } from "../base/results.ts";
+import { casResultOf, deletedOf, writtenOf } from "../base/results.ts";
 import { getEntry, getMany, historyStateOf, levelOf, oldestOf, versionsOf } from "../commands/history.ts";
 import { countKeys, deletePrefix, readPage, readRange } from "../commands/ranges.ts";
 import { nowOf } from "../commands/stamps.ts";
@@ -223,7 +223,7 @@ export class Kv<T> extends ReaderCalls<T> implements AsyncDisposable {
         expect: numberOf(expect === "absent" ? 0n : expect),
         value: scope.value(value),
       }),
-      swapOf,
+      casResultOf,
     );
   }
 

@@ -6,7 +6,7 @@
  * |---|---|---|
  * | `HEADS_PATH` | nothing | the heads of all ballots |
  * | `FETCH_PATH` | slots (`slotOf`) | those of their ballots that the replica still has |
- * | `POST_PATH` | ballots | one byte for each: its position in `RECEIPTS` |
+ * | `POST_PATH` | ballots | one byte for each: its position in `POST_OUTCOMES` |
  */
 import { concat } from "../base/bytes.ts";
 import { decoded, Malformed, type Rejection } from "../base/errors.ts";
@@ -38,7 +38,7 @@ export const FETCHED_MAX = 64;
 export const POSTED_MAX = 16;
 
 /** What a replica did with a posted ballot. Add only at the end. */
-export const RECEIPTS = [
+export const POST_OUTCOMES = [
   "kept",
   "approved",
   "stranger",
@@ -49,7 +49,7 @@ export const RECEIPTS = [
   "busy",
   "disk",
 ] as const;
-export type Receipt = (typeof RECEIPTS)[number];
+export type PostOutcome = (typeof POST_OUTCOMES)[number];
 
 /** The leading `heads` whose ballots fit into one request. */
 export function pageOf<T extends BallotHead>(heads: readonly T[], countMax: number): T[] {
@@ -101,14 +101,14 @@ export function decodeBallots(
   return sequence(bytes, countMax, (reader) => readBallot(crypto, reader));
 }
 
-export function encodeReceipts(receipts: readonly Receipt[]): Uint8Array {
-  return Uint8Array.from(receipts, (receipt) => RECEIPTS.indexOf(receipt));
+export function encodePostOutcomes(outcomes: readonly PostOutcome[]): Uint8Array {
+  return Uint8Array.from(outcomes, (outcome) => POST_OUTCOMES.indexOf(outcome));
 }
 
-export function decodeReceipts(bytes: Uint8Array): Receipt[] | Rejection {
+export function decodePostOutcomes(bytes: Uint8Array): PostOutcome[] | Rejection {
   return sequence(bytes, POSTED_MAX, (reader) => {
-    const receipt = RECEIPTS[reader.u8()];
-    if (receipt === undefined) throw new Malformed("BALLOT_RECEIPT");
-    return receipt;
+    const outcome = POST_OUTCOMES[reader.u8()];
+    if (outcome === undefined) throw new Malformed("BALLOT_RECEIPT");
+    return outcome;
   });
 }

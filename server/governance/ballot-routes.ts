@@ -10,7 +10,7 @@ import {
   decodeSlots,
   encodeBallots,
   encodeHeads,
-  encodeReceipts,
+  encodePostOutcomes,
   FETCH_PATH,
   FETCHED_MAX,
   HEADS_PATH,
@@ -58,7 +58,7 @@ async function fetched(store: BallotStore, body: Uint8Array): Promise<SealedAnsw
 async function posted(crypto: Crypto, store: BallotStore, body: Uint8Array): Promise<SealedAnswer> {
   const ballots = decodeBallots(crypto, body, POSTED_MAX);
   if (isRejection(ballots)) return malformed(ballots.code);
-  return { status: 200, body: encodeReceipts(await Promise.all(ballots.map((ballot) => store.post(ballot)))) };
+  return { status: 200, body: encodePostOutcomes(await Promise.all(ballots.map((ballot) => store.post(ballot)))) };
 }
 
 function malformed(code: string): SealedAnswer {

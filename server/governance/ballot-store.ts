@@ -24,7 +24,7 @@ import {
   supersedes,
   withinQuota,
 } from "../../protocol/governance/ballot.ts";
-import type { Receipt } from "../../protocol/governance/ballot-requests.ts";
+import type { PostOutcome } from "../../protocol/governance/ballot-requests.ts";
 import { PROPOSAL_AHEAD_MS_MAX, PROPOSAL_VALID_MS_MAX } from "../../protocol/governance/proposal.ts";
 import type { ViewChain } from "../../protocol/membership/view-chain.ts";
 import type { View } from "../../protocol/ordering/view.ts";
@@ -97,7 +97,7 @@ export class BallotStore {
   }
 
   /** The caller must have verified the content's digest. */
-  async post(ballot: Ballot): Promise<Receipt> {
+  async post(ballot: Ballot): Promise<PostOutcome> {
     const { crypto, cluster, chain, nowMs } = this.#options;
     if (!administers(chain().newest, ballot.administrator)) return "stranger";
     if (ballot.notAfterMs < nowMs()) return "expired";
@@ -118,7 +118,7 @@ export class BallotStore {
   }
 
   /** The result of posting a ballot if no write is needed; null if the ballot must be written. */
-  #withoutWrite({ heads }: Shelf, ballot: Ballot): Receipt | null {
+  #withoutWrite({ heads }: Shelf, ballot: Ballot): PostOutcome | null {
     const slot = slotOf(ballot);
     const held = heads.get(slot);
     if (!supersedes(ballot, held)) return held?.vote === ballot.vote ? "kept" : "approved";
@@ -126,7 +126,7 @@ export class BallotStore {
     return withinQuota(next.values(), this.#options.nowMs()).includes(ballot) ? null : "quota";
   }
 
-  async #write(shelf: Shelf, ballot: Ballot): Promise<Receipt> {
+  async #write(shelf: Shelf, ballot: Ballot): Promise<PostOutcome> {
     const { files, logger } = this.#options;
     try {
       await files.write(nameOf(slotOf(ballot)), encodeBallot(ballot));

@@ -32,7 +32,7 @@ import type { Driver } from "../replica/driver.ts";
 import type { Executor } from "../service/executor.ts";
 import type { HostParts, Kept, Peers, StageEnding } from "./host-contract.ts";
 import { Interruption } from "./interruption.ts";
-import { requireRememberers } from "./only-member.ts";
+import { requireOtherMembers } from "./only-member.ts";
 import { closeFailed, Repairs } from "./repairs.ts";
 import { replicaStage } from "./replica-stage.ts";
 import { Rollback } from "./rollback.ts";
@@ -58,7 +58,7 @@ export class Host implements HostView {
   readonly #repairs: Repairs;
   readonly #rollback: Rollback;
   /** The number of state transfers that found no checkpoint. After the first, even an empty replica catches up from the log. */
-  #needless = 0;
+  #transfersWithoutCheckpoint = 0;
   /** True if the cluster's initial state is not available locally and must be fetched from other replicas. */
   #unfounded = false;
   readonly #disk: DiskWatch;
@@ -71,7 +71,7 @@ export class Host implements HostView {
   readonly #interruption: Interruption;
   #loop: Promise<void> | null = null;
   /** Resolves the promise of `start` once a stage runs or the disk is found full. */
-  #stands: () => void = () => undefined;
+  #resolveStart: () => void = () => undefined;
 
   constructor(parts: HostParts) {
     this.#parts = parts;
@@ -206,7 +206,7 @@ export class Host implements HostView {
   async start(): Promise<void> {
     await new Promise<void>((resolve, reject) => {
       let standing = false;
-      this.#stands = () => {
+      this.#resolveStart = () => {
         standing = true;
         resolve();
       };
@@ -252,7 +252,7 @@ export class Host implements HostView {
     let next = await this.#firstStage(storage);
     while (next.type !== "close") {
       const { journal } = storage;
-      await requireRememberers({ parts: this.#parts, views: this.#views, journal, interruption: this.#interruption });
+      await requireOtherMembers({ parts: this.#parts, views: this.#views, journal, interruption: this.#interruption });
       const ending = await (next.type === "transfer" ? this.#transfer(storage) : this.#replicate(storage, next.kept));
       this.#stage = { type: "opening" };
       // The record of a rollback is on disk now, except after a failure or on a full disk.
@@ -317,7 +317,7 @@ export class Host implements HostView {
         this.#parts.garbage?.collect();
         return;
       case "needless":
-        this.#needless++;
+        this.#transfersWithoutCheckpoint++;
         await closeFailed(storage);
         // The others have no checkpoint yet. Asking without a pause would flood their logs.
         if (this.#unfounded) await this.#interruption.pause(UNFOUNDED_PAUSE_US);
@@ -360,7 +360,7 @@ export class Host implements HostView {
     const { logger, hasSpace } = this.#parts;
     this.#stage = { type: "full" };
     this.#disk.filled(error, "waits");
-    this.#stands();
+    this.#resolveStart();
     // Under a quota the system may report free space although writes fail, so every attempt is preceded by a pause.
     do await this.#interruption.pause(SPACE_INTERVAL_US);
     while (!this.#interruption.stopped && !(await hasSpace()));
@@ -392,17 +392,17 @@ export class Host implements HostView {
       rollback: this.#rollback,
       disk: this.#disk,
       keepsOtherHistory: () => this.#lasting.keepsOtherHistory,
-      needless: this.#needless,
+      needless: this.#transfersWithoutCheckpoint,
       peersOf: (view) => this.#peersOf(view),
       interruption: this.#interruption,
-      asking: () => this.#stands(),
+      asking: () => this.#resolveStart(),
       running: (stage) => this.#runs(stage),
     });
   }
 
   #runs(stage: Stage): void {
     this.#stage = stage;
-    this.#stands();
+    this.#resolveStart();
   }
 
   /** The members, former members that may not know this view yet, and invited replicas. */

@@ -17,7 +17,7 @@ const ALONE =
   "the only replica has lost its journal, and no other replica has its data; restore the data directory or, if the cluster now has more members, start them first";
 
 /** @throws QuorateError STORAGE_UNFOUNDED if this replica has lost its journal and is the only member of the newest view */
-export async function requireRememberers(options: {
+export async function requireOtherMembers(options: {
   readonly parts: HostParts;
   readonly views: Views;
   readonly journal: Storage["journal"];

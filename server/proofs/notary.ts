@@ -26,7 +26,7 @@ import {
 import { encodeResults } from "../../protocol/store/commands.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import type { Clock } from "../ports/clock.ts";
-import type { Signed } from "../requests/intake.ts";
+import type { Signed } from "../requests/intake-contract.ts";
 import type { Executor } from "../service/executor.ts";
 import { permits } from "../service/grants.ts";
 import type { StoreHistory } from "../service/store/contract.ts";

@@ -6,7 +6,7 @@ import type { Digest } from "../../protocol/base/bytes.ts";
 import { BUSY_MAX, BUSY_PER_CLIENT_MAX, BUSY_WINDOW_US } from "../../protocol/base/limits.ts";
 
 export class BusyAllowance {
-  readonly #said = new Map<Digest, number>();
+  readonly #sentByClient = new Map<Digest, number>();
   #total = 0;
   #window = -1;
 
@@ -15,12 +15,12 @@ export class BusyAllowance {
     const window = Math.floor(nowUs / BUSY_WINDOW_US);
     if (window !== this.#window) {
       this.#window = window;
-      this.#said.clear();
+      this.#sentByClient.clear();
       this.#total = 0;
     }
-    const said = this.#said.get(client) ?? 0;
-    if (said >= BUSY_PER_CLIENT_MAX || this.#total >= BUSY_MAX) return false;
-    this.#said.set(client, said + 1);
+    const sent = this.#sentByClient.get(client) ?? 0;
+    if (sent >= BUSY_PER_CLIENT_MAX || this.#total >= BUSY_MAX) return false;
+    this.#sentByClient.set(client, sent + 1);
     this.#total++;
     return true;
   }

@@ -9,7 +9,6 @@
 import { type Digest, EMPTY, utf8 } from "../../protocol/base/bytes.ts";
 import { assertNever, decoded, isRejection, type Rejection, reject } from "../../protocol/base/errors.ts";
 import { LARGE_RESULT_BYTES, READ_BYTES_PER_COST, READS_TURN_COST, RESULTS_PACE } from "../../protocol/base/limits.ts";
-import type { Crypto } from "../../protocol/crypto/contract.ts";
 import { CLOSE_CODES, type ReplyStatus } from "../../protocol/gateway/client-frames.ts";
 import {
   type BodyState,
@@ -17,7 +16,6 @@ import {
   encodeRequestState,
   type Repeat,
 } from "../../protocol/gateway/large-requests.ts";
-import type { Cluster } from "../../protocol/membership/cluster.ts";
 import {
   decodeRequest,
   type Envelope,
@@ -28,106 +26,26 @@ import {
   type Request,
   requestKey,
 } from "../../protocol/ordering/request.ts";
-import type { ReplicaId } from "../../protocol/ordering/view.ts";
 import { lotOf, requestCost } from "../consensus/queue/admission.ts";
 import { costOf, sourceOf } from "../consensus/queue/client-queue.ts";
-import { isSigned, type RequestQueue } from "../consensus/queue/request-queue.ts";
-import type { InputOf } from "../consensus/state/contract.ts";
+import { isSigned } from "../consensus/queue/request-queue.ts";
 import type { ClientConnection } from "../network/base/contract.ts";
-import type { Clock } from "../ports/clock.ts";
-import type { DriverObserver } from "../ports/observer.ts";
-import type { Verifier } from "../ports/verifier.ts";
-import type { Executor, OrderedReply } from "../service/executor.ts";
-import type { Authenticity } from "./authenticity.ts";
+import type { OrderedReply } from "../service/executor.ts";
 import { Bodies, withoutBody } from "./bodies.ts";
 import { BusyAllowance } from "./busy-allowance.ts";
 import { FairTasks } from "./fair-tasks.ts";
-import { type BacklogQueue, FloodBacklog } from "./flood-backlog.ts";
-import type { IntakeStage, Judged, OpenIntakeStage, Outcome } from "./intake-stage/contract.ts";
+import { FloodBacklog } from "./flood-backlog.ts";
+import type { IntakeCounts, IntakeParts, ServingReplica } from "./intake-contract.ts";
+import type { IntakeStage, Judged, Outcome } from "./intake-stage/contract.ts";
 import { ReadPauses } from "./read-pauses.ts";
 import { Repetitions } from "./repetitions.ts";
 import { Replies } from "./replies.ts";
-import type { RequestHooks } from "./request-hooks.ts";
 import { Revocations } from "./revocations.ts";
-import type { Space } from "./space.ts";
 import { UploadGrants } from "./upload-grants.ts";
-import { type WatchedReplica, Watches } from "./watches/watches.ts";
+import { Watches } from "./watches/watches.ts";
 
 /** A revoked client's connection is closed after this many answers. */
 const TURNED_AWAY_MAX = 64;
-
-export interface IntakeParts {
-  readonly crypto: Crypto;
-  readonly cluster: Cluster;
-  readonly self: ReplicaId;
-  readonly executor: Pick<
-    Executor,
-    | "applied"
-    | "lookup"
-    | "query"
-    | "queryCost"
-    | "takes"
-    | "history"
-    | "rightsOf"
-    | "level"
-    | "nameOf"
-    | "refusal"
-    | "isRepetition"
-  >;
-  /** The state is unverified, and not used for answers, until this instance is executed. */
-  readonly settledFrom: number;
-  readonly hooks: Pick<RequestHooks, "maySend" | "refusal" | "judgesReplies">;
-  readonly clock: Pick<Clock, "nowUs" | "wallMs">;
-  readonly verifier: Verifier;
-  readonly openIntakeStage: OpenIntakeStage;
-  readonly observer: Pick<DriverObserver, "clientFault">;
-  /** Receives the size of each read's result (files/gc-trigger.ts). */
-  readonly garbage?: { read(bytes: number): void } | undefined;
-  readonly heap?: { readonly inFlightBytesMax: number; passed(bytes: number): void } | undefined;
-}
-
-/** The answer to a `sign` request, and the cost of the work behind it. A null result means NOT_READY. */
-export interface Signed {
-  readonly result: Uint8Array | null;
-  readonly revision: number;
-  readonly cost: number;
-}
-
-export interface ServingReplica extends WatchedReplica {
-  /** `answer` returns null for requests other than `sign` (server/proofs/notary.ts). */
-  readonly notary?: { answer(request: Request, replier: number): Signed | null };
-  readonly authenticity: Authenticity;
-  readonly space: Pick<Space, "diskFull" | "refusesGrowth">;
-  readonly core: {
-    /** W other members are far ahead. */
-    readonly behind: boolean;
-    readonly leads?: boolean;
-    readonly queue: Pick<RequestQueue, "room" | "askedAgain" | "askedHere" | "find" | "capacity" | "eligibleOf"> &
-      BacklogQueue;
-  };
-  /** Shutting down: new requests get BUSY. */
-  readonly draining: boolean;
-  readonly answersReads: boolean;
-  /** The state is good enough for local reads, which may be out of date. */
-  readonly answersLocalReads?: boolean;
-  admits(client: Digest): boolean;
-  input(input: InputOf<"request">): void;
-  /** Requests a turn of the event loop, in which `Intake.turn` runs. */
-  schedule(): void;
-  /** Runs a callback of asynchronous work, unless the replica has halted. */
-  guard(work: () => void): void;
-  failed(error: unknown): void;
-}
-
-export interface IntakeCounts {
-  admitted: number;
-  unordered: number;
-  repeated: number;
-  busy: number;
-  /** Dropped without an answer. */
-  shed: number;
-  refused: number;
-}
 
 interface Received {
   readonly connection: ClientConnection;

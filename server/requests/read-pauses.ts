@@ -14,7 +14,8 @@ import type { Clock } from "../ports/clock.ts";
 /** The pause as a multiple of the read's duration. Large, because replicas pause at different times and a write needs a quorum. */
 const PAUSE_TIMES = 10;
 const FREE_COST = 4 * REQUEST_COST;
-const SMALLER_TIMES = 4;
+/** A read counts as much smaller if the large one costs this many times more. */
+const SMALL_READ_DIVISOR = 4;
 /** Another client counts as active if it was served within the would-be pause, or within this time if that is longer. */
 const RECENT_US_MIN = 10_000;
 /** Pauses below the timer resolution accumulate. */
@@ -66,7 +67,7 @@ export class ReadPauses {
     const tookUs = Math.min(nowUs - sinceUs, (2 * cost * 1_000) / RESULTS_PACE);
     const pauseUs = Math.min(PAUSE_TIMES * tookUs, DEBT_MS_MAX * 1_000);
     const delayed = ({ atUs, cost: theirs }: Served): boolean =>
-      sinceUs - atUs < Math.max(RECENT_US_MIN, pauseUs) && theirs * SMALLER_TIMES <= cost;
+      sinceUs - atUs < Math.max(RECENT_US_MIN, pauseUs) && theirs * SMALL_READ_DIVISOR <= cost;
     if (!delayed(this.#writers.otherThan(client)) && !delayed(this.#readers.otherThan(client))) return;
     this.impose(client, tookUs + pauseUs, sinceUs);
   }

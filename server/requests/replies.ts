@@ -34,7 +34,7 @@ interface Parts {
 
 interface ReplyingReplica {
   readonly authenticity: Pick<Authenticity, "keysOf">;
-  readonly core: { readonly queue: Pick<RequestQueue, "find" | "askedHere"> };
+  readonly core: { readonly queue: Pick<RequestQueue, "find" | "receivedDirectly"> };
 }
 
 /** `envelopes` is empty if they are not known. */
@@ -113,7 +113,7 @@ export class Replies {
    */
   #isCollected({ status, request, result }: OrderedReply, envelope: Uint8Array | undefined): boolean {
     if (status !== "OK" || !envelope || !asksCollector(envelope) || isLostIfWithheld(result)) return false;
-    return !this.#replica.core.queue.askedHere(request.key);
+    return !this.#replica.core.queue.receivedDirectly(request.key);
   }
 
   /** Sends to each session's newest connection, in one write per connection if supported. */

@@ -14,7 +14,7 @@ import { Stall } from "../simulation/contract.ts";
 import { identityOf } from "../simulation/crypto.ts";
 import type { Machine } from "../simulation/machine.ts";
 import { type Random, seeded } from "../simulation/random.ts";
-import { CalmWorld, SECOND_US } from "../simulation/service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../simulation/service/fault-free-world.ts";
 import type { AttackerParts } from "../simulation/world.ts";
 import { Audit } from "./audit.ts";
 import { atBoundaries, encodable } from "./boundaries.ts";
@@ -49,7 +49,7 @@ export async function fuzzCluster(
   listener?: (line: string) => void,
 ): Promise<ReadonlyMap<string, number>> {
   const random = seeded(seed);
-  const world = new CalmWorld({
+  const world = new FaultFreeWorld({
     seed,
     clients: 1 + FOUNDERS.length,
     rights: true,
@@ -64,7 +64,7 @@ export async function fuzzCluster(
 }
 
 class Run {
-  readonly #world: CalmWorld;
+  readonly #world: FaultFreeWorld;
   readonly #random: Random;
   readonly #level: number;
   readonly #known = { revision: 0, modRevision: () => 0, leases: [] };
@@ -76,7 +76,7 @@ class Run {
   readonly #correct: readonly Machine[];
   readonly #user: SimulatedClient;
 
-  constructor(world: CalmWorld, random: Random) {
+  constructor(world: FaultFreeWorld, random: Random) {
     const { crypto, cluster, machines, scheduler } = world;
     this.#world = world;
     this.#random = random;

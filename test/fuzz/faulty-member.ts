@@ -9,7 +9,7 @@ import type { Answer, Attacker, Outgoing } from "../simulation/contract.ts";
 import type { Machine } from "../simulation/machine.ts";
 import type { Random } from "../simulation/random.ts";
 import type { AttackerParts, World } from "../simulation/world.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../support/levels.ts";
+import { LEVEL_5, LEVEL_6 } from "../support/levels.ts";
 import { atBoundaries, encodable } from "./boundaries.ts";
 import type { ForgedImage } from "./forged-image.ts";
 import { changedFrame } from "./gateway-frames.ts";
@@ -96,7 +96,7 @@ export class FaultyMember implements Attacker {
       regency,
       lastDecided: { instance: decided, digest },
     } = replica.core.state;
-    const format = { outlined: level >= SPEED_LEVEL, elapsedMs: level >= HARDENING_LEVEL ? 0 : undefined };
+    const format = { outlined: level >= LEVEL_5, elapsedMs: level >= LEVEL_6 ? 0 : undefined };
     const batch = encodeBatch({ instance: decided + 1, timestampMs: wallMs, requests: [request.bytes], ...format });
     const envelope = clients.envelope(request, self);
     const bodies = messageBodies(view, { regency, decided, digest, wallMs, batch, request: request.bytes, envelope });

@@ -13,7 +13,7 @@
  * | `deliver all`, `deliver all STOP` | also what is sent in answer, until nothing of it is on the way |
  * | `drop 0>1,2 WRITE` | it is lost |
  * | `block 0>*`, `unblock` | lost as it is sent, from now on |
- * | `cut 3`, `mend 3` | its links break, with what is on the way; fresh ones stand, and both ends send again |
+ * | `cut 3`, `reconnect 3` | its links break, with what is on the way; fresh ones stand, and both ends send again |
  * | `hold journal 1`, `hold verify 1`, `release journal 1` | synced writes or signature checks take their time |
  * | `tick 1000ms`, `tick 1000ms 1,2` | time passes, and all or these notice |
  * | `settle` | time passes and everything arrives until nothing more happens |

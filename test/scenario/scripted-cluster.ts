@@ -359,8 +359,8 @@ export class ScriptedCluster {
   }
 
   /** Fresh links stand: both ends send again what may be lost. */
-  mend(id: number): void {
-    for (const other of this.ids) if (other !== id) this.core.mend(id, other);
+  reconnect(id: number): void {
+    for (const other of this.ids) if (other !== id) this.core.reconnect(id, other);
     this.#complete();
   }
 

@@ -87,8 +87,8 @@ class Scenario {
       case "cut":
         for (const id of numbers(first)) cluster.cut(id);
         return [];
-      case "mend":
-        for (const id of numbers(first)) cluster.mend(id);
+      case "reconnect":
+        for (const id of numbers(first)) cluster.reconnect(id);
         return [];
       case "hold":
         cluster.hold(first as Held, numbers(second));

@@ -20,7 +20,7 @@ import {
 } from "../../protocol/ordering/administration.ts";
 import { decodeRequest, encodeRequest } from "../../protocol/ordering/request.ts";
 import { type Member, memberOf, type ReplicaId, type View } from "../../protocol/ordering/view.ts";
-import { HARDENING_LEVEL } from "../support/levels.ts";
+import { LEVEL_6 } from "../support/levels.ts";
 import { ENVELOPE } from "./core-replica.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
 import { WALL_START_MS } from "./machine.ts";
@@ -88,7 +88,7 @@ export class Administrator {
     const made = changedView(crypto, view, { change, instance: decided + 1 });
     if ("refused" in made) throw new Error(`refused: ${made.refused}`);
     // From level 6 on, every second join is made as by a proposal.
-    const attached = this.#world.level >= HARDENING_LEVEL && view.id % 2 === 0 ? readyOf(change) : null;
+    const attached = this.#world.level >= LEVEL_6 && view.id % 2 === 0 ? readyOf(change) : null;
     const signedChange = attached && "ready" in change ? { ...change, ready: null } : change;
     const body = encodeReconfiguration({ expected: view.digest, resulting: made.view.digest, change: signedChange });
     this.#hand({ type: "reconfigure", number: 1, notAfterMs: WALL_START_MS + YEAR_MS, body }, signer, {

@@ -526,7 +526,7 @@ export class CoreCluster {
     this.links.delete(name);
   }
 
-  mend(a: number, b: number): void {
+  reconnect(a: number, b: number): void {
     for (const [from, to] of [
       [a, b],
       [b, a],
@@ -561,7 +561,7 @@ export class CoreCluster {
       observer.restarted?.({ replica: old.id, newestInstance: Math.max(0, ...old.disk.instances.keys()) }),
     );
     this.tickOne(replica);
-    for (const { slot, up } of this.replicas) if (up && slot !== id) this.mend(id, slot);
+    for (const { slot, up } of this.replicas) if (up && slot !== id) this.reconnect(id, slot);
   }
 
   /** The disk of a replica that is down is replaced by an empty one, or by an older copy of itself. */

@@ -10,7 +10,7 @@ export interface FaultRates {
   readonly falseRequest: number;
   readonly cut: number;
   readonly oneWay: number;
-  readonly mend: number;
+  readonly reconnect: number;
   readonly crash: number;
   readonly cleanStop: number;
   readonly power: number;
@@ -96,7 +96,7 @@ export function drawCorePlan(random: Random, seed: number): CorePlan {
       falseRequest: rate(0.02),
       cut: rate(0.02),
       oneWay: rate(0.02),
-      mend: 0.005 + random.next() * 0.03,
+      reconnect: 0.005 + random.next() * 0.03,
       crash: rate(0.01),
       cleanStop: rate(0.005),
       power: rate(0.003),

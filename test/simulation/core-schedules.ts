@@ -156,7 +156,7 @@ class ScheduleRun {
     if (random.chance(rates.falseRequest)) this.#counted("false request", () => this.#clients.lie(this.#cluster));
     if (random.chance(rates.cut)) this.#cutSome(false);
     if (random.chance(rates.oneWay)) this.#cutSome(true);
-    if (random.chance(rates.mend)) this.#mendOne();
+    if (random.chance(rates.reconnect)) this.#reconnectOne();
     if (random.chance(rates.crash)) this.#crashOne("crash");
     if (random.chance(rates.cleanStop)) this.#crashOne("clean stop");
     if (random.chance(rates.power)) this.#power();
@@ -244,13 +244,13 @@ class ScheduleRun {
     }
   }
 
-  #mendOne(): void {
+  #reconnectOne(): void {
     if (this.#cuts.size === 0) return;
     const name = this.#random.pick([...this.#cuts.keys()]);
     const [from, to] = this.#cuts.get(name) as readonly [number, number, boolean];
     this.#cuts.delete(name);
     if (!this.#isUp(from) || !this.#isUp(to)) return;
-    this.#cluster.mend(from, to);
+    this.#cluster.reconnect(from, to);
     this.#cutAgain();
   }
 
@@ -330,7 +330,7 @@ class ScheduleRun {
     }
     for (const replica of replicas) replica.skewMs = 0;
     for (const { slot: a } of replicas) {
-      for (const { slot: b } of replicas) if (a < b && this.#isUp(a) && this.#isUp(b)) cluster.mend(a, b);
+      for (const { slot: b } of replicas) if (a < b && this.#isUp(a) && this.#isUp(b)) cluster.reconnect(a, b);
     }
     this.#clients.issue(cluster);
     for (let round = 0; round < LIVENESS_ROUNDS; round++) {

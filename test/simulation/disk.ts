@@ -203,7 +203,7 @@ export class SimulatedDisk {
     this.#lost.add(this.#writes + options.nth);
   }
 
-  /** From now on the disk is full: every write fails (ENOSPC), until `mend`. */
+  /** From now on the disk is full: every write fails (ENOSPC), until `repair`. */
   fill(): void {
     this.#full = true;
   }
@@ -213,7 +213,7 @@ export class SimulatedDisk {
   }
 
   /** The disk is sound and has room: forgets every `failWrite` and `loseWrite` that did not happen yet. */
-  mend(): void {
+  repair(): void {
     this.#faults.clear();
     this.#lost.clear();
     this.#full = false;

@@ -73,7 +73,7 @@ export class Faults {
     for (const machine of world.machines) {
       if (!this.#clocks) machine.skewMs = 0;
       machine.diskUs = HEALTHY_DISK_US;
-      machine.disk.mend();
+      machine.disk.repair();
       machine.resume();
     }
     const correct = world.machines.filter((machine) => machine.trusted);
@@ -294,7 +294,7 @@ export class Faults {
       return;
     }
     machine.disk.fill();
-    scheduler.after(scheduler.exponential(this.#plan.troubleUs), () => machine.disk.mend());
+    scheduler.after(scheduler.exponential(this.#plan.troubleUs), () => machine.disk.repair());
   }
 
   #damage(kind: DiskFault): void {

@@ -26,7 +26,7 @@ import { RequestHooks, type RequestToVerify } from "../../server/requests/reques
 import type { Executor } from "../../server/service/executor.ts";
 import type { StoreHistory } from "../../server/service/store/contract.ts";
 import type { Founding, Storage } from "../../storage/base/contract.ts";
-import { ENCRYPTION_LEVEL } from "../support/levels.ts";
+import { LEVEL_3 } from "../support/levels.ts";
 import type { Answer, Attacker, Outgoing } from "./contract.ts";
 import { identityOf, identityOfMember } from "./crypto.ts";
 import { SimulatedDisk } from "./disk.ts";
@@ -513,7 +513,7 @@ export class Machine {
     links.attach({
       machine: this.number,
       vocabulary: this.levelNewest < LEVEL_NEWEST ? RELEASED_VOCABULARY : VOCABULARY,
-      encrypts: this.levelNewest >= ENCRYPTION_LEVEL,
+      encrypts: this.levelNewest >= LEVEL_3,
       mustEncrypt: false,
       onMessages: (from, payloads) => enter(() => this.#deliver(listener, from, payloads)),
       onProgress: (from, progress) => enter(() => listener.onProgress?.(from, progress)),

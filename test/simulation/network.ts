@@ -30,7 +30,7 @@ export interface Profile {
   readonly reorderChance: number;
 }
 
-export const CALM: Profile = {
+export const RELIABLE: Profile = {
   minUs: 100,
   meanUs: 400,
   tailChance: 0,
@@ -64,7 +64,7 @@ export class Network {
   readonly trace: Trace;
   /** Unlimited by default. Healing does not change it. */
   readonly bandwidth: Bandwidth;
-  profile: Profile = CALM;
+  profile: Profile = RELIABLE;
   /** One-way, beside what the profile draws. Healing does not change it. */
   distanceUs: (from: Endpoint, to: Endpoint) => number = () => 0;
   /** The fraction of packets that every path loses and TCP sends again (tcp-loss.ts). Healing does not change it. */
@@ -131,7 +131,7 @@ export class Network {
   /** Every path open, nothing clogged, calm delays; whoever may have lost packets silently gets fresh streams. */
   heal(): void {
     const lossy = this.profile.lossChance > 0;
-    this.profile = CALM;
+    this.profile = RELIABLE;
     this.#cloggedUntilUs.fill(0);
     for (const release of [...this.#releases]) release();
     if (lossy) for (const stream of [...this.#streams]) stream.break();

@@ -30,7 +30,7 @@ export interface OddOptions {
   readonly seed?: number;
   readonly seconds: number;
   /** Odd requests begin after a second and end so long before the end. */
-  readonly calmAtLast?: number;
+  readonly quietAtLast?: number;
   /** So often, in milliseconds, each replica gets an odd request of a new client. */
   readonly everyMs: number;
   readonly honestEveryMs?: number;
@@ -140,7 +140,7 @@ export class OddClients {
 
   /** May be called again: the results add up. */
   run(): OddResult {
-    const { seconds, everyMs, honestEveryMs = 40, calmAtLast = 2 } = this.#options;
+    const { seconds, everyMs, honestEveryMs = 40, quietAtLast = 2 } = this.#options;
     const { cluster } = this;
     const startUs = cluster.nowUs;
     let honestUs = startUs;
@@ -148,7 +148,7 @@ export class OddClients {
     const endUs = startUs + seconds * 1_000_000;
     while (cluster.nowUs < endUs) {
       for (; cluster.nowUs >= honestUs; honestUs += honestEveryMs * 1_000) this.#callHonest();
-      for (; cluster.nowUs >= oddUs && cluster.nowUs < endUs - calmAtLast * 1_000_000; oddUs += everyMs * 1_000) {
+      for (; cluster.nowUs >= oddUs && cluster.nowUs < endUs - quietAtLast * 1_000_000; oddUs += everyMs * 1_000) {
         this.#callOdd();
       }
       this.#offerAgain();

@@ -12,7 +12,7 @@ import type { ClockJumps } from "./clock-faults.ts";
 import type { Distances } from "./distances.ts";
 import { type LeasePlan, withLeaseTrouble } from "./leases/plan.ts";
 import { drawMoves, type MovesPlan } from "./moves.ts";
-import { CALM, type Profile } from "./network.ts";
+import { type Profile, RELIABLE } from "./network.ts";
 import { type PartiesPlan, withParties } from "./parties/plan.ts";
 import { type ProofsPlan, withProofs } from "./proofs/plan.ts";
 import { type Random, seeded } from "./random.ts";
@@ -147,7 +147,7 @@ const LIAR_SHARE = 0.8;
 const EVENTS_MAX = 12_000;
 const PARTIES_EVENTS_MAX = 20_000;
 const UNLIMITED_SHARE = 0.12;
-/** Much is decided in a calm world, which takes real time. */
+/** Much is decided in a fewFaults world, which takes real time. */
 const CALM_US_MAX = 8 * SECOND_US;
 
 /** With `rules`, every seed has parties. */
@@ -183,7 +183,7 @@ function withPreviousLevel(plan: Plan, seed: number): Plan {
 /** An odd world then reaches the newest level under faults. */
 function withSteps(plan: Plan, seed: number): Plan {
   const random = seeded(seed ^ STEPS_SALT);
-  if (!random.chance(0.3) || plan.leases?.calm) return plan;
+  if (!random.chance(0.3) || plan.leases?.fewFaults) return plan;
   return { ...plan, steps: drawSteps(random), storeUs: plan.storeUs ?? (random.next() * plan.safetyUs) / 4 };
 }
 
@@ -197,17 +197,17 @@ function withClientTrouble(plan: Plan, random: Random): Plan {
   const visitors = random.chance(0.25);
   const liesAboutClients = random.chance(visitors ? 0.8 : 0.3);
   // Beside many other faults few programs are served at all, and no leader stays.
-  const calm = visitors && random.chance(0.6);
-  const everyUs = new Map([...plan.everyUs].filter(() => !calm || random.chance(0.1)));
-  if (calm || random.chance(0.2)) everyUs.set("narrow", (calm ? 0.3 : 2) * SECOND_US);
+  const fewFaults = visitors && random.chance(0.6);
+  const everyUs = new Map([...plan.everyUs].filter(() => !fewFaults || random.chance(0.1)));
+  if (fewFaults || random.chance(0.2)) everyUs.set("narrow", (fewFaults ? 0.3 : 2) * SECOND_US);
   // Listed clients are not evicted, so only a small table of sessions loses any there.
   const fewSessions = visitors && random.chance(!plan.released ? 0.7 : plan.rights ? 0.4 : 0.1);
   return {
     ...plan,
     visitors,
     everyUs,
-    safetyUs: calm ? Math.min(plan.safetyUs, CALM_US_MAX) : plan.safetyUs,
-    ...(calm && random.chance(0.8) ? { rotation: 0, joining: 0, picky: null } : {}),
+    safetyUs: fewFaults ? Math.min(plan.safetyUs, CALM_US_MAX) : plan.safetyUs,
+    ...(fewFaults && random.chance(0.8) ? { rotation: 0, joining: 0, picky: null } : {}),
     leaderLies: random.chance(liesAboutClients ? 0.7 : 0.2),
     liesAboutClients,
     sessionsMax: fewSessions ? random.pick([1, 2]) : null,
@@ -281,7 +281,7 @@ function drawFaults(random: Random): Plan {
   const f = n === 4 || random.chance(0.2) ? 1 : 2;
   const clients = 1 + random.below(3);
   const everyUs = new Map<Recurring, number>();
-  // A quarter of all runs is calm apart from one kind of fault; the others draw each kind by itself.
+  // A quarter of all runs is fewFaults apart from one kind of fault; the others draw each kind by itself.
   const only = random.chance(0.25) ? random.pick(OF_ODD_PLANS) : null;
   const share = 0.1 + random.next() * 0.5;
   for (const kind of OF_ODD_PLANS) {
@@ -305,7 +305,7 @@ function drawFaults(random: Random): Plan {
     upgradeUs: null,
     storeUs: null,
     safetyUs: (4 + random.next() * 12) * (random.chance(0.15) ? 3 : 1) * SECOND_US,
-    profile: only && random.chance(0.5) ? CALM : drawProfile(random),
+    profile: only && random.chance(0.5) ? RELIABLE : drawProfile(random),
     everyUs,
     downUs: (0.1 + random.next() * 2) * SECOND_US,
     troubleUs: (0.2 + random.next() * 3) * SECOND_US,
@@ -339,7 +339,7 @@ function inCrashMode(plan: Plan, random: Random): Plan {
   return { ...plan, mode: "cft", n, f, everyUs, byzantine: 0, picky: null, deadAtLast };
 }
 
-/** Kinds that hit everybody at once, or take long to mend. */
+/** Kinds that hit everybody at once, or take long to heal. */
 const SELDOM: ReadonlySet<Recurring> = new Set(["power", "full-disk"]);
 
 function drawWorkload(random: Random, clients: number): Workload {

@@ -408,7 +408,7 @@ function checkersFor(world: World, plan: Plan, store: DecidedStore): Checkers {
         (storeUs === null ? LOG_RECORDS_HELD_MAX : LOG_RECORDS_HELD_BY_STORE_MAX),
     },
     livenessUs: LIVENESS_US,
-    trueTime: { nowUs: () => world.nowUs, calm: plan.leases?.calm === true, drift: plan.drift },
+    trueTime: { nowUs: () => world.nowUs, fewFaults: plan.leases?.fewFaults === true, drift: plan.drift },
     count,
     proofs: { crypto, genesis: cluster.genesis, chain: () => world.chain, isCorrect, count },
     ...(plan.proofs ? { store } : {}),

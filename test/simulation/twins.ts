@@ -184,7 +184,7 @@ class TwinsRun {
     );
     this.#pairs((a, b) => cluster.cut(a, b));
     this.#pairs((a, b) => {
-      if (groups[a] === groups[b]) cluster.mend(a, b);
+      if (groups[a] === groups[b]) cluster.reconnect(a, b);
     });
     this.#ask(groups);
     for (let pass = 0; pass < 3; pass++) {
@@ -254,7 +254,7 @@ class TwinsRun {
     const next = 1 + Math.max(...cluster.replicas.map(({ core }) => core.state.regency));
     this.#trace.note(`== timeouts until regency ${next}`);
     this.#pairs((a, b) => cluster.cut(a, b));
-    this.#pairs((a, b) => cluster.mend(a, b));
+    this.#pairs((a, b) => cluster.reconnect(a, b));
     const request = cluster.request({ sequence, to: [] });
     this.#requests.push(request);
     for (const { slot } of cluster.replicas) this.#submit(slot, request);
@@ -272,7 +272,7 @@ class TwinsRun {
     if (cluster.replicas[REPLICAS]?.up) cluster.crash(REPLICAS);
     this.#pairs((a, b) => cluster.cut(a, b));
     this.#pairs((a, b) => {
-      if (b < REPLICAS && cluster.replicas[a]?.up && cluster.replicas[b]?.up) cluster.mend(a, b);
+      if (b < REPLICAS && cluster.replicas[a]?.up && cluster.replicas[b]?.up) cluster.reconnect(a, b);
     });
     for (let round = 0; round < LIVENESS_ROUNDS; round++) {
       if (round % 20 === 0)

@@ -1,9 +1,9 @@
-/** The levels by name. Tests do not take them from `SINCE`, so that they notice a changed row. */
-export const REPAIRS_LEVEL = 1;
-export const STORE_LEVEL = 2;
-export const ENCRYPTION_LEVEL = 3;
-export const ETCD_LEVEL = 4;
-export const SPEED_LEVEL = 5;
-export const HARDENING_LEVEL = 6;
-export const ISOLATION_LEVEL = 7;
-export const BOUNDS_LEVEL = 8;
+/** Tests do not take levels from `SINCE`, so that they notice a changed row. Protocol section 9 lists what each level adds. */
+export const LEVEL_1 = 1;
+export const LEVEL_2 = 2;
+export const LEVEL_3 = 3;
+export const LEVEL_4 = 4;
+export const LEVEL_5 = 5;
+export const LEVEL_6 = 6;
+export const LEVEL_7 = 7;
+export const LEVEL_8 = 8;

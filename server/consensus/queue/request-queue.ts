@@ -330,7 +330,7 @@ export class RequestQueue {
   }
 
   /** True if the client sent the request to this replica, not only to the leader. Known only until it is executed. */
-  askedHere(key: string): boolean {
+  receivedDirectly(key: string): boolean {
     const entry = this.#byKey.get(key);
     return entry ? entry.asked || entry.replier !== COLLECTOR : this.#decidedUnseen.get(key)?.asked === true;
   }

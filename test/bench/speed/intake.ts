@@ -186,7 +186,7 @@ class Feed {
           queue: {
             room: () => true,
             askedAgain: () => false,
-            askedHere: () => false,
+            receivedDirectly: () => false,
             find: () => undefined,
             capacity: 0,
             eligibleOf: () => 0,

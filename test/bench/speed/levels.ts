@@ -5,7 +5,7 @@
  *   npm run bench -- levels --seconds 5 --rounds 5
  */
 import { median } from "../../../cli/bench/report.ts";
-import { REPAIRS_LEVEL, STORE_LEVEL } from "../../support/levels.ts";
+import { LEVEL_1, LEVEL_2 } from "../../support/levels.ts";
 import { compiled } from "../../support/programs.ts";
 import { BenchCluster } from "../harness/bench-cluster.ts";
 import { conclude, evaluate, Findings, numbersFrom } from "../harness/findings.ts";
@@ -21,7 +21,7 @@ async function main(): Promise<void> {
   const findings = new Findings();
   const sides: { readonly level: number; readonly cluster: BenchCluster; readonly rounds: Measured[] }[] = [];
   try {
-    for (const level of [REPAIRS_LEVEL, STORE_LEVEL]) {
+    for (const level of [LEVEL_1, LEVEL_2]) {
       const start = { replicas: 4, requestTimeoutMs: REQUEST_TIMEOUT_MS, server: compiled("server/main") };
       sides.push({ level, cluster: await BenchCluster.start({ ...start, model: { level } }), rounds: [] });
     }

@@ -15,7 +15,7 @@ import { keyFileText } from "../../../protocol/crypto/identity.ts";
 import { CLOSE_CODES } from "../../../protocol/gateway/client-frames.ts";
 import { type ClusterFile, clusterFileText } from "../../../protocol/membership/cluster.ts";
 import { FakeClock, FakeCluster } from "../../unit/client/fake-replicas.ts";
-import { answerOf, errorOf, opened } from "../../unit/client/fixture.ts";
+import { awaitResult, errorOf, opened } from "../../unit/client/fixture.ts";
 
 /** A poll gives up after a second, which a busy machine may need. */
 const PATIENT = { timeout: 20_000 };
@@ -191,21 +191,21 @@ describe("the handshake", () => {
     const opening = opened(cluster, clock, { timeoutMs: 5_000 });
     await clock.advance(1_000);
     cluster.replica(2).down = false;
-    const kv = await answerOf(clock, opening, 4_000);
+    const kv = await awaitResult(clock, opening, 4_000);
     expect(kv.replicas().map(({ connected }) => connected)).toEqual([true, true, true, false]);
     cluster.replica(3).down = false;
     await clock.advance(5_000);
     expect(kv.replicas().map(({ connected }) => connected)).toEqual([true, true, true, true]);
-    await answerOf(clock, kv.close());
+    await awaitResult(clock, kv.close());
   });
 
   test("CLUSTER_MISMATCH at once when replicas belong to another cluster or are others; one such replica is no obstacle", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     cluster.replica(0).hello = { cluster: "\x01".repeat(32) };
-    const kv = await answerOf(clock, opened(cluster, clock));
+    const kv = await awaitResult(clock, opened(cluster, clock));
     expect(kv.replicas()[0]?.fault).toMatchObject({ code: "CLUSTER_MISMATCH" });
-    await answerOf(clock, kv.close());
+    await awaitResult(clock, kv.close());
     cluster.replica(1).hello = { replica: 2 };
     expect(await errorOf(clock, opened(cluster, clock))).toMatchObject({ code: "CLUSTER_MISMATCH" });
     expect(cluster.openChannels).toBe(0);
@@ -251,15 +251,15 @@ describe("the handshake", () => {
   test("garbage from a replica is counted and closes its connection only", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
-    const kv = await answerOf(clock, opened(cluster, clock));
+    const kv = await awaitResult(clock, opened(cluster, clock));
     for (const garbage of [new Uint8Array(0), new Uint8Array([3, 1, 2]), new Uint8Array(300).fill(255)]) {
       cluster.inject(cluster.replica(2), garbage);
       await clock.advance(6_000);
     }
     expect(kv.replicas()[2]).toMatchObject({ connected: true, faults: 3 });
     expect(kv.replicas()[1]).toMatchObject({ connected: true, faults: 0 });
-    await answerOf(clock, kv.put("a", "1"));
-    await answerOf(clock, kv.close());
+    await awaitResult(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.close());
   });
 });
 

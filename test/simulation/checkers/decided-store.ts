@@ -5,7 +5,7 @@
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { NotedPut, NoteEntry } from "../../../protocol/proofs/note.ts";
 import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
-import { HARDENING_LEVEL } from "../../support/levels.ts";
+import { LEVEL_6 } from "../../support/levels.ts";
 import { fastCrypto } from "../fast-crypto.ts";
 import type { ExecutedChange, ReplayedBatch, ReplayListener } from "./replay.ts";
 
@@ -40,7 +40,7 @@ export class DecidedStore implements ReplayListener {
 
   batchEnded({ instance, timestampMs, level = 0 }: ReplayedBatch): void {
     this.agreedMs = timestampMs;
-    const stamped = level >= HARDENING_LEVEL;
+    const stamped = level >= LEVEL_6;
     for (const { key, revision, valueHash, client } of this.#inBatch) {
       this.#made[revision] = { instance, timeMs: timestampMs };
       const changes = this.#changes.get(key) ?? [];

@@ -2,7 +2,7 @@
 import { type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { decoded, isRejection } from "../../../protocol/base/errors.ts";
 import { decodeStoreCommand, decodeStoreResult } from "../../../protocol/store/store-commands.ts";
-import { HARDENING_LEVEL } from "../../support/levels.ts";
+import { LEVEL_6 } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import type { ExecutedCommand, ReplayedBatch, ReplayListener } from "./replay.ts";
 import { leasesUsedBy } from "./rights.ts";
@@ -13,7 +13,7 @@ export class LeaseOwnersChecker implements ReplayListener {
   readonly #choosers = new Map<string, Digest>();
 
   batchEnded({ level = 0, commands }: ReplayedBatch): void {
-    for (const executed of commands) this.#executed(executed, level >= HARDENING_LEVEL);
+    for (const executed of commands) this.#executed(executed, level >= LEVEL_6);
   }
 
   #executed({ instance, client, ...bytes }: ExecutedCommand, hardened: boolean): void {

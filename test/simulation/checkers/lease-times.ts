@@ -15,7 +15,7 @@ const STANDSTILL_MS = 1_000;
 export interface TrueTime {
   nowUs(): number;
   /** True if nothing but liars keeps the cluster from deciding until the world is healed, when members may die. */
-  readonly calm: boolean;
+  readonly fewFaults: boolean;
   /** Monotonic clocks run up to this much faster or slower. */
   readonly drift: number;
 }
@@ -30,16 +30,16 @@ interface Moment {
 export class LeaseTimes implements RunObserver {
   readonly #time: TrueTime;
   readonly #renewals = new Map<string, Moment & { readonly lastsMs: number }>();
-  #calm: boolean;
+  #fewFaults: boolean;
   #now: Moment = { trueMs: 0, runningMs: 0, starts: 0 };
 
   constructor(time: TrueTime) {
     this.#time = time;
-    this.#calm = time.calm;
+    this.#fewFaults = time.fewFaults;
   }
 
   healed(): void {
-    this.#calm = false;
+    this.#fewFaults = false;
   }
 
   restarted(): void {
@@ -50,7 +50,7 @@ export class LeaseTimes implements RunObserver {
   batchBegins(instance: number): void {
     const trueMs = this.#time.nowUs() / 1_000;
     const gapMs = trueMs - this.#now.trueMs;
-    const runningMs = this.#now.runningMs + (this.#calm ? gapMs : Math.min(gapMs, STANDSTILL_MS));
+    const runningMs = this.#now.runningMs + (this.#fewFaults ? gapMs : Math.min(gapMs, STANDSTILL_MS));
     this.#now = { ...this.#now, trueMs, runningMs };
     for (const [lease, renewal] of this.#renewals) {
       const lateMs = (runningMs - renewal.runningMs) * (1 - this.#time.drift) - renewal.lastsMs;

@@ -4,7 +4,7 @@
  */
 import { type Digest, hex, latin1 } from "../../../protocol/base/bytes.ts";
 import { decodeStoreCommand, decodeStoreResult } from "../../../protocol/store/store-commands.ts";
-import { HARDENING_LEVEL } from "../../support/levels.ts";
+import { LEVEL_6 } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import type { LeaseTimes } from "./lease-times.ts";
 import type { ExecutedChange, ExecutedCommand, ReplayedBatch, ReplayListener } from "./replay.ts";
@@ -106,7 +106,7 @@ export class LeasesChecker implements ReplayListener {
       const lease = latin1(id);
       const seconds = result.seconds[at] ?? 0;
       // The lease of another client may be hidden (lease-owners.ts).
-      if (seconds === 0 && this.#level >= HARDENING_LEVEL && this.#owners.get(lease) !== client) continue;
+      if (seconds === 0 && this.#level >= LEVEL_6 && this.#owners.get(lease) !== client) continue;
       if (seconds > 0 !== this.#ends.has(lease)) {
         throw broken(instance, `the lease ${hex(lease)} was ${seconds > 0 ? "kept after" : "gone before"} its end`);
       }
@@ -116,7 +116,7 @@ export class LeasesChecker implements ReplayListener {
 
   #keep(lease: string, seconds: number): void {
     this.#ends.set(lease, this.#nowMs + seconds * 1_000);
-    if (this.#level >= HARDENING_LEVEL) this.#times?.renewed(lease, seconds);
+    if (this.#level >= LEVEL_6) this.#times?.renewed(lease, seconds);
   }
 }
 

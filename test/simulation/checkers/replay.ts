@@ -13,7 +13,7 @@ import { Executor, type OrderedReply } from "../../../server/service/executor.ts
 import type { ExecutorOptions, Founding } from "../../../server/service/executor-options.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import type { StoredChange, Version } from "../../../server/service/store/contract.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../support/levels.ts";
+import { LEVEL_5, LEVEL_6 } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import { coreView } from "../core-replica.ts";
 
@@ -176,10 +176,10 @@ export class Replay {
 
   #execute(event: DecidedInstance): void {
     const { instance, digest, requests, timestampMs, elapsedMs, upgrade, attaches } = event;
-    if (event.outlined && this.#executor.level < SPEED_LEVEL) {
+    if (event.outlined && this.#executor.level < LEVEL_5) {
       throw new Violation("agreement", `the batch of instance ${instance} begins with QBT3 below level 5`);
     }
-    if (attaches && this.#executor.level < HARDENING_LEVEL) {
+    if (attaches && this.#executor.level < LEVEL_6) {
       throw new Violation("agreement", `the batch of instance ${instance} begins with QBT5 below level 6`);
     }
     if (timestampMs === undefined) throw new Error("a decided instance without its batch's time cannot be replayed");

@@ -1,7 +1,7 @@
 /** From level 6 on, each change bears the time of its batch and the client of its command (protocol section 12, "Stamps"). */
 import { hex } from "../../../protocol/base/bytes.ts";
 import type { Stamp } from "../../../protocol/store/stamp.ts";
-import { HARDENING_LEVEL } from "../../support/levels.ts";
+import { LEVEL_6 } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import type { ExecutedBatch, ExecutedChange, ReplayListener } from "./replay.ts";
 
@@ -18,7 +18,7 @@ export class StampsChecker implements ReplayListener {
 
   administered({ level, executor: { applied, history } }: ExecutedBatch): void {
     const { timestampMs: timeMs, instance } = applied;
-    const stamps = level >= HARDENING_LEVEL;
+    const stamps = level >= LEVEL_6;
     const changes = this.#changes;
     this.#changes = [];
     for (const { change, stamp } of changes) {

@@ -16,7 +16,7 @@ import { decodeGrant } from "../../../protocol/ordering/grants.ts";
 import { decodeClientLimit } from "../../../protocol/ordering/settings.ts";
 import { statementOf } from "../../../server/service/administration.ts";
 import type { Executor } from "../../../server/service/executor.ts";
-import { HARDENING_LEVEL } from "../../support/levels.ts";
+import { LEVEL_6 } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import type { ExecutedBatch, ReplayListener } from "./replay.ts";
 
@@ -79,19 +79,19 @@ export class StatementsChecker implements ReplayListener {
     const { type, number, body } = statement;
     const digest = statementDigest(crypto, cluster, statement);
     const repeated = this.#judged.has(digest);
-    count?.(`statements: ${repeated ? "repeated" : result.type}${level < HARDENING_LEVEL ? " below level 6" : ""}`);
+    count?.(`statements: ${repeated ? "repeated" : result.type}${level < LEVEL_6 ? " below level 6" : ""}`);
     if (repeated || result.type === "overtaken") return;
     if (result.type === "refused" && UNJUDGED.test(result.message)) return;
-    if (result.type === "refused" && level >= HARDENING_LEVEL && (type === "upgrade" || type === "invite")) return;
+    if (result.type === "refused" && level >= LEVEL_6 && (type === "upgrade" || type === "invite")) return;
     const subject = this.#subjectOf(statement);
     const used = Math.max(this.#early, this.#numbers.get(subject) ?? -1);
     if (number <= used) throw new Violation("statements", `the ${type} ${number} was carried out after ${used}`);
     this.#judged.add(digest);
     this.#numbers.set(subject, number);
     if (result.type === "executed") this.#inForce.set(subject, statement);
-    if (level < HARDENING_LEVEL) this.#early = number;
+    if (level < LEVEL_6) this.#early = number;
     const raises = type === "upgrade" && result.type === "executed";
-    if ((raises ? decodeUpgrade(body) : level) >= HARDENING_LEVEL) this.#recorded.push(number);
+    if ((raises ? decodeUpgrade(body) : level) >= LEVEL_6) this.#recorded.push(number);
   }
 
   #subjectOf(statement: Statement): string {

@@ -1,6 +1,6 @@
 /** Carries out the `LeasePlan` of a world. */
 import { QuorateError } from "../../../protocol/base/errors.ts";
-import { HARDENING_LEVEL } from "../../support/levels.ts";
+import { LEVEL_6 } from "../../support/levels.ts";
 import type { Plan } from "../plan.ts";
 import type { World } from "../world.ts";
 import type { LeasePlan } from "./plan.ts";
@@ -49,9 +49,7 @@ export class LeaseTrouble {
   /** There is none if a fault strikes the chosen replica, or if the cluster has not reached its level yet. */
   #takeSnapshot(): void {
     const { machines, scheduler } = this.#world;
-    const machine = machines.find(
-      (each) => each.trusted && each.replica && (each.executor?.level ?? 0) >= HARDENING_LEVEL,
-    );
+    const machine = machines.find((each) => each.trusted && each.replica && (each.executor?.level ?? 0) >= LEVEL_6);
     machine?.replica?.cut((snapshot) => {
       entriesOf(snapshot).then(
         (entries) => {

@@ -15,7 +15,7 @@ import { Violation } from "../contract.ts";
 import { identityOf } from "../crypto.ts";
 import { type Failure, failureOf } from "../failures.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import { includes, Liar } from "./liar.ts";
 import { type FaultyPlan, faultsOf, type HealthyPlan, type Plan } from "./plan.ts";
 import type { Load } from "./policy.ts";
@@ -49,14 +49,21 @@ const ORDERING_US = T_US / 2;
 const EXCESS_US_MAX = 4 * T_US;
 
 class Run {
-  readonly world: CalmWorld;
+  readonly world: FaultFreeWorld;
   longestUs = 0;
   harm = 0;
   /** The load goes on while this is true. */
   #loaded = true;
 
   constructor({ seed, mode, n, rotation }: Plan, listener?: (line: string) => void) {
-    this.world = new CalmWorld({ seed, mode, n, f: faultsOf({ n, mode }), rotation, ...(listener && { listener }) });
+    this.world = new FaultFreeWorld({
+      seed,
+      mode,
+      n,
+      f: faultsOf({ n, mode }),
+      rotation,
+      ...(listener && { listener }),
+    });
   }
 
   #connect(name: string, endpoint: number, signed = false): Promise<Kv<string>> {

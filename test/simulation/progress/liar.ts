@@ -3,7 +3,7 @@ import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { Message, MessageType } from "../../../protocol/ordering/messages.ts";
 import type { Answer, Attacker, Outgoing } from "../contract.ts";
 import type { Machine } from "../machine.ts";
-import type { CalmWorld } from "../service/calm-world.ts";
+import type { FaultFreeWorld } from "../service/fault-free-world.ts";
 import { GROUPS, type Noise, type Policy, type Rule } from "./policy.ts";
 
 const LATE_ANSWER_US = 900_000;
@@ -23,7 +23,7 @@ function matches({ peers, group }: Rule, { to, message }: Outgoing): boolean {
 }
 
 export class Liar implements Attacker {
-  readonly #world: CalmWorld;
+  readonly #world: FaultFreeWorld;
   readonly #machine: Machine;
   readonly #policy: Policy;
   /** The first message of each type that it sent. */
@@ -32,7 +32,7 @@ export class Liar implements Attacker {
   #begun = false;
   #junk = 0;
 
-  constructor(world: CalmWorld, id: number, policy: Policy) {
+  constructor(world: FaultFreeWorld, id: number, policy: Policy) {
     this.#world = world;
     this.#machine = world.machines[id] as Machine;
     this.#policy = policy;

@@ -1,6 +1,6 @@
 /** Loads that exceed what links, disks or batches carry, with a correct leader. */
 import type { Machine } from "../machine.ts";
-import { type CalmWorld, SECOND_US } from "./calm-world.ts";
+import { type FaultFreeWorld, SECOND_US } from "./fault-free-world.ts";
 import { type LimitedOutcome, type LimitedWrites, limitedWrites } from "./limited-writes.ts";
 
 export interface Congestion extends LimitedWrites {
@@ -22,13 +22,13 @@ export function congested({
   seconds = 10,
   ...options
 }: Congestion): Promise<LimitedOutcome> {
-  const write = async (world: CalmWorld, name: string, valueBytes: number): Promise<void> => {
+  const write = async (world: FaultFreeWorld, name: string, valueBytes: number): Promise<void> => {
     const untilUs = world.nowUs + seconds * SECOND_US;
     const kv = await world.connect(name, CROWD_ENDPOINT);
     while (world.nowUs < untilUs) await kv.put(name, "v".repeat(valueBytes));
   };
   const ignore = (): void => undefined;
-  const onLoad = (world: CalmWorld): void => {
+  const onLoad = (world: FaultFreeWorld): void => {
     const writer = world.endpointOf(0);
     if (stopped !== undefined) (world.machines[stopped] as Machine).crash({ keep: "all", linger: false });
     if (detour)

@@ -4,7 +4,7 @@ import type { Kv } from "../../../client/kv/kv.ts";
 import { open } from "../../../client/open.ts";
 import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { identityOf } from "../crypto.ts";
-import { type CalmWorld, SECOND_US } from "./calm-world.ts";
+import { type FaultFreeWorld, SECOND_US } from "./fault-free-world.ts";
 import { type LimitedWrites, limitedWorld } from "./limited-writes.ts";
 
 export interface Crowd extends Pick<LimitedWrites, "mode" | "replicas" | "rttMs"> {
@@ -26,9 +26,9 @@ export interface CrowdOutcome {
 
 const PAUSE_US = 200_000;
 
-/** Unlike `CalmWorld.connect`, with the SDK's default timeout. */
+/** Unlike `FaultFreeWorld.connect`, with the SDK's default timeout. */
 export function connectPlainly(
-  world: CalmWorld,
+  world: FaultFreeWorld,
   name: string,
   transport: Transport = world.transport(0),
 ): Promise<Kv<string>> {

@@ -2,7 +2,7 @@
 import type { Kv } from "../../../client/kv/kv.ts";
 import type { ConsensusOptions } from "../../../server/consensus/state/contract.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
-import { CalmWorld } from "./calm-world.ts";
+import { FaultFreeWorld } from "./fault-free-world.ts";
 
 export interface Distances {
   readonly mode?: "bft" | "cft";
@@ -15,7 +15,7 @@ export interface Distances {
 
 const JITTER_US = 100;
 
-export class DistantWorld extends CalmWorld {
+export class DistantWorld extends FaultFreeWorld {
   /** How many messages of each type the replicas have sent; a broadcast counts once. */
   readonly sent = new Map<string, number>();
   readonly #rttUs: number;

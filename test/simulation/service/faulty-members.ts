@@ -3,9 +3,9 @@ import { decodeBatch } from "../../../protocol/ordering/batch.ts";
 import type { MessageOf } from "../../../protocol/ordering/messages.ts";
 import type { Attacker, Outgoing } from "../contract.ts";
 import type { Machine } from "../machine.ts";
-import { type CalmWorld, SECOND_US } from "./calm-world.ts";
+import { type FaultFreeWorld, SECOND_US } from "./fault-free-world.ts";
 
-type Fault = (machine: Machine, world: CalmWorld) => void;
+type Fault = (machine: Machine, world: FaultFreeWorld) => void;
 
 /** The first proposals that each faulty member has received. */
 const proposals = new WeakMap<Machine, MessageOf<"PROPOSE">[]>();
@@ -16,7 +16,7 @@ const REPLAY_US = SECOND_US / 2;
  * Has RESOLVEs of this client ordered: questions about outcomes, and the end of a session. Another client writes from
  * then on, because a lone client's share of a batch has no bound.
  */
-export async function leaveOldRequests(world: CalmWorld, client: string): Promise<void> {
+export async function leaveOldRequests(world: FaultFreeWorld, client: string): Promise<void> {
   const kv = await world.connect(client, 0);
   await kv.put("old", "v");
   await Promise.all(Array.from({ length: 200 }, (_, at) => kv.outcome({ session: 1, sequence: 5_000 + at, index: 0 })));
@@ -99,7 +99,7 @@ export const MEMBER_FAULTS: Readonly<Record<MemberFault, Fault>> = { ...FAILURES
 export type MemberFault = keyof typeof FAILURES | keyof typeof LIES;
 
 /** A member that may become faulty later. Until then it is the quickest one, so the others have every reason to rely on it. */
-export function prepareFaulty(world: CalmWorld, id: number): Machine {
+export function prepareFaulty(world: FaultFreeWorld, id: number): Machine {
   const seen: MessageOf<"PROPOSE">[] = [];
   const observe: Attacker["observe"] = (_, message) => {
     if (message.type === "PROPOSE" && seen.length < PROPOSALS_KEPT) seen.push(structuredClone(message));

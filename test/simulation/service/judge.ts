@@ -6,9 +6,9 @@
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { ROTATION_DEFAULT } from "../../../protocol/ordering/view.ts";
 import { Violation } from "../contract.ts";
-import { CALM } from "../network.ts";
+import { RELIABLE } from "../network.ts";
 import { seeded } from "../random.ts";
-import { CalmWorld, SECOND_US } from "./calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "./fault-free-world.ts";
 import { FAILURES, leaveOldRequests, MEMBER_FAULTS, type MemberFault, prepareFaulty } from "./faulty-members.ts";
 import { ODD_CLIENTS, ODD_ENDPOINT, type OddClientKind } from "./odd-clients.ts";
 import { chargeForWork } from "./work-time.ts";
@@ -103,14 +103,14 @@ export function kindsOfService({ followers, leader, client, delayUs }: ServicePl
 export function serviceWorld(
   { seed, n, f, mode, rotation, delayUs }: ServicePlan,
   listener?: (line: string) => void,
-): CalmWorld {
-  const world = new CalmWorld({ seed, n, f, mode, rotation, ...(listener ? { listener } : {}) });
-  world.network.profile = { ...CALM, minUs: delayUs, meanUs: 200 };
+): FaultFreeWorld {
+  const world = new FaultFreeWorld({ seed, n, f, mode, rotation, ...(listener ? { listener } : {}) });
+  world.network.profile = { ...RELIABLE, minUs: delayUs, meanUs: 200 };
   return world;
 }
 
 /** Returns the share of the writes that remained. @throws Violation */
-export function judgeService(world: CalmWorld, plan: ServicePlan): Promise<number> {
+export function judgeService(world: FaultFreeWorld, plan: ServicePlan): Promise<number> {
   const faults = plan.followers.map((fault, at) => [fault, plan.n - 1 - at] as const);
   const faulty = [...faults, ...(plan.leader ? [[plan.leader, 0] as const] : [])].map(([fault, id]) => {
     const machine = prepareFaulty(world, id);

@@ -2,7 +2,7 @@
 import type { Mode } from "../../../protocol/ordering/view.ts";
 import { BYTES_PER_MBIT } from "../bandwidth.ts";
 import type { Machine } from "../machine.ts";
-import { CalmWorld, SECOND_US } from "./calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "./fault-free-world.ts";
 
 const DEFAULTS = {
   seed: 1,
@@ -41,7 +41,7 @@ export function limitedRecovery(options: LimitedRecovery): Promise<RecoveryOutco
   const plan = { ...DEFAULTS, ...options };
   const { seed, replicas: n, mode = "bft", listener } = plan;
   const f = Math.floor((n - 1) / (mode === "bft" ? 3 : 2));
-  const world = new CalmWorld({ seed, n, f, mode, ...(listener ? { listener } : {}) });
+  const world = new FaultFreeWorld({ seed, n, f, mode, ...(listener ? { listener } : {}) });
   const mbitOf = ({ number }: Machine): number => plan.siteMbit?.[number] ?? plan.mbit;
   return world.play(3_000, async () => {
     const late = world.machines.at(-1) as Machine;

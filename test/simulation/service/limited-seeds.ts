@@ -3,7 +3,7 @@ import { ROTATION_DEFAULT } from "../../../protocol/ordering/view.ts";
 import { BYTES_PER_MBIT } from "../bandwidth.ts";
 import { Violation } from "../contract.ts";
 import { seeded } from "../random.ts";
-import type { CalmWorld } from "./calm-world.ts";
+import type { FaultFreeWorld } from "./fault-free-world.ts";
 import { type LimitedWrites, limitedWrites } from "./limited-writes.ts";
 
 const SALT = 0x51b27;
@@ -39,7 +39,7 @@ export function drawLimitedWrites(seed: number): LimitedWrites {
 }
 
 /** @throws Violation */
-export async function judgeLimitedWrites(world: CalmWorld, plan: LimitedWrites): Promise<void> {
+export async function judgeLimitedWrites(world: FaultFreeWorld, plan: LimitedWrites): Promise<void> {
   const outcome = await limitedWrites(plan, world);
   const { amplification, leaderChanges, errors, bystander } = outcome;
   const failed = bystander.failed > 0 || Object.keys(errors).length > 0;

@@ -6,7 +6,7 @@ import type { Mode } from "../../../protocol/ordering/view.ts";
 import type { ConsensusOptions } from "../../../server/consensus/state/contract.ts";
 import { BYTES_PER_MBIT } from "../bandwidth.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
-import { CalmWorld, SECOND_US } from "./calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "./fault-free-world.ts";
 
 export const LIMITED_WRITES = {
   seed: 1,
@@ -33,7 +33,7 @@ export interface LimitedWrites extends Partial<typeof LIMITED_WRITES> {
   readonly consensus?: Partial<ConsensusOptions>;
   readonly listener?: (line: string) => void;
   /** Called when the load begins, for example to schedule a fault. */
-  readonly onLoad?: (world: CalmWorld) => void;
+  readonly onLoad?: (world: FaultFreeWorld) => void;
 }
 
 type Counts = Record<string, number>;
@@ -58,19 +58,19 @@ export interface LimitedOutcome {
 const WRITER_TIMEOUT_MS = 30_000;
 const PAUSE_US = 200_000;
 
-export function limitedWorld(options: LimitedWrites): CalmWorld {
+export function limitedWorld(options: LimitedWrites): FaultFreeWorld {
   const plan = { ...LIMITED_WRITES, ...options };
   const { seed, replicas: n, mode = "bft", rotation, listener } = plan;
   const f = Math.floor((n - 1) / (mode === "bft" ? 3 : 2));
   const consensus = { ...RELEASE_CONSENSUS, ...plan.consensus };
-  const world = new CalmWorld({ seed, n, f, mode, rotation, consensus, ...(listener ? { listener } : {}) });
+  const world = new FaultFreeWorld({ seed, n, f, mode, rotation, consensus, ...(listener ? { listener } : {}) });
   world.network.distanceUs = () => plan.rttMs * 500;
   return world;
 }
 
 export function limitedWrites(
   options: LimitedWrites,
-  world: CalmWorld = limitedWorld(options),
+  world: FaultFreeWorld = limitedWorld(options),
 ): Promise<LimitedOutcome> {
   const plan = { ...LIMITED_WRITES, ...options };
   return world.play(plan.seconds + 120, async () => {
@@ -110,7 +110,7 @@ function add(counts: Counts, name: string, by = 1): void {
   counts[name] = (counts[name] ?? 0) + by;
 }
 
-function observe(world: CalmWorld): { sent: Counts; suspicions: Counts } {
+function observe(world: FaultFreeWorld): { sent: Counts; suspicions: Counts } {
   const sent: Counts = {};
   const suspicions: Counts = {};
   world.links.onSent = (_machine, _peer, payload) => {
@@ -124,7 +124,7 @@ function observe(world: CalmWorld): { sent: Counts; suspicions: Counts } {
 }
 
 async function write(
-  world: CalmWorld,
+  world: FaultFreeWorld,
   kv: Kv<string>,
   load: { untilUs: number; writers: number; valueBytes: number },
 ): Promise<{ puts: number; errors: Counts }> {
@@ -148,7 +148,7 @@ async function write(
 }
 
 async function smallPuts(
-  world: CalmWorld,
+  world: FaultFreeWorld,
   kv: Kv<string>,
   { untilUs, timeoutMs }: { untilUs: number; timeoutMs: number },
 ): Promise<LimitedOutcome["bystander"]> {

@@ -8,10 +8,10 @@ import { encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
 import { altered } from "../altered-transport.ts";
 import { spoiled } from "../mallory.ts";
 import { provingTo } from "../strangers.ts";
-import type { CalmWorld } from "./calm-world.ts";
+import type { FaultFreeWorld } from "./fault-free-world.ts";
 
 /** Prepares what the client needs, and returns one step of what it does again and again. */
-type OddClient = (world: CalmWorld) => Promise<() => Promise<unknown>>;
+type OddClient = (world: FaultFreeWorld) => Promise<() => Promise<unknown>>;
 
 export const ODD_ENDPOINT = 0;
 const BACKLOG_EVERY_US = 2_000_000;

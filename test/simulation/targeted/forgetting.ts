@@ -47,7 +47,7 @@ function voter(seed: number): void {
   cluster.tick(20_000);
   stage.complete();
   // The victim may have to decide its newest record again before it looks at the next instance.
-  for (const id of others) cluster.mend(victim, id);
+  for (const id of others) cluster.reconnect(victim, id);
   stage.deliver({ types: ["ACCEPT"] });
   for (const id of others) cluster.cut(victim, id);
   stage.support(0, stage.batch(decided + 1, stage.wallMs + 1), [victim]);

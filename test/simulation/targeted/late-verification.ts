@@ -161,7 +161,7 @@ function decidedMeanwhile(seed: number): void {
   if (!next) throw new Error("nothing follows z");
   decide(stage, 2, next);
 
-  for (const id of [1, 2]) cluster.mend(0, id);
+  for (const id of [1, 2]) cluster.reconnect(0, id);
   for (let round = 0; round < 20 && stage.decided(0) < 2; round++) {
     cluster.tick(300_000);
     arrive(stage, [1, 2], 0, ["STATUS"]);

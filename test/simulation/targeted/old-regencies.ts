@@ -52,7 +52,7 @@ function lateAccept(seed: number): void {
   stage.deliver({ among: [1, 2], types: ["WRITE"] });
   stage.drop();
 
-  cluster.mend(1, 2);
+  cluster.reconnect(1, 2);
   stage.drop();
   stage.change(2, [0, 2]);
   nothing(stage, liar, 2, 2);
@@ -65,7 +65,7 @@ function lateAccept(seed: number): void {
   stage.complete();
   stage.drop();
 
-  cluster.mend(2, 0);
+  cluster.reconnect(2, 0);
   stage.drop();
   stage.change(3, [0, 1]);
   stage.complete();

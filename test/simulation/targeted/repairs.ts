@@ -18,7 +18,7 @@ function fewest(seed: number): Stage {
 /** All links break, and all come back. */
 function reconnect({ cluster, correct }: Stage): void {
   for (const a of correct) for (const b of correct) if (a < b) cluster.cut(a, b);
-  for (const a of correct) for (const b of correct) if (a < b) cluster.mend(a, b);
+  for (const a of correct) for (const b of correct) if (a < b) cluster.reconnect(a, b);
 }
 
 function expectDecided(stage: Stage, regency: number, what: string): void {

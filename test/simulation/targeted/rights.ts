@@ -26,7 +26,7 @@ import {
 } from "../../../protocol/store/store-commands.ts";
 import { Executor } from "../../../server/service/executor.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
-import { STORE_LEVEL } from "../../support/levels.ts";
+import { LEVEL_2 } from "../../support/levels.ts";
 import { Violation } from "../contract.ts";
 import { CLIENT, CLUSTER, coreView, GENESIS } from "../core-replica.ts";
 import { identityOf } from "../crypto.ts";
@@ -115,7 +115,7 @@ function drawTransaction(random: Random): StoreCommand {
 }
 
 function drawCommand(random: Random, level: number): StoreCommand {
-  if (level === STORE_LEVEL && random.chance(0.7)) return drawStoreCommand(random);
+  if (level === LEVEL_2 && random.chance(0.7)) return drawStoreCommand(random);
   const key = utf8(random.pick(KEYS));
   switch (random.below(5)) {
     case 0:
@@ -174,7 +174,7 @@ function isRangeCovered(range: { from: Uint8Array; to: Uint8Array | null }, pref
 
 export function rights(seed: number): void {
   const random = seeded(seed);
-  const level = seed % 2 === 0 ? STORE_LEVEL : FOUNDING_LEVEL;
+  const level = seed % 2 === 0 ? LEVEL_2 : FOUNDING_LEVEL;
   const levelBytes = level === FOUNDING_LEVEL ? undefined : new Writer(4).u32(level).finish();
   const executor = new Executor({
     crypto: fastCrypto,
@@ -183,7 +183,7 @@ export function rights(seed: number): void {
     view: coreView(4, 1, "bft", 0, [ADMINISTRATOR.signKey]),
     maxClients: 10,
     stored: { get: (name) => (name === LEVEL_ENTRY ? levelBytes : undefined) },
-    levelNewest: STORE_LEVEL,
+    levelNewest: LEVEL_2,
     applied: { instance: 0, digest: GENESIS, timestampMs: 1_000 },
     service: (state, level) => new KvService(state, level),
   });

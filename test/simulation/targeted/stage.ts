@@ -232,7 +232,7 @@ export class Stage {
     const { cluster, correct } = this;
     this.drop();
     for (const id of correct) if (!this.replica(id).up) cluster.restart(id);
-    for (const a of correct) for (const b of correct) if (a < b) cluster.mend(a, b);
+    for (const a of correct) for (const b of correct) if (a < b) cluster.reconnect(a, b);
     const envelope = ENVELOPE;
     const { replier } = decodeEnvelope(envelope);
     for (let round = 0; round < rounds; round++) {

@@ -47,7 +47,7 @@ export function votesBeforeTheJournal(seed: number): void {
 
   cluster.crash(victim, 0);
   cluster.restart(victim);
-  for (const id of others) cluster.mend(victim, id);
+  for (const id of others) cluster.reconnect(victim, id);
   stage.pass(2_000);
   propose(stage.batch(2, stage.wallMs), [victim]);
   stage.complete();

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
 import type { Machine } from "../machine.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 const NEVER_US = 1_000 * SECOND_US;
 const LINK_TIMEOUT_US = 10 * SECOND_US;
@@ -13,14 +13,14 @@ const SIZES = [
 ] as const;
 
 type Path = readonly [number, number];
-const machineOf = (world: CalmWorld, id: number): Machine => world.machines[id] as Machine;
-const others = (world: CalmWorld, id: number): number[] =>
+const machineOf = (world: FaultFreeWorld, id: number): Machine => world.machines[id] as Machine;
+const others = (world: FaultFreeWorld, id: number): number[] =>
   world.machines.flatMap(({ self }) => (self === id ? [] : self));
-const into = (world: CalmWorld, id: number): Path[] => others(world, id).map((other) => [other, id]);
-const outOf = (world: CalmWorld, id: number): Path[] => others(world, id).map((other) => [id, other]);
+const into = (world: FaultFreeWorld, id: number): Path[] => others(world, id).map((other) => [other, id]);
+const outOf = (world: FaultFreeWorld, id: number): Path[] => others(world, id).map((other) => [id, other]);
 
-function played(sizes: { n: number; f: number }, program: (world: CalmWorld, kv: Kv<string>) => Promise<void>) {
-  const world = new CalmWorld({ mode: "cft", ...sizes });
+function played(sizes: { n: number; f: number }, program: (world: FaultFreeWorld, kv: Kv<string>) => Promise<void>) {
+  const world = new FaultFreeWorld({ mode: "cft", ...sizes });
   return world.play(120, async () => {
     const kv = await world.connect("writer", 0);
     await kv.put("k", "v");
@@ -29,7 +29,7 @@ function played(sizes: { n: number; f: number }, program: (world: CalmWorld, kv:
 }
 
 /** Each put comes from a new client, whose first request reaches every replica. */
-async function write(world: CalmWorld, seconds: number): Promise<void> {
+async function write(world: FaultFreeWorld, seconds: number): Promise<void> {
   for (let second = 0; second < seconds; second++) {
     const kv = await world.connect("visitor", 1);
     await kv.put("k", "v", { timeoutMs: 1_000 });
@@ -39,7 +39,7 @@ async function write(world: CalmWorld, seconds: number): Promise<void> {
 }
 
 /** Each begins a fault of this follower, and returns the function that ends it. */
-const FAULTS: Record<string, (world: CalmWorld, id: number) => () => void> = {
+const FAULTS: Record<string, (world: FaultFreeWorld, id: number) => () => void> = {
   "hears no member": (world, id) => world.network.block(into(world, id), LINK_TIMEOUT_US),
   "hears no member on links that stay open": (world, id) => world.network.block(into(world, id), NEVER_US),
   "is cut off from all members": (world, id) =>
@@ -76,7 +76,7 @@ test("two followers that are deaf at different times do not replace the leader",
     expect(world.highestRegency).toBe(0);
   }));
 
-const FAILURES: Record<string, (world: CalmWorld) => void> = {
+const FAILURES: Record<string, (world: FaultFreeWorld) => void> = {
   "is frozen": (world) => machineOf(world, 0).pause(),
   "reaches no member": (world) => void world.network.block(outOf(world, 0), NEVER_US),
   "hears no member": (world) => void world.network.block(into(world, 0), NEVER_US),

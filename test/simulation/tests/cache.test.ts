@@ -5,12 +5,12 @@ import { op } from "../../../client/kv/operations.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { falseChanges } from "../byzantine/false-changes.ts";
 import { seeded } from "../random.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 const BAD_VALUES = [utf8("{"), Uint8Array.of(0xff)];
 const BAD_KEY = Uint8Array.of(...utf8("c/"), 0xff);
 
-function cutOff(world: CalmWorld, client: number) {
+function cutOff(world: FaultFreeWorld, client: number) {
   const own = world.endpointOf(client);
   return world.network.block(
     [0, 1, 2, 3].flatMap((id) => [[own, id] as const, [id, own] as const]),
@@ -21,7 +21,7 @@ function cutOff(world: CalmWorld, client: number) {
 test.each([1, 2, 3, 4])(
   "a cache equals the store at every revision, despite outages, compaction, a lying replica and bad values (seed %i)",
   async (seed) => {
-    const world = new CalmWorld({ seed });
+    const world = new FaultFreeWorld({ seed });
     const random = seeded(seed);
     const liar = seed % 4;
     let lies = 0;
@@ -99,7 +99,7 @@ test.each([1, 2, 3, 4])(
 );
 
 test("waiting for a revision outside the cached range does not wait for the periodic progress report", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const kv = await world.connect("reader", 0);
     const cache = await kv.cache({ prefix: "c/" });
@@ -113,7 +113,7 @@ test("waiting for a revision outside the cached range does not wait for the peri
 });
 
 test("a cache that outgrows its limit or is closed refuses reads", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const kv = await world.connect("reader", 0);
     await kv.put("c/1", "v");

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { Machine } from "../machine.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 const STARVED = 3;
 const BATCHES = new Set<Message["type"]>(["PROPOSE", "BATCH", "HISTORY"]);
@@ -11,7 +11,7 @@ test.each([
   ["an idle leader", null],
   ["a leader that orders empty batches", 20],
 ])("puts succeed although %s answers no client and sends one follower only junk", async (_, wakeAfterMs) => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   let junk = 0;
   world.corrupt(0, () => ({
     observe: () => undefined,

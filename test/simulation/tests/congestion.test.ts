@@ -1,11 +1,11 @@
 /** Slow links, slow disks and backlogs cause backpressure, not leader changes (protocol section 5, "Slow links and disks"). */
 import { describe, expect, it } from "vitest";
 import type { Machine } from "../machine.ts";
-import { type CalmWorld, SECOND_US } from "../service/calm-world.ts";
 import { type Congestion, congested } from "../service/congestion.ts";
+import { type FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 const SLOW = { mbit: 5, rttMs: 10, valueBytes: 700_000, bystanderTimeoutMs: 20_000 };
-const CALM = { leaderChanges: 0, errors: {}, bystander: { failed: 0 } };
+const RELIABLE = { leaderChanges: 0, errors: {}, bystander: { failed: 0 } };
 
 describe("a correct leader stays", () => {
   it.each<[string, Congestion, number]>([
@@ -16,7 +16,7 @@ describe("a correct leader stays", () => {
     ["a lease and instances of several seconds", { ...SLOW, writers: 2, lease: true }, 0.7],
   ])("and fills its link with %s", async (_, load, share) => {
     const outcome = await congested(load);
-    expect(outcome).toMatchObject(CALM);
+    expect(outcome).toMatchObject(RELIABLE);
     expect(outcome.suspicions).toEqual({});
     expect(outcome.share).toBeGreaterThan(share);
     expect(outcome.amplification).toBeLessThan(1.1);
@@ -50,24 +50,24 @@ describe("a correct leader stays", () => {
     ],
   ])("with %s", async (_, load) => {
     const outcome = await congested(load);
-    expect(outcome).toMatchObject(CALM);
+    expect(outcome).toMatchObject(RELIABLE);
     expect(outcome.suspicions).toEqual({});
   });
 });
 
 describe("a leader in the middle of a large proposal", () => {
-  const cutOff = (world: CalmWorld) =>
+  const cutOff = (world: FaultFreeWorld) =>
     world.network.block(
       [1, 2, 3].map((other) => [0, other] as const),
       60 * SECOND_US,
     );
-  it.each<[string, number, (world: CalmWorld) => void]>([
+  it.each<[string, number, (world: FaultFreeWorld) => void]>([
     ["crashes", 2.3, (world) => (world.machines[0] as Machine).crash({ keep: "all", linger: false })],
     ["is cut off", 2.3, cutOff],
     ["trickles", 15, (world) => world.network.bandwidth.limit(0, 0.4, 5)],
   ])("that %s is replaced once, within %d s", async (_, seconds, fault) => {
     let regency = 0;
-    const onLoad = async (world: CalmWorld): Promise<void> => {
+    const onLoad = async (world: FaultFreeWorld): Promise<void> => {
       await world.scheduler.sleep(1.5 * SECOND_US);
       expect(world.links.queuedBytes(0, 1)).toBeGreaterThan(500_000);
       fault(world);
@@ -76,6 +76,6 @@ describe("a leader in the middle of a large proposal", () => {
     };
     const outcome = await congested({ ...SLOW, seconds: seconds + 2, onLoad });
     expect(regency).toBe(1);
-    expect(outcome).toMatchObject({ ...CALM, leaderChanges: 1 });
+    expect(outcome).toMatchObject({ ...RELIABLE, leaderChanges: 1 });
   });
 });

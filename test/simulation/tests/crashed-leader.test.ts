@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { Administrator, addressAt } from "../administration.ts";
 import type { Machine } from "../machine.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import type { WorldOptions } from "../world.ts";
 
 const KILLED = { keep: "all", linger: true } as const;
@@ -13,17 +13,17 @@ const SEEDS = [1, 2, 3, 4];
 /** A fifth of T, and far below every timeout that could replace the leader. */
 const AT_ONCE_US = 200_000;
 
-const machineOf = (world: CalmWorld, id: number): Machine => world.machines[id] as Machine;
-const wanted = (world: CalmWorld): number[] =>
+const machineOf = (world: FaultFreeWorld, id: number): Machine => world.machines[id] as Machine;
+const wanted = (world: FaultFreeWorld): number[] =>
   world.machines.flatMap(({ replica }) => replica?.core.state.wantedRegency ?? []);
 
 /** `put` resolves with the time that a put took. */
 function played(
   options: Partial<WorldOptions>,
-  program: (world: CalmWorld, put: () => Promise<number>) => Promise<void>,
-  prepare: (world: CalmWorld) => void = () => undefined,
+  program: (world: FaultFreeWorld, put: () => Promise<number>) => Promise<void>,
+  prepare: (world: FaultFreeWorld) => void = () => undefined,
 ) {
-  const world = new CalmWorld(options);
+  const world = new FaultFreeWorld(options);
   prepare(world);
   return world.play(120, async () => {
     const kv = await world.connect("writer", 0);

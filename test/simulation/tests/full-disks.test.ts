@@ -36,8 +36,8 @@ test.each([
   // A replica notices its full disk when it has to write.
   const alarms = full.flatMap((replica) => world.machines[replica]?.host?.alarms ?? []);
   expect(new Set(alarms.map(({ code }) => code))).toEqual(new Set(["DISK_FULL"]));
-  for (const replica of full) world.machines[replica]?.disk.mend();
-  const mendedUs = world.scheduler.nowUs;
-  await world.run({ untilUs: mendedUs + 20 * SECOND_US, done: putSince(mendedUs) });
-  expect(putSince(mendedUs)()).toBe(true);
+  for (const replica of full) world.machines[replica]?.disk.repair();
+  const repairedUs = world.scheduler.nowUs;
+  await world.run({ untilUs: repairedUs + 20 * SECOND_US, done: putSince(repairedUs) });
+  expect(putSince(repairedUs)()).toBe(true);
 });

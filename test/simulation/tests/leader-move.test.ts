@@ -6,11 +6,14 @@ import { encodeMove } from "../../../protocol/ordering/move.ts";
 import { Administrator } from "../administration.ts";
 import type { Machine } from "../machine.ts";
 import { administrationIn } from "../registrar.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import type { WorldOptions } from "../world.ts";
 
-function played(options: Partial<WorldOptions>, program: (world: CalmWorld, admin: Administration) => Promise<void>) {
-  const world = new CalmWorld(options);
+function played(
+  options: Partial<WorldOptions>,
+  program: (world: FaultFreeWorld, admin: Administration) => Promise<void>,
+) {
+  const world = new FaultFreeWorld(options);
   return world.play(120, async () => {
     await world.scheduler.sleep(SECOND_US);
     await program(world, await administrationIn(world, 0));
@@ -18,10 +21,10 @@ function played(options: Partial<WorldOptions>, program: (world: CalmWorld, admi
 }
 
 const POWER_OFF = { keep: "none", linger: false } as const;
-const machineOf = (world: CalmWorld, id: number): Machine => world.machines[id] as Machine;
+const machineOf = (world: FaultFreeWorld, id: number): Machine => world.machines[id] as Machine;
 
 /** The regencies that the running replicas have installed or want, after some calm seconds. */
-async function regencies(world: CalmWorld): Promise<number[]> {
+async function regencies(world: FaultFreeWorld): Promise<number[]> {
   await world.scheduler.sleep(3 * SECOND_US);
   const states = world.machines.flatMap(({ replica }) => replica?.core.state ?? []);
   return [...new Set(states.flatMap(({ regency, wantedRegency }) => [regency, wantedRegency]))];

@@ -8,10 +8,10 @@ import { timeLiar } from "../leases/time-lies.ts";
 import type { Machine } from "../machine.ts";
 import { seeded } from "../random.ts";
 import { administrationIn } from "../registrar.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 test("a client that may read one prefix takes over no lease, and sees no key outside of the prefix", async () => {
-  const world = new CalmWorld({ rights: true, clients: 1 });
+  const world = new FaultFreeWorld({ rights: true, clients: 1 });
   await world.play(60, async () => {
     const administration = await administrationIn(world, 1);
     await administration.grant({ keys: publicKeysBytes(identityOf("client reader")), read: ["a/"] });
@@ -32,7 +32,7 @@ test("a client that may read one prefix takes over no lease, and sees no key out
 test.each([1, 2, 3, 4, 5, 6].flatMap((lie) => [0, 5].map((rotation) => ({ lie, rotation }))))(
   "the lock of a holder that has died is free on time beside a leader that lies about time: %j",
   async ({ lie, rotation }) => {
-    const world = new CalmWorld({ rotation });
+    const world = new FaultFreeWorld({ rotation });
     const liar = timeLiar(world.machines[0] as Machine, seeded(lie));
     let lies = false;
     world.corrupt(0, () => ({ ...liar, idle: (nowUs) => (lies ? liar.idle(nowUs) : []) }));
@@ -51,7 +51,7 @@ test.each([1, 2, 3, 4, 5, 6].flatMap((lie) => [0, 5].map((rotation) => ({ lie, r
 );
 
 test("followers that have caught up hold no proposal for its elapsed time, also when all their votes are needed", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   const [, first, second, third] = world.machines as Machine[];
   await world.play(120, async () => {
     const kv = await world.connect("holder", 0);

@@ -1,6 +1,6 @@
 import { describe, expect, it } from "vitest";
 import { Flow } from "../bandwidth.ts";
-import { CALM, Network, type Profile, type Side, Stream } from "../network.ts";
+import { Network, type Profile, RELIABLE, type Side, Stream } from "../network.ts";
 import { Scheduler } from "../scheduler.ts";
 import { Trace } from "../trace.ts";
 
@@ -10,7 +10,7 @@ function wires(options: { profile?: Partial<Profile>; lossy?: boolean } = {}) {
   const scheduler = new Scheduler({ seed: 7, startUs: 0 });
   const trace = new Trace(scheduler, null);
   const network = new Network({ scheduler, trace, endpoints: 3 });
-  network.profile = { ...CALM, ...options.profile };
+  network.profile = { ...RELIABLE, ...options.profile };
   const seen: string[] = [];
   const end = (side: Side) => ({
     receive: (packet: number) => seen.push(`${side} got ${packet}`),

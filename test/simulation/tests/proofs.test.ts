@@ -4,7 +4,7 @@ import { attackerOf } from "../byzantine/attacker.ts";
 import { Guild } from "../byzantine/guild.ts";
 import { NAMED_BY_NOTES, NAMED_BY_VOTES } from "../checkers/accusations.ts";
 import { HEADS_JUDGED, NOTES_JUDGED } from "../checkers/notes.ts";
-import { CALM } from "../network.ts";
+import { RELIABLE } from "../network.ts";
 import { drawOddPlan, drawPlan, type Plan } from "../plan.ts";
 import { runSeed } from "../run.ts";
 import { Totals } from "../totals.ts";
@@ -45,7 +45,7 @@ test("beside a liar, receipts and heads arrive, and its notes and its votes name
   const plan: Plan = {
     ...drawOddPlan(5),
     ...{ released: true, mode: "bft", n: 4, f: 1, byzantine: 1, leaderLies: true, storeUs: 0, safetyUs: 5_000_000 },
-    ...{ everyUs: new Map(), profile: CALM, clockJumps: null, joining: 0, mallory: false, strangers: false },
+    ...{ everyUs: new Map(), profile: RELIABLE, clockJumps: null, joining: 0, mallory: false, strangers: false },
     proofs: { seed: 1, lieShare: 1, setBackMs: 2_000 },
   };
   const report = await runSeed({ seed: 5, plan, attackers: [doubleVoter] });

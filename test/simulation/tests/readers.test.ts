@@ -8,7 +8,7 @@ import { open } from "../../../client/open.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { identityOf } from "../crypto.ts";
 import { seeded } from "../random.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 async function all<T>(items: AsyncIterable<T>, limit = Number.POSITIVE_INFINITY) {
   const found: T[] = [];
@@ -19,7 +19,7 @@ async function all<T>(items: AsyncIterable<T>, limit = Number.POSITIVE_INFINITY)
 const keysOf = (entries: readonly { key: string }[]) => entries.map(({ key }) => key);
 
 /** Revisions 1 to 5: a valid value, an invalid one, an invalid key, a valid value, and a valid value over the invalid one. */
-async function withGarbage(world: CalmWorld) {
+async function withGarbage(world: FaultFreeWorld) {
   const writer = (await world.connect("writer", 0)).withCodec(bytes);
   await writer.put("n/a", utf8("1"));
   await writer.put("n/b", utf8("{"));
@@ -30,7 +30,7 @@ async function withGarbage(world: CalmWorld) {
 }
 
 test("every read can skip or report invalid values and keys", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { writer, kv } = await withGarbage(world);
     const reported: InvalidEntry[] = [];
@@ -52,7 +52,7 @@ test("every read can skip or report invalid values and keys", async () => {
 });
 
 test("the error of an invalid value names the key, its writer and the option", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { writer, kv } = await withGarbage(world);
     const error = {
@@ -69,7 +69,7 @@ test("the error of an invalid value names the key, its writer and the option", a
 });
 
 test("any error of a custom codec marks a value as invalid, but a misspelt option is an error", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { kv } = await withGarbage(world);
     const own = kv.withCodec({ ...json(), decode: (raw: Uint8Array) => JSON.parse(new TextDecoder().decode(raw)) });
@@ -80,7 +80,7 @@ test("any error of a custom codec marks a value as invalid, but a misspelt optio
 });
 
 test("watchRevisions delivers each transaction whole, without waiting for a later one", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(5, async () => {
     const kv = await world.connect("writer", 0);
     const puts = (count: number) => Array.from({ length: count }, (_, index) => op.put(`k/${index}`, "v"));
@@ -99,7 +99,7 @@ test("watchRevisions delivers each transaction whole, without waiting for a late
   });
 });
 
-async function traced(world: CalmWorld) {
+async function traced(world: FaultFreeWorld) {
   const traces: CallTrace[] = [];
   const { file: cluster, crypto, clock } = world;
   const trace = { hasSubscribers: true, publish: (each: CallTrace) => void traces.push(each) };
@@ -108,7 +108,7 @@ async function traced(world: CalmWorld) {
 }
 
 test("list returns the children that a scan of all keys finds", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const kv = (await world.connect("writer", 0)).namespace("n/");
     const random = seeded(1);
@@ -134,7 +134,7 @@ test("list returns the children that a scan of all keys finds", async () => {
 });
 
 test("list needs one request for each large folder, and few for many keys", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { kv, traces } = await traced(world);
     await Promise.all(Array.from({ length: 2_000 }, (_, index) => kv.put(`${index % 4}/${index}`, "v")));
@@ -147,7 +147,7 @@ test("list needs one request for each large folder, and few for many keys", asyn
 });
 
 test("a trace has the operation, duration, retries and outcome of a call", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { kv, traces } = await traced(world);
     await kv.put("k", "v");

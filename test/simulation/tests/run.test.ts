@@ -2,7 +2,7 @@
 import { describe, expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
 import { SEARCH_MS_MAX, SOAK, searched, variants } from "../../support/soak.ts";
-import { CALM } from "../network.ts";
+import { RELIABLE } from "../network.ts";
 import { drawPlan, RECURRING } from "../plan.ts";
 import { RELEASE_CONSENSUS } from "../release.ts";
 import { type Report, runSeed } from "../run.ts";
@@ -65,8 +65,16 @@ describe("seeds", () => {
 
   it("without faults decide everything under the first leader", async () => {
     const drawn = drawPlan(5);
-    const calm = { ...drawn, everyUs: new Map(), profile: CALM, drift: 0, deadAtLast: 0, byzantine: 0, mallory: false };
-    const report = await runSeed({ seed: 5, plan: calm });
+    const faultFree = {
+      ...drawn,
+      everyUs: new Map(),
+      profile: RELIABLE,
+      drift: 0,
+      deadAtLast: 0,
+      byzantine: 0,
+      mallory: false,
+    };
+    const report = await runSeed({ seed: 5, plan: faultFree });
     expect(explained(report)).toBe("clean");
     expect(report.counts["calls: ok"]).toBe(report.calls);
     expect(report.regencyChanges).toBe(0);

@@ -2,14 +2,14 @@
 import { expect, it } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { altered } from "../altered-transport.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import { limitedWrites } from "../service/limited-writes.ts";
 
 const VALUE = "v".repeat(300_000);
 
 /** `up` and `down` are in multiples of `VALUE`. */
 async function cost(
-  world: CalmWorld,
+  world: FaultFreeWorld,
   work: () => Promise<unknown>,
 ): Promise<Record<"up" | "down" | "seconds", number>> {
   const { bytes } = world.gateways;
@@ -20,8 +20,8 @@ async function cost(
   return { up: (bytes.up - up) / VALUE.length, down: (bytes.down - down) / VALUE.length, seconds };
 }
 
-function inWorld(program: (world: CalmWorld, kv: Kv<string>) => Promise<void>, rotation = 0): Promise<void> {
-  const world = new CalmWorld({ rotation });
+function inWorld(program: (world: FaultFreeWorld, kv: Kv<string>) => Promise<void>, rotation = 0): Promise<void> {
+  const world = new FaultFreeWorld({ rotation });
   return world.play(120, async () => program(world, await world.connect("slow", 0)));
 }
 

@@ -2,9 +2,9 @@
 import { expect, test } from "vitest";
 import { decodeClientFrame } from "../../../protocol/gateway/client-frames.ts";
 import { altered } from "../altered-transport.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
-async function setLow(world: CalmWorld, low: readonly number[]) {
+async function setLow(world: FaultFreeWorld, low: readonly number[]) {
   for (const [id, { replica }] of world.machines.entries()) if (replica) replica.space.diskLow = low.includes(id);
   await world.scheduler.sleep(SECOND_US);
 }
@@ -14,7 +14,7 @@ test.each([
   ["cft", { mode: "cft", n: 3 }],
   ["rotating leaders", { rotation: 4 }],
 ] as const)("%s: f low members stop nothing; f+1 stop growth until one has space again", async (_, options) => {
-  const world = new CalmWorld(options);
+  const world = new FaultFreeWorld(options);
   await world.play(30, async () => {
     const kv = await world.connect("writer", 0);
     await setLow(world, [0]);
@@ -37,7 +37,7 @@ test.each([
   ["the leader", 0],
   ["a follower", 3],
 ])("nothing is stored when %s admits a put regardless", async (_, liar) => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(30, async () => {
     const withheld = (frame: Uint8Array, to: number) =>
       to !== liar && (decodeClientFrame(frame) as { type?: string }).type === "REQUEST";
@@ -52,7 +52,7 @@ test.each([
 });
 
 test("a leader that ignores reports is replaced", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(30, async () => {
     const kv = await world.connect("writer", 0);
     Object.assign(world.machines[0]?.executor as object, { proven: () => false, settled: () => true });

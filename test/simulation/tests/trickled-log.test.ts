@@ -1,12 +1,12 @@
 /** A faulty member that serves its log one batch at a time cannot prevent a state transfer (protocol section 6, "Large gap"). */
 import { expect, test } from "vitest";
 import type { Machine } from "../machine.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 const [LATE, FAULTY] = [2, 3];
 
 test("a lagging replica fetches a checkpoint although one member trickles the log", async () => {
-  const world = new CalmWorld({ seed: 1, checkpointPeriod: 128 });
+  const world = new FaultFreeWorld({ seed: 1, checkpointPeriod: 128 });
   let [trickled, gap] = [0, Number.POSITIVE_INFINITY];
   await world.play(200, async () => {
     const { machines, scheduler, network } = world;

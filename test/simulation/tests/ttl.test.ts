@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import type { Kv } from "../../../client/kv/kv.ts";
 import { fromHex } from "../../../protocol/base/bytes.ts";
 import { encodeStoreCommand } from "../../../protocol/store/store-commands.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 async function leasesOf(kv: Kv<string>) {
   const leases = [];
@@ -12,7 +12,7 @@ async function leasesOf(kv: Kv<string>) {
 }
 
 test.each([5, 100])("a key with a TTL of %i s expires on time after its writer has gone", async (ttl) => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(200, async () => {
     const [writer, reader] = [await world.connect("writer", 0), await world.connect("reader", 1)];
     const sinceUs = world.nowUs;
@@ -26,7 +26,7 @@ test.each([5, 100])("a key with a TTL of %i s expires on time after its writer h
 });
 
 test("puts with nearly equal expiry share a lease, also across connections with the same key", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const connections = [await world.connect("writer", 0), await world.connect("writer", 1)];
     const [kv] = connections as [Kv<string>];
@@ -39,7 +39,7 @@ test("puts with nearly equal expiry share a lease, also across connections with 
 });
 
 test("a put gets a lease of its own if the shared one was revoked, or another client has taken its id", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const [kv, other] = [await world.connect("writer", 0), await world.connect("other", 1)];
     const ttl = 30 * 86_400;
@@ -55,7 +55,7 @@ test("a put gets a lease of its own if the shared one was revoked, or another cl
 });
 
 test("an invalid put with a TTL is rejected before a lease is granted", async () => {
-  const world = new CalmWorld({});
+  const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const kv = await world.connect("writer", 0);
     for (const options of [{ ttl: 4 }, { ttl: 7.5 }, { ttl: 60, lease: "0000000000000001" }])

@@ -14,14 +14,14 @@ import { EVERYBODY, encodeEnvelope, encodeRequest } from "../../../protocol/orde
 import { encodeCommand } from "../../../protocol/store/commands.ts";
 import { altered } from "../altered-transport.ts";
 import { identityOf } from "../crypto.ts";
-import { CalmWorld, SECOND_US } from "../service/calm-world.ts";
 import { type Crowd, connectPlainly, crowded } from "../service/crowd.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 const THIN = { mbit: 5, rttMs: 20 };
 const sum = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
 
 /** An authenticated client that sends what it likes. `closed` has the times at which a gateway cut it off as a flood. */
-async function rawClient(world: CalmWorld, name: string) {
+async function rawClient(world: FaultFreeWorld, name: string) {
   const { cluster, crypto } = world;
   const credentials = new Credentials(crypto, cluster, identityOf(name));
   const session = world.clock.wallMs() * 1_000;
@@ -107,7 +107,7 @@ describe("a crowd of large writers", () => {
   ])(
     "is delayed at most $secondsMax s by $accounts accounts that take grants and send nothing",
     ({ accounts, secondsMax }) => {
-      const world = new CalmWorld({});
+      const world = new FaultFreeWorld({});
       return world.play(60, async () => {
         const kv = await connectPlainly(world, "correct");
         for (let at = 0; at < accounts; at++) {
@@ -122,7 +122,7 @@ describe("a crowd of large writers", () => {
   );
 
   it("pays no round trip for grants on a fast, distant link", () => {
-    const world = new CalmWorld({});
+    const world = new FaultFreeWorld({});
     world.network.distanceUs = () => 50_000;
     return world.play(60, async () => {
       const kv = await connectPlainly(world, "distant");
@@ -158,7 +158,7 @@ describe("a small put with the default timeout", () => {
   ])(
     "times out after $seconds s if replicas $liars report a batch that never ends",
     ({ liars, decidedMsAgo, seconds }) => {
-      const world = new CalmWorld({});
+      const world = new FaultFreeWorld({});
       return world.play(60, async () => {
         let lost = false;
         const lossy = altered(world.transport(0), (frame) => (lost && frame.length > 200 ? [] : [frame]));
@@ -176,7 +176,7 @@ describe("a small put with the default timeout", () => {
   );
 
   it("reaches all replicas within a second, although the leader grants nothing and reports progress", () => {
-    const world = new CalmWorld({});
+    const world = new FaultFreeWorld({});
     return world.play(60, async () => {
       let ignores = false;
       const deaf = altered(world.transport(0), (frame, { id }) =>
@@ -200,7 +200,7 @@ describe("a small put with the default timeout", () => {
 
 describe("a flood of large puts", () => {
   it("is cut off by every replica after a second, with its backlog, although the other client is seldom heard", () => {
-    const world = new CalmWorld({});
+    const world = new FaultFreeWorld({});
     return world.play(30, async () => {
       const kv = await connectPlainly(world, "other");
       for (const machine of world.machines) machine.diskUs = { min: 300_000, max: 300_000 };

@@ -7,7 +7,7 @@ import type { Kv } from "../../../client/kv/kv.ts";
 import { open } from "../../../client/open.ts";
 import { latin1 } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";
-import { STORE_LEVEL } from "../../support/levels.ts";
+import { LEVEL_2 } from "../../support/levels.ts";
 import { variants } from "../../support/soak.ts";
 import { Administrator } from "../administration.ts";
 import { identityOf } from "../crypto.ts";
@@ -102,7 +102,7 @@ test.each(variants([2], [1]))(
         early.catch((error: QuorateError) => error.code),
       ),
     ).toBe("LEVEL_TOO_LOW");
-    for (let level = 1; level <= STORE_LEVEL; level++) {
+    for (let level = 1; level <= LEVEL_2; level++) {
       administrator.raise(level);
       await until(world, () => machines.every(({ executor }) => executor?.level === level));
     }

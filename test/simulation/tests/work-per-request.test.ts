@@ -8,7 +8,7 @@ import { SessionNumbers } from "../../../client/requests/session-opening.ts";
 import { encrypting } from "../../../client/transports/encryption.ts";
 import type { Crypto } from "../../../protocol/crypto/contract.ts";
 import { identityOf } from "../crypto.ts";
-import { CalmWorld } from "../service/calm-world.ts";
+import { FaultFreeWorld } from "../service/fault-free-world.ts";
 
 const CLIENTS = 50;
 const WARM_UP = 20;
@@ -40,7 +40,7 @@ test.for([
     replicas: { hashes: 6.3, macs: 12.4, frames: 3.1, messages: 0.1 },
   },
 ] as const)("a $operation takes no more hashes, MACs and messages than before", async ({ operation, ...limits }) => {
-  const world = new CalmWorld({ observers: () => [] });
+  const world = new FaultFreeWorld({ observers: () => [] });
   const counts = {
     client: { hashes: 0, macs: 0, frames: 0 },
     replicas: { hashes: 0, macs: 0, frames: 0, messages: 0 },

@@ -7,7 +7,7 @@ import type { RunObserver } from "../checkers/events.ts";
 import type { Attacker } from "../contract.ts";
 import type { DiskCopy } from "../disk.ts";
 import type { Machine } from "../machine.ts";
-import { CALM } from "../network.ts";
+import { RELIABLE } from "../network.ts";
 import { drawOddPlan, type Plan } from "../plan.ts";
 import { runSeed } from "../run.ts";
 import { World } from "../world.ts";
@@ -15,13 +15,13 @@ import { World } from "../world.ts";
 const SECOND_US = 1_000_000;
 
 /** Nothing happens but what a test does. */
-function calmPlan(seed: number): Plan {
-  const calm = { everyUs: new Map(), profile: CALM, drift: 0, deadAtLast: 0, byzantine: 0, mallory: false };
-  return { ...drawOddPlan(seed), n: 4, f: 1, clients: 2, safetyUs: 6 * SECOND_US, ...calm };
+function faultFreePlan(seed: number): Plan {
+  const faultFree = { everyUs: new Map(), profile: RELIABLE, drift: 0, deadAtLast: 0, byzantine: 0, mallory: false };
+  return { ...drawOddPlan(seed), n: 4, f: 1, clients: 2, safetyUs: 6 * SECOND_US, ...faultFree };
 }
 
 function worldOf(options: { twins?: readonly ReplicaId[]; observer?: RunObserver; commands?: number } = {}): World {
-  const { seed, n, f, clients, workload, consensus } = calmPlan(9);
+  const { seed, n, f, clients, workload, consensus } = faultFreePlan(9);
   const { twins = [], observer = {}, commands = workload.commands } = options;
   const sizes = { seed, n, f, clients, workload: { ...workload, commands }, consensus, twins };
   return new World({ ...sizes, checkpointPeriod: 1_000, signedRequests: false, observers: () => [observer] });
@@ -38,7 +38,7 @@ describe("a Byzantine replica", () => {
         return MUTE;
       },
     ];
-    const report = await runSeed({ seed: 9, plan: { ...calmPlan(9), byzantine: 1 }, attackers });
+    const report = await runSeed({ seed: 9, plan: { ...faultFreePlan(9), byzantine: 1 }, attackers });
     expect(report.failure).toBeNull();
     expect(made).toBe(1);
     expect(report.counts["calls: unknown"] ?? 0).toBe(0);

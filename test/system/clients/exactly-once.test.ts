@@ -18,7 +18,7 @@ const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.
 const LEADER = 0;
 const CLIENTS_MAX = 2;
 
-/** From `cut` on, frames to the followers wait and the leader's frames are lost, until `mend`. */
+/** From `cut` on, frames to the followers wait and the leader's frames are lost, until `reconnect`. */
 function unluckyNetwork(sound: Transport) {
   let late: (() => void)[] | null = null;
   const transport: Transport = {
@@ -33,11 +33,11 @@ function unluckyNetwork(sound: Transport) {
   const cut = () => {
     late = [];
   };
-  const mend = () => {
+  const reconnect = () => {
     for (const send of late ?? []) send();
     late = null;
   };
-  return { transport, cut, mend };
+  return { transport, cut, reconnect };
 }
 
 /** Another session of the cluster's client key becomes its newest one, and then strangers push the key out of the client table. */
@@ -53,7 +53,7 @@ async function withLyingLeader(release: Release | null): Promise<void> {
   expect((await cluster.kv(["client", "limit", `${CLIENTS_MAX}`])).code).toBe(0);
   cluster.server(LEADER).signal("SIGUSR2");
   const other = await cluster.connect({ identity: today.newIdentity() });
-  const { transport, cut, mend } = unluckyNetwork(release === "3b6550c" ? webSockets("ws") : wsTransport);
+  const { transport, cut, reconnect } = unluckyNetwork(release === "3b6550c" ? webSockets("ws") : wsTransport);
   const victim = await sdk.connect({ cluster: join(cluster.directory, "cluster.json"), transport, timeoutMs: 60_000 });
   await eventually(() => victim.replicas().every(({ connected }) => connected));
   cut();
@@ -61,7 +61,7 @@ async function withLyingLeader(release: Release | null): Promise<void> {
   await eventually(() => other.get("owner"));
   await other.put("owner", "second");
   await expireSessions(cluster);
-  mend();
+  reconnect();
   expect(await put).toMatchObject({ code: "UNKNOWN_OUTCOME" });
   await victim.close();
   expect(await other.get("owner")).toMatchObject({ value: "second", version: 2n });

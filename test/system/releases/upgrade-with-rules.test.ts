@@ -4,7 +4,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { connect, connectGovernance, op } from "../../../client/index.ts";
 import { eventually } from "../../support/eventually.ts";
-import { BOUNDS_LEVEL } from "../../support/levels.ts";
+import { LEVEL_8 } from "../../support/levels.ts";
 import { Load } from "../../support/load.ts";
 import { releasedPrograms } from "../../support/released.ts";
 import { SAMPLES } from "../../support/released-cache.ts";
@@ -58,7 +58,7 @@ test.skipIf(MISSING || !existsSync(SAMPLES)).for(variants(["bft"], ["cft"]))(
       await cluster.isBack(id);
     }
     await agree({ type: "upgrade" });
-    await eventually(async () => ((await p0.level()) === BOUNDS_LEVEL ? true : null), { what: "level 8" });
+    await eventually(async () => ((await p0.level()) === LEVEL_8 ? true : null), { what: "level 8" });
     await load.progress(10);
     await load.stop();
     await load.verify(p0.namespace("p0/"));

@@ -43,7 +43,7 @@ function u32(value: number): Buffer {
 }
 
 /** What strangers and clients do to the client port, with the close code each must get. */
-const atTheGateway: Record<string, (cluster: TestCluster, replica: number) => Promise<unknown>> = {
+const CLIENT_PORT_ATTACKS: Record<string, (cluster: TestCluster, replica: number) => Promise<unknown>> = {
   async garbage(cluster, replica) {
     const stranger = new Stranger(cluster.file, replica);
     await stranger.hello();
@@ -167,7 +167,7 @@ test("hostile connections to every port are closed, counted and logged once, and
     const { peerPort, clientPort } = cluster.member(replica);
     attacks.push(raw(clientPort, randomBytes(1_000)));
     for (let round = 0; round < ROUNDS; round++) {
-      for (const attack of Object.values(atTheGateway)) attacks.push(attack(cluster, replica));
+      for (const attack of Object.values(CLIENT_PORT_ATTACKS)) attacks.push(attack(cluster, replica));
       for (const bytes of Object.values(atTheLinks)) attacks.push(raw(peerPort, bytes));
       attacks.push(atTheAdminPort(cluster, replica));
     }

@@ -2,7 +2,7 @@ import { expect, test } from "vitest";
 import { makeChanges, planOf, stepsOf } from "../../../cli/restore/changes.ts";
 import { bytes } from "../../../client/base/codecs.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
-import { answerOf, errorOf } from "../client/fixture.ts";
+import { awaitResult, errorOf } from "../client/fixture.ts";
 import { connectedToService } from "../client/real-store.ts";
 
 test("a restore is divided by count and size, with deletions first", () => {
@@ -15,9 +15,9 @@ test("a restore is divided by count and size, with deletions first", () => {
 test("a restore does not overwrite a key that has changed since the preview", async () => {
   const { clock, kv } = await connectedToService();
   const raw = kv.withCodec(bytes);
-  await answerOf(clock, kv.put("p/a", "now"));
-  const plan = await answerOf(clock, planOf(raw, utf8("p/"), new Map([["p/a", utf8("then")]]), false));
-  await answerOf(clock, kv.put("p/a", "later"));
+  await awaitResult(clock, kv.put("p/a", "now"));
+  const plan = await awaitResult(clock, planOf(raw, utf8("p/"), new Map([["p/a", utf8("then")]]), false));
+  await awaitResult(clock, kv.put("p/a", "later"));
   expect(await errorOf(clock, makeChanges(raw, plan.changes))).toMatchObject({ code: "CONFLICT" });
-  expect(await answerOf(clock, kv.get("p/a"))).toMatchObject({ value: "later" });
+  expect(await awaitResult(clock, kv.get("p/a"))).toMatchObject({ value: "later" });
 });

@@ -7,7 +7,7 @@ import { build } from "esbuild";
 import { afterAll, expect, test, vi } from "vitest";
 import type * as BrowserApi from "../../../client/browser.ts";
 import { FakeClock, FakeCluster } from "./fake-replicas.ts";
-import { answerOf } from "./fixture.ts";
+import { awaitResult } from "./fixture.ts";
 
 const directory = mkdtempSync(join(tmpdir(), "quorate-browser-"));
 afterAll(() => {
@@ -41,11 +41,11 @@ test("client/browser.ts needs no Node builtin, and is a client", async () => {
   const cluster = new FakeCluster({ clock });
   const identity = api.newIdentity();
   const opening = api.connect({ cluster: cluster.file, identity, transport: cluster, clock, signed: true });
-  const kv = await answerOf(clock, opening);
-  await answerOf(clock, kv.put("a", "from a browser"));
-  expect((await answerOf(clock, kv.get("a")))?.value).toBe("from a browser");
+  const kv = await awaitResult(clock, opening);
+  await awaitResult(clock, kv.put("a", "from a browser"));
+  expect((await awaitResult(clock, kv.get("a")))?.value).toBe("from a browser");
   expect(cluster.faults).toEqual([]);
-  await answerOf(clock, kv.close());
+  await awaitResult(clock, kv.close());
 });
 
 test("client/index.ts does need Node: the check above can fail", async () => {

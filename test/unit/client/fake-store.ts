@@ -19,7 +19,7 @@ import {
 } from "../../../protocol/store/store-commands.ts";
 import type { ExecutionContext, Service } from "../../../server/service/contract.ts";
 import type { StoreWrite, Version } from "../../../server/service/store/contract.ts";
-import { STORE_LEVEL } from "../../support/levels.ts";
+import { LEVEL_2 } from "../../support/levels.ts";
 import { ModelStore } from "../service/store/model-store.ts";
 
 interface FakeLease {
@@ -108,7 +108,7 @@ export class FakeStore implements Service {
     const at = "revision" in command && command.type !== "compact" ? this.#at(command.revision) : undefined;
     switch (command.type) {
       case "level":
-        return { type: "level", level: STORE_LEVEL };
+        return { type: "level", level: LEVEL_2 };
       case "get": {
         const found = this.#find(latin1(command.key), writes);
         return found ? { type: "found", ...numbersOf(found), value: found.value() } : { type: "absent", revision };

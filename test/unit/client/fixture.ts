@@ -36,7 +36,7 @@ export async function connected(options: FixtureOptions = {}): Promise<Fixture> 
     ...(service ? { service: () => service(clock) } : {}),
   });
   prepare?.(cluster);
-  const kv = await answerOf(clock, opened(cluster, clock, rest));
+  const kv = await awaitResult(clock, opened(cluster, clock, rest));
   return { clock, cluster, kv };
 }
 
@@ -95,7 +95,7 @@ export async function outcomeOf<T>(
   return outcome;
 }
 
-export async function answerOf<T>(clock: FakeClock, promise: Promise<T>, ms = 0): Promise<T> {
+export async function awaitResult<T>(clock: FakeClock, promise: Promise<T>, ms = 0): Promise<T> {
   const outcome = await outcomeOf(clock, promise, ms);
   if ("error" in outcome) throw outcome.error;
   return outcome.value;

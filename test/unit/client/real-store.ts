@@ -2,10 +2,10 @@
 
 import type { ServiceState } from "../../../server/service/contract.ts";
 import type { StoreHistory } from "../../../server/service/store/contract.ts";
-import { STORE_LEVEL } from "../../support/levels.ts";
+import { LEVEL_2 } from "../../support/levels.ts";
 import { FakeClock, FakeCluster } from "./fake-replicas.ts";
 import { serveWatches } from "./fake-watches.ts";
-import { answerOf, opened } from "./fixture.ts";
+import { awaitResult, opened } from "./fixture.ts";
 import { RuledService } from "./ruled-service.ts";
 
 class RaisedService extends RuledService {
@@ -17,7 +17,7 @@ class RaisedService extends RuledService {
   }
 }
 
-export async function connectedToService(level = () => STORE_LEVEL as number, policy: Record<string, string> = {}) {
+export async function connectedToService(level = () => LEVEL_2 as number, policy: Record<string, string> = {}) {
   const clock = new FakeClock();
   const services: RaisedService[] = [];
   const service = (state: ServiceState) => {
@@ -29,5 +29,5 @@ export async function connectedToService(level = () => STORE_LEVEL as number, po
   const [only] = services;
   if (!only) throw new Error("the cluster has no service");
   only.onBatch = serveWatches(cluster, () => only.history as StoreHistory);
-  return { clock, cluster, kv: await answerOf(clock, opened(cluster, clock)) };
+  return { clock, cluster, kv: await awaitResult(clock, opened(cluster, clock)) };
 }

@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import { RefusedError } from "../../../client/base/refusals.ts";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
-import { answerOf, errorOf } from "./fixture.ts";
+import { awaitResult, errorOf } from "./fixture.ts";
 import { connectedToService } from "./real-store.ts";
 
 const POLICY = { "rule/acl/": "joint", "rule/log/": "append", "quota/alice": "10000" };
@@ -20,7 +20,7 @@ test("a refusal has its reason, key, rule and quota", async () => {
     key: long,
     rule: { kind: "joint", prefix: "acl/" },
   });
-  await answerOf(clock, kv.put("log/1", "v"));
+  await awaitResult(clock, kv.put("log/1", "v"));
   expect(await refusalOf(kv.put("log/1", "v"))).toMatchObject({ reason: "taken", owner: null });
   expect(await refusalOf(kv.delete("log/1"))).toMatchObject({ reason: "other", rule: { kind: "append" } });
   expect(await refusalOf(kv.put("k", "v".repeat(9_000)))).toMatchObject({

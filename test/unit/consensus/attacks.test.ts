@@ -89,7 +89,7 @@ describe("section 5: who blames a leader", () => {
     }
     cluster.input(replica(cluster, 0), { type: "draining" });
     cluster.settle(5);
-    for (const other of [0, 1, 2]) cluster.mend(LIAR, other);
+    for (const other of [0, 1, 2]) cluster.reconnect(LIAR, other);
     const before = replica(cluster, 0).core.state.regency;
     const blamed = cluster.suspicions.length;
     for (let round = 0; round < 200; round++) {

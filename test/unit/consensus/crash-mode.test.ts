@@ -41,7 +41,7 @@ function started(n: number, options: Partial<ConstructorParameters<typeof CoreCl
     for (const { id: b } of cluster.replicas) {
       if (a >= b) continue;
       cluster.cut(a, b);
-      cluster.mend(a, b);
+      cluster.reconnect(a, b);
     }
   }
   cluster.settle(10);
@@ -111,7 +111,7 @@ describe("section 4: crash mode", () => {
     cluster.settle(2);
     expect(replica(cluster, 0).core.lastDecided).toBe(0);
     expect(replica(cluster, 0).disk.instances.has(1)).toBe(true);
-    for (const id of reached) cluster.mend(id, quorum - 1);
+    for (const id of reached) cluster.reconnect(id, quorum - 1);
     cluster.settle(4);
     expect(replica(cluster, 0).core.lastDecided).toBe(1);
   });
@@ -151,7 +151,7 @@ describe("section 4: crash mode", () => {
     cluster.request();
     cluster.settle(1);
     expect(replica(cluster, 1).disk.instances.has(1)).toBe(false);
-    cluster.mend(1, 2);
+    cluster.reconnect(1, 2);
     cluster.settle(1);
     expect(replica(cluster, 1).disk.instances.has(1)).toBe(true);
   });
@@ -161,7 +161,7 @@ describe("section 4: crash mode", () => {
     for (const id of [0, 1]) cluster.cut(id, 2);
     run(cluster, 9);
     expect(replica(cluster, 2).core.lastDecided).toBe(0);
-    cluster.mend(1, 2);
+    cluster.reconnect(1, 2);
     cluster.settle(10);
     expect(replica(cluster, 2).core.lastDecided).toBe(9);
   });
@@ -239,10 +239,10 @@ describe("section 4: restarts in crash mode", () => {
     cluster.settle(6);
     expect(cluster.replicas.some(({ core }) => core.state.heard)).toBe(false);
     const { consulted } = cluster.view;
-    for (let at = 1; at < consulted; at++) cluster.mend(0, at);
+    for (let at = 1; at < consulted; at++) cluster.reconnect(0, at);
     cluster.settle(6);
     expect(replica(cluster, 0).core.state.heard).toBe(false);
-    cluster.mend(0, consulted);
+    cluster.reconnect(0, consulted);
     cluster.settle(6);
     expect(replica(cluster, 0).core.state.heard).toBe(true);
   });
@@ -259,10 +259,10 @@ describe("section 4: restarts in crash mode", () => {
       for (const { id } of cluster.replicas) if (id !== victim) cluster.cut(id, victim);
       const { rememberers } = cluster.view;
       const before = sent.length;
-      for (let at = 1; at < rememberers; at++) cluster.mend(at - 1, victim);
+      for (let at = 1; at < rememberers; at++) cluster.reconnect(at - 1, victim);
       cluster.settle(60);
       expect(replica(cluster, victim).core.state).toMatchObject({ heard: false, forgotten: true });
-      cluster.mend(rememberers - 1, victim);
+      cluster.reconnect(rememberers - 1, victim);
       cluster.settle(80);
       run(cluster, 4);
       expect(replica(cluster, victim).core.state).toMatchObject({ heard: true, forgotten: false });
@@ -382,7 +382,7 @@ describe("section 5: leader change in crash mode", () => {
       cluster.crash(0);
       for (const name of cluster.links.keys()) cluster.links.set(name, []);
       for (let at = 0; at < n; at++) for (let to = at + 1; to < n; to++) if (at > 0) cluster.cut(at, to);
-      for (let at = 1; at < n; at++) for (let to = at + 1; to < n; to++) cluster.mend(at, to);
+      for (let at = 1; at < n; at++) for (let to = at + 1; to < n; to++) cluster.reconnect(at, to);
       cluster.settle(80);
       for (let id = 1; id < n; id++) expect(replica(cluster, id).disk.instances.get(1)?.digest).toBe(digest);
     },

@@ -2,7 +2,7 @@
 import { expect, it } from "vitest";
 import { MESSAGE_NUMBERS, type Message } from "../../../protocol/ordering/messages.ts";
 import { CoreCluster } from "../../simulation/core-cluster.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../support/levels.ts";
+import { LEVEL_5, LEVEL_6 } from "../../support/levels.ts";
 
 const LIAR = 3;
 
@@ -32,7 +32,7 @@ it("4.7: a new link carries the votes of the last decided instance, because anot
   cluster.request();
   deliver(cluster);
   expect(cluster.heights().slice(0, 3)).toEqual([1, 0, 0]);
-  for (const other of [0, 1]) cluster.mend(2, other);
+  for (const other of [0, 1]) cluster.reconnect(2, other);
   deliver(cluster);
   expect(cluster.heights().slice(0, 3)).toEqual([1, 1, 1]);
 });
@@ -61,8 +61,8 @@ it("4.4: the STATUS of f members decides nothing", () => {
 });
 
 it.each([
-  { level: SPEED_LEVEL, abstainingUntil: 1 },
-  { level: HARDENING_LEVEL, abstainingUntil: 0 },
+  { level: LEVEL_5, abstainingUntil: 1 },
+  { level: LEVEL_6, abstainingUntil: 0 },
 ])("at level $level, a STATUS abstains until $abstainingUntil: so no older leader leaves a member out", (expected) => {
   let status: Message | undefined;
   const sent = (_from: number, _to: number, message: Message) => {

@@ -8,7 +8,7 @@ import { BALLOTS_MAX, type Ballot, castBallot, slotOf } from "../../../protocol/
 import {
   encodeBallots,
   encodeHeads,
-  encodeReceipts,
+  encodePostOutcomes,
   FETCH_PATH,
   HEADS_PATH,
   POST_PATH,
@@ -25,7 +25,7 @@ function showing(listed: readonly Ballot[], sent = listed): Liar {
   return async (request, truth) => {
     if (request.path === HEADS_PATH) return answering(encodeHeads(listed));
     if (request.path === FETCH_PATH) return answering(encodeBallots(sent));
-    return request.path === POST_PATH ? answering(encodeReceipts(["kept"])) : truth(request);
+    return request.path === POST_PATH ? answering(encodePostOutcomes(["kept"])) : truth(request);
   };
 }
 

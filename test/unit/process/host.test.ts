@@ -234,7 +234,7 @@ describe("a full disk", () => {
     expect(world.host.diskLow).toBe(true);
     await world.clock.run(10_000_000);
     expect(world.host.stage.type).toBe("full");
-    world.disk.mend();
+    world.disk.repair();
     await world.clock.run(1_000_000);
     expect(world.host.stage.type).toBe("replica");
     expect([world.alarms, world.host.diskLow, world.fatal]).toEqual([[], false, []]);
@@ -253,7 +253,7 @@ describe("a full disk", () => {
       "DISK_FULL: no writes are acknowledged, not even deletions; free up 64 MiB of disk space",
       repaired,
     ]);
-    world.disk.mend();
+    world.disk.repair();
     await world.clock.run(1_000_000);
     expect(world.host.stage.type).toBe("replica");
     expect([world.alarms, world.repairs]).toEqual([[repaired], 1]);
@@ -305,7 +305,7 @@ describe("a full disk", () => {
     world.host.replica?.input({ type: "draining" });
     await world.clock.run();
     expect(world.host.replica?.space.diskFull).toBe(true);
-    world.disk.mend();
+    world.disk.repair();
     await world.clock.run(1_000_000);
     expect(world.host.replica?.core).not.toBe(core);
     expect(world.host.replica?.core.forgotten).toEqual({ until: null, regency: 0 });
@@ -323,7 +323,7 @@ describe("a full disk", () => {
     ]);
     world.host.replica?.input({ type: "draining" });
     await world.clock.run();
-    world.disk.mend();
+    world.disk.repair();
     await world.clock.run(1_000_000);
     expect(world.host.replica?.core).not.toBe(core);
     expect(world.host.replica?.core.forgotten).toBeNull();
@@ -366,7 +366,7 @@ describe("what cannot be mended", () => {
   it("later ends the process", async () => {
     world.disk.fill();
     await world.start();
-    world.disk.mend();
+    world.disk.repair();
     world.refusal = LOCKED;
     await world.clock.run(1_000_000);
     expect([world.host.stage.type, world.fatal]).toEqual(["ended", [LOCKED]]);

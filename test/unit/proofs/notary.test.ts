@@ -32,7 +32,7 @@ import { Authenticity } from "../../../server/requests/authenticity.ts";
 import { Intake } from "../../../server/requests/intake.ts";
 import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
-import { HARDENING_LEVEL } from "../../support/levels.ts";
+import { LEVEL_6 } from "../../support/levels.ts";
 import { searched } from "../../support/soak.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { cluster, EVERYBODY_KNOWN, SELF, TestClient, TestConnection } from "../requests/intake-requests.ts";
@@ -72,7 +72,7 @@ const head = (timeMs: number, range = { from: "p", to: "q" }): Question => ({ ki
 
 /** A replica whose circumstances a test sets. */
 class Replica {
-  level = HARDENING_LEVEL;
+  level = LEVEL_6;
   rights: Rights | null = ALL_RIGHTS;
   view = cluster.view;
   executedView = cluster.view;
@@ -84,7 +84,7 @@ class Replica {
   clockBehindMs = 0;
   heads: Heads = { head: () => ({ revision: 1, root: ROOT }) };
   readonly bench = new Bench({
-    store: new Map([[LEVEL_ENTRY, new Writer(4).u32(HARDENING_LEVEL).finish()]]),
+    store: new Map([[LEVEL_ENTRY, new Writer(4).u32(LEVEL_6).finish()]]),
     service: (state) => new KvService(state, () => this.level),
   });
   #sequence = 0;
@@ -175,11 +175,11 @@ describe("a revision is signed only with a time at which it was the newest", () 
 
   test("of the revisions from below level 6, only the last has a time", () => {
     const replica = new Replica();
-    replica.level = HARDENING_LEVEL - 1;
+    replica.level = LEVEL_6 - 1;
     replica.at(100, put("a"));
     replica.at(200, put("b"));
     expect(replica.timeOf(2, null)).toBe("NO_COMMAND");
-    replica.level = HARDENING_LEVEL;
+    replica.level = LEVEL_6;
     replica.at(900);
     expect([null, 150, 500].map((ms) => replica.timeOf(1, ms))).toEqual(Array(3).fill("BEFORE_STAMPS"));
     expect([null, 500].map((ms) => replica.timeOf(2, ms))).toEqual([900, "WRONG_TIME"]);
@@ -210,7 +210,7 @@ describe("a revision is signed only with a time at which it was the newest", () 
       const notes: Note[] = [];
       let afterMs = 0;
       for (const [index, { passMs, writes, more }] of steps.entries()) {
-        replica.level = index < upgradeAt ? HARDENING_LEVEL - 1 : HARDENING_LEVEL;
+        replica.level = index < upgradeAt ? LEVEL_6 - 1 : LEVEL_6;
         afterMs += passMs;
         const timeMs = START_MS + afterMs;
         for (const [key, exists] of writes) {
@@ -223,7 +223,7 @@ describe("a revision is signed only with a time at which it was the newest", () 
           replica.at(afterMs, { type: "compact", revision: Math.max(0, newest - Number(more === "compact")) });
         if (more === "raise") replica.at(afterMs, { type: "raiseRevision", revision: newest + 2 });
         replica.at(afterMs);
-        if (replica.level < HARDENING_LEVEL) continue;
+        if (replica.level < LEVEL_6) continue;
         if (more === "restart") replica.bench.restart();
         const { revision } = replica.bench.executor;
         expect(replica.timeOf(revision, afterMs)).toBe(afterMs);
@@ -444,7 +444,7 @@ describe("the request", () => {
           queue: {
             room: () => true,
             askedAgain: () => false,
-            askedHere: () => false,
+            receivedDirectly: () => false,
             find: () => undefined,
             capacity: 0,
             eligibleOf: () => 0,

@@ -3,11 +3,11 @@ import { expect, test } from "vitest";
 import type { Executor } from "../../../server/service/executor.ts";
 import { Administrator, addressAt } from "../../simulation/administration.ts";
 import type { Machine } from "../../simulation/machine.ts";
-import { CalmWorld, SECOND_US } from "../../simulation/service/calm-world.ts";
+import { FaultFreeWorld, SECOND_US } from "../../simulation/service/fault-free-world.ts";
 import { rangeOf, storedHead } from "./stored-root.ts";
 
 test("heads are equal after a replay of the journal, a state transfer, and a change of the view", async () => {
-  const world = new CalmWorld({ mirrored: ["pub/"], checkpointPeriod: 20 });
+  const world = new FaultFreeWorld({ mirrored: ["pub/"], checkpointPeriod: 20 });
   const sleep = (seconds: number): Promise<void> =>
     new Promise((resolve) => world.clock.after(seconds * 1000, resolve));
   const [first, , replayed, fetched] = world.machines as [Machine, Machine, Machine, Machine];

@@ -13,7 +13,7 @@ import { HEADS_KEPT } from "../../../server/proofs/prefix-tree.ts";
 import { Trees } from "../../../server/proofs/trees.ts";
 import { KvService } from "../../../server/service/kv-service.ts";
 import { seeded } from "../../simulation/random.ts";
-import { HARDENING_LEVEL } from "../../support/levels.ts";
+import { LEVEL_6 } from "../../support/levels.ts";
 import { entryWith } from "../protocol/proofs/tree-definition.ts";
 import { ALICE, Bench, BOB, request } from "../service/fixtures.ts";
 import { deleteRange, put, remove, set, txn } from "../service/store/fixture.ts";
@@ -47,7 +47,7 @@ class Replica {
     },
   });
 
-  constructor(level: number = HARDENING_LEVEL) {
+  constructor(level: number = LEVEL_6) {
     this.start();
     while (this.bench.executor.level < level) this.raise();
     this.batch(0);
@@ -147,7 +147,7 @@ describe("a head", () => {
   });
 
   it("is not made before a batch at level 6 has given the revision a time", () => {
-    const replica = new Replica(HARDENING_LEVEL - 1);
+    const replica = new Replica(LEVEL_6 - 1);
     replica.batch(0, put("pub/a", "old"));
     replica.raise();
     replica.batch(5000);
@@ -172,7 +172,7 @@ describe("a head", () => {
     const replica = new Replica(0);
     const key = (): string => `${random.pick([...PREFIXES, "pub", "z/"])}${random.pick(["", "a", "ab", "b", "é"])}`;
     const write = (): StoreCommand => (random.chance(0.3) ? remove(key()) : put(key(), `${random.below(99)}`));
-    for (; replica.bench.executor.level < HARDENING_LEVEL; replica.raise()) {
+    for (; replica.bench.executor.level < LEVEL_6; replica.raise()) {
       replica.batch(0, write(), write(), write(), write());
       if (random.chance(0.4)) replica.restart();
     }

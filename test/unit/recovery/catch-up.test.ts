@@ -186,7 +186,7 @@ describe("section 6, small gap", () => {
     }
     const missed = cluster.heights()[0] as number;
     expect([missed > 30, cluster.heights()[3], progress()]).toEqual([true, 0, null]);
-    for (const id of [0, 1, 2]) cluster.mend(3, id);
+    for (const id of [0, 1, 2]) cluster.reconnect(3, id);
     const seen: LogProgress[] = [];
     for (let step = 0; step < 20_000 && cluster.heights()[3] !== missed; step++) {
       cluster.randomStep();

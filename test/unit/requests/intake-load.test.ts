@@ -166,7 +166,7 @@ class Bench {
               return this.room;
             },
             askedAgain: (key) => this.pending.has(key),
-            askedHere: () => false,
+            receivedDirectly: () => false,
             find: () => undefined,
             capacity: 0,
             eligibleOf: () => 0,

@@ -10,7 +10,8 @@ import { decodeEnvelope, decodeRequest, LOCAL_READ } from "../../../protocol/ord
 import type { ClientConnection } from "../../../server/network/base/contract.ts";
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
-import { Intake, type IntakeParts } from "../../../server/requests/intake.ts";
+import { Intake } from "../../../server/requests/intake.ts";
+import type { IntakeParts } from "../../../server/requests/intake-contract.ts";
 import type { Proof, StageOptions } from "../../../server/requests/intake-stage/contract.ts";
 import type { OrderedReply } from "../../../server/service/executor.ts";
 import { identityOf } from "../archive/fixture.ts";
@@ -80,7 +81,7 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake;
         queue: {
           room: () => true,
           askedAgain: () => false,
-          askedHere: () => false,
+          receivedDirectly: () => false,
           find: () => undefined,
           capacity: 0,
           eligibleOf: () => 0,

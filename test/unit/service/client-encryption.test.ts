@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { type AdministrationResult, decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
 import { encodeClientEncryption } from "../../../protocol/ordering/settings.ts";
-import { ENCRYPTION_LEVEL } from "../../support/levels.ts";
+import { LEVEL_3 } from "../../support/levels.ts";
 import { type Bench, only, request } from "./fixtures.ts";
 import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
 
@@ -15,7 +15,7 @@ function order(at: Bench, body: Uint8Array, number: number): AdministrationResul
 }
 
 test("clients need not encrypt until administrators say so; the rule is stored, and can be changed back", () => {
-  const at = benchAt(ENCRYPTION_LEVEL);
+  const at = benchAt(LEVEL_3);
   at.restart();
   expect([at.executor.clientsMustEncrypt, at.store.has(ENTRY)]).toEqual([false, false]);
   for (const [number, required] of [true, false, true].entries()) {
@@ -27,7 +27,7 @@ test("clients need not encrypt until administrators say so; the rule is stored, 
 });
 
 test("an old statement that arrives again does not change the rule back", () => {
-  const at = benchAt(ENCRYPTION_LEVEL);
+  const at = benchAt(LEVEL_3);
   order(at, encodeClientEncryption(false), 10);
   order(at, encodeClientEncryption(true), 11);
   expect(order(at, encodeClientEncryption(false), 10)).toEqual({ type: "overtaken" });
@@ -35,7 +35,7 @@ test("an old statement that arrives again does not change the rule back", () => 
 });
 
 test("other bytes are refused and change nothing", () => {
-  const at = benchAt(ENCRYPTION_LEVEL);
+  const at = benchAt(LEVEL_3);
   order(at, encodeClientEncryption(true), 10);
   for (const [index, body] of [EMPTY, Uint8Array.of(2), Uint8Array.of(0, 0)].entries()) {
     expect(order(at, body, 11 + index)).toMatchObject({ type: "refused", code: "INVALID_ARGUMENT" });
@@ -44,7 +44,7 @@ test("other bytes are refused and change nothing", () => {
 });
 
 test("below level 3 it is no statement, as for releases that do not know it", () => {
-  const at = benchAt(ENCRYPTION_LEVEL - 1);
+  const at = benchAt(LEVEL_3 - 1);
   const message = "the bytes are no statement";
   expect(order(at, encodeClientEncryption(true), 10)).toEqual({ type: "refused", code: "INVALID_ARGUMENT", message });
   at.one(request({ sequence: 1 }));

@@ -11,7 +11,7 @@ import { encodeSpaceReport, LOW_DISK, LOW_MEMORY } from "../../../protocol/order
 import { viewOf } from "../../../protocol/ordering/view.ts";
 import { decodeResults } from "../../../protocol/store/commands.ts";
 import { decodeStoreResult, encodeStoreCommand as encoded } from "../../../protocol/store/store-commands.ts";
-import { ISOLATION_LEVEL } from "../../support/levels.ts";
+import { LEVEL_7 } from "../../support/levels.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { ALICE, Bench, type BenchOptions, CLUSTER, get, put, request, resolve } from "./fixtures.ts";
 import { NOW, statement, VIEW } from "./upgrade-fixture.ts";
@@ -42,7 +42,7 @@ function report(member: number, sequence: number, shortage: number) {
 class Replica extends Bench {
   #sequence = 0;
 
-  constructor(level = ISOLATION_LEVEL, options: BenchOptions = {}) {
+  constructor(level = LEVEL_7, options: BenchOptions = {}) {
     super({ view, clients: new Set([ALICE]), store: new Map([["mlevel", Uint8Array.of(0, 0, 0, level)]]), ...options });
     const keys = publicKeysBytes(identityOf(9));
     this.one(statement("grant", encodeGrant({ keys, expiresMs: 0, read: ["app/"], write: ["app/"] })), NOW);

@@ -4,7 +4,7 @@ import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
 import { encodeMove } from "../../../protocol/ordering/move.ts";
 import { judgeMove } from "../../../server/service/move.ts";
-import { HARDENING_LEVEL } from "../../support/levels.ts";
+import { LEVEL_6 } from "../../support/levels.ts";
 import { type Bench, only } from "./fixtures.ts";
 import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
 
@@ -15,7 +15,7 @@ function order(at: Bench, body: Uint8Array, number: number) {
 }
 
 test("a MOVE counts once, in its batch, and is recorded", () => {
-  const at = benchAt(HARDENING_LEVEL);
+  const at = benchAt(LEVEL_6);
   const { next } = at.executor.record;
   expect(order(at, encodeMove(0), 11)).toEqual([{ type: "executed" }, 0]);
   expect(order(at, encodeMove(0), 11)).toEqual([{ type: "executed" }, null]);
@@ -24,7 +24,7 @@ test("a MOVE counts once, in its batch, and is recorded", () => {
 });
 
 test("it is refused for a stranger, for other bytes, and where leaders take turns", () => {
-  const at = benchAt(HARDENING_LEVEL);
+  const at = benchAt(LEVEL_6);
   expect(order(at, encodeMove(99), 10)).toMatchObject([{ code: "REFUSED" }, null]);
   expect(order(at, Uint8Array.of(0), 11)).toMatchObject([{ code: "INVALID_ARGUMENT" }, null]);
   const inTurn = { ...at.executor.view, rotation: 100 };
@@ -32,6 +32,6 @@ test("it is refused for a stranger, for other bytes, and where leaders take turn
 });
 
 test("below level 6 it is no statement, as for earlier releases", () => {
-  const at = benchAt(HARDENING_LEVEL - 1);
+  const at = benchAt(LEVEL_6 - 1);
   expect(order(at, encodeMove(0), 10)).toMatchObject([{ message: "the bytes are no statement" }, null]);
 });

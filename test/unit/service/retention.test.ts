@@ -4,7 +4,7 @@ import { EMPTY } from "../../../protocol/base/bytes.ts";
 import { HISTORY_LIMITS } from "../../../protocol/base/limits.ts";
 import { decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
 import { encodeRetention, type Retention } from "../../../protocol/ordering/settings.ts";
-import { ETCD_LEVEL, STORE_LEVEL } from "../../support/levels.ts";
+import { LEVEL_2, LEVEL_4 } from "../../support/levels.ts";
 import { type Bench, only } from "./fixtures.ts";
 import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
 
@@ -20,7 +20,7 @@ function order(bench: Bench, retention: Retention, number: number) {
 }
 
 test("from level 4 on, replicas refuse limits that are too low", () => {
-  const bench = benchAt(ETCD_LEVEL);
+  const bench = benchAt(LEVEL_4);
   for (const [at, name] of (["seconds", "changes", "bytes"] as const).entries()) {
     const refusal = order(bench, { ...LOWEST, [name]: LOWEST[name] - 1 }, 10 + at);
     expect(refusal).toMatchObject({ type: "refused", code: "INVALID_ARGUMENT" });
@@ -32,7 +32,7 @@ test("from level 4 on, replicas refuse limits that are too low", () => {
 });
 
 test("a lower limit that was set before level 4 stays in force", () => {
-  const bench = benchAt(STORE_LEVEL);
+  const bench = benchAt(LEVEL_2);
   const low = { seconds: 1, changes: 2, bytes: 3 };
   expect(order(bench, low, 10)).toEqual({ type: "executed" });
   expect(order(bench, low, 10)).toEqual({ type: "executed" });

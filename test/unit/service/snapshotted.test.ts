@@ -2,7 +2,7 @@
 import { expect, test } from "vitest";
 import type { ExecutionContext, ServiceState } from "../../../server/service/contract.ts";
 import { snapshotted } from "../../../server/service/snapshotted.ts";
-import { HARDENING_LEVEL } from "../../support/levels.ts";
+import { LEVEL_6 } from "../../support/levels.ts";
 
 function counter(level: () => number) {
   const entries = new Map<string, Uint8Array>();
@@ -23,15 +23,15 @@ function counter(level: () => number) {
 }
 
 test("level 6 stores every change of such a Buffer", () => {
-  const { add } = counter(() => HARDENING_LEVEL);
+  const { add } = counter(() => LEVEL_6);
   expect([add(), add(), add()]).toEqual([1, 2, 3]);
 });
 
 test("lower levels store what their releases stored, and level 6 repairs it with the next batch", () => {
-  let level = HARDENING_LEVEL - 1;
+  let level = LEVEL_6 - 1;
   const { add } = counter(() => level);
   expect([add(), add()]).toEqual([1, 1]);
-  level = HARDENING_LEVEL;
+  level = LEVEL_6;
   expect([add(), add()]).toEqual([3, 4]);
 });
 

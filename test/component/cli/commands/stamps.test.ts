@@ -9,7 +9,7 @@ import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
 import { NAME_SPACE } from "../../../../server/service/state.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_5, LEVEL_6 } from "../../../support/levels.ts";
 import { kv as run, temporaryFolder } from "../../../unit/cli/streams.ts";
 import { crypto, FakeCluster } from "../../../unit/client/fake-replicas.ts";
 import { serveWatches } from "../../../unit/client/fake-watches.ts";
@@ -41,7 +41,7 @@ async function newCluster(level: number) {
 }
 
 test("JSON has stamps, and text has them only with --stamps", async () => {
-  const { kv, out, timeMs, writer } = await newCluster(HARDENING_LEVEL);
+  const { kv, out, timeMs, writer } = await newCluster(LEVEL_6);
   const cells = `${new Date(timeMs).toISOString()}\tbob/app (${writer.slice(0, 8)})`;
   for (const line of ["get a", "history a", "range --stamps"]) {
     expect(JSON.parse(await out(`${line} -o json`))).toMatchObject({
@@ -65,13 +65,13 @@ test("JSON has stamps, and text has them only with --stamps", async () => {
 });
 
 test("the command of a watch gets the stamp in variables", async () => {
-  const { kv, timeMs, writer } = await newCluster(HARDENING_LEVEL);
+  const { kv, timeMs, writer } = await newCluster(LEVEL_6);
   const script = `test "$KV_TIME_MS $KV_WRITER $KV_WRITER_NAME" = "${timeMs} ${writer} bob/app" && exit 42`;
   expect(await kv("watch --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
 });
 
 test("below level 6 the commands work without stamps", async () => {
-  const { kv, out } = await newCluster(SPEED_LEVEL);
+  const { kv, out } = await newCluster(LEVEL_5);
   expect(await out("get a -o json")).toBe(
     '{"key":"a","value":"1","createRevision":"1","modRevision":"1","version":1}\n',
   );

@@ -9,7 +9,7 @@ import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import type { Service, ServiceState } from "../../../../server/service/contract.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
-import { STORE_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_2 } from "../../../support/levels.ts";
 import { folderPerTest, kv as run, type testIo } from "../../../unit/cli/streams.ts";
 import { crypto, FakeCluster } from "../../../unit/client/fake-replicas.ts";
 import { serveWatches } from "../../../unit/client/fake-watches.ts";
@@ -21,7 +21,7 @@ class RaisedService extends KvService {
   onBatch: () => void = () => undefined;
 
   constructor(state: ServiceState) {
-    super(state, () => STORE_LEVEL);
+    super(state, () => LEVEL_2);
   }
 
   override endBatch(): void {

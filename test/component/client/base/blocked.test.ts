@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { systemClock } from "../../../../client/base/clock.ts";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { behaviours, FakeClock, FakeCluster } from "../../../unit/client/fake-replicas.ts";
-import { answerOf, connectedToStore, errorOf, opened } from "../../../unit/client/fixture.ts";
+import { awaitResult, connectedToStore, errorOf, opened } from "../../../unit/client/fixture.ts";
 
 const CALLS: [string, (kv: Kv<string>) => Promise<unknown>][] = [
   ["put", (kv) => kv.put("a", "1")],
@@ -21,7 +21,7 @@ test.each(CALLS)("%s succeeds after a block before or after it was sent", async 
     const result = call(kv);
     if (sent) await clock.settle();
     clock.now += 10_000;
-    await expect(answerOf(clock, result, 1_000)).resolves.toBeDefined();
+    await expect(awaitResult(clock, result, 1_000)).resolves.toBeDefined();
   }
 });
 
@@ -34,7 +34,7 @@ test("connecting goes on after a block", async () => {
   clock.now += 10_000;
   await clock.advance(0);
   for (const replica of cluster.replicas) replica.down = false;
-  expect((await answerOf(clock, connecting, 2_000)).replicas()[0]?.connected).toBe(true);
+  expect((await awaitResult(clock, connecting, 2_000)).replicas()[0]?.connected).toBe(true);
 });
 
 test("a call still times out in a program that is blocked again and again, and names the block", async () => {
@@ -45,14 +45,14 @@ test("a call still times out in a program that is blocked again and again, and n
     await clock.advance(60);
     clock.now += 3_000;
   }
-  expect(await answerOf(clock, failed, 60)).toMatchObject({
+  expect(await awaitResult(clock, failed, 60)).toMatchObject({
     message: expect.stringContaining("event loop was blocked"),
   });
 });
 
 test("a lease that was lost during a block names it", async () => {
   const { clock, kv } = await connectedToStore();
-  const lease = await answerOf(clock, kv.lease(30));
+  const lease = await awaitResult(clock, kv.lease(30));
   clock.now += 25_000;
   await clock.advance(0);
   expect(lease.signal.reason.message).toMatch(/event loop was blocked, for at least 15.0 s/);

@@ -13,7 +13,7 @@ import { routeOf, routesOf } from "../../../../apps/etcd/routes.ts";
 import { servicesOf } from "../../../../apps/etcd/services.ts";
 import { Store } from "../../../../apps/etcd/store.ts";
 import type { FakeClock } from "../../client/fake-replicas.ts";
-import { answerOf } from "../../client/fixture.ts";
+import { awaitResult } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 
 const ADDRESS = "127.0.0.1:2379";
@@ -89,7 +89,7 @@ export async function startApiServer(
       if (handler.streams) throw new Error(`${path} is a stream`);
       const message = messageOf(request, json);
       const answering = handler.answer(message, { signal, address: ADDRESS, requiresLeader });
-      const answer = await answerOf(clock, answering, ANSWER_MS).catch((error) => {
+      const answer = await awaitResult(clock, answering, ANSWER_MS).catch((error) => {
         throw etcdErrorOf(error);
       });
       return shown(response, answer);

@@ -2,8 +2,8 @@
 import Long from "long";
 import { expect, test } from "vitest";
 import { LeaseService } from "../../../../apps/etcd/lease-service.ts";
-import { HARDENING_LEVEL } from "../../../support/levels.ts";
-import { answerOf, opened } from "../../client/fixture.ts";
+import { LEVEL_6 } from "../../../support/levels.ts";
+import { awaitResult, opened } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 import { type ApiServer, base64, startApiServer } from "./fixture.ts";
 
@@ -51,8 +51,8 @@ test("a lock goes to the next client when it is released", async () => {
 });
 
 test("the id of an ended lease does not give a client the lock of another client that has chosen this id", async () => {
-  const service = await connectedToService(() => HARDENING_LEVEL);
-  const kv = await answerOf(service.clock, opened(service.cluster, service.clock));
+  const service = await connectedToService(() => LEVEL_6);
+  const kv = await awaitResult(service.clock, opened(service.cluster, service.clock));
   const [former, owner] = [await startApiServer([], service), await startApiServer([], { ...service, kv })];
   const lock = (apiServer: ApiServer) => apiServer.call("v3lockpb.Lock/Lock", { name: base64("l"), lease: 16 });
   await grant(former, { ID: 16, TTL: 60 });

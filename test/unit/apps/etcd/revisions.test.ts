@@ -2,8 +2,8 @@
 
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
-import { ETCD_LEVEL, STORE_LEVEL } from "../../../support/levels.ts";
-import { answerOf } from "../../client/fixture.ts";
+import { LEVEL_2, LEVEL_4 } from "../../../support/levels.ts";
+import { awaitResult } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 import { type Answer, type ApiServer, base64, startApiServer } from "./fixture.ts";
 
@@ -11,16 +11,16 @@ const ALL = { key: base64("\0"), range_end: base64("\0") };
 const KV = "etcdserverpb.KV";
 
 /** Two API servers of one cluster, and a client of the SDK. */
-async function started(level: number = ETCD_LEVEL) {
+async function started(level: number = LEVEL_4) {
   const service = await connectedToService(() => level);
   const [one, other] = [await startApiServer([], service), await startApiServer([], service)];
   const { clock, kv } = service;
-  const put = async (key: string, value = "") => Number((await answerOf(clock, kv.put(key, value))).revision);
+  const put = async (key: string, value = "") => Number((await awaitResult(clock, kv.put(key, value))).revision);
   /** The replicas remove changes when they are old enough, and only at the end of a batch. */
   const age = async (): Promise<void> => {
     for (let second = 0; second < 60; second += 10) {
       await clock.advance(10_000);
-      await answerOf(clock, kv.delete("absent"));
+      await awaitResult(clock, kv.delete("absent"));
     }
   };
   return { one, other, clock, kv, put, age, startOther: () => startApiServer([], service) };
@@ -38,11 +38,11 @@ async function watched(apiServer: ApiServer, start_revision: number) {
 }
 
 test.for([
-  [ETCD_LEVEL, 1],
-  [STORE_LEVEL, 2],
+  [LEVEL_4, 1],
+  [LEVEL_2, 2],
 ] as const)("an empty cluster at level %i has revision %i, and watches see no change in it", async ([level, first]) => {
   const { one, other, clock, put } = await started(level);
-  for (const { store } of [one, other]) await answerOf(clock, store.compaction.firstRevision());
+  for (const { store } of [one, other]) await awaitResult(clock, store.compaction.firstRevision());
   expect(await one.call(`${KV}/Range`, { ...ALL, revision: 1, count_only: true })).toMatchObject({
     header: { revision: first },
   });
@@ -97,7 +97,7 @@ test("a compaction at a large deletion frees its values, and a watch that ends n
   await one.call(`${KV}/DeleteRange`, ALL);
   await one.call(`${KV}/Compact`, { revision: 2 });
   await age();
-  expect(await answerOf(clock, kv.historyState())).toMatchObject({ oldest: 2n, revision: 2n });
+  expect(await awaitResult(clock, kv.historyState())).toMatchObject({ oldest: 2n, revision: 2n });
   const { compacted } = await watched(other, 1);
   expect(await other.call(`${KV}/Range`, { ...ALL, revision: compacted })).toMatchObject({ count: 0 });
   const revision = await put("a");
@@ -106,7 +106,7 @@ test("a compaction at a large deletion frees its values, and a watch that ends n
 
 test("a watch can begin at the revision of a read, also when the cluster has no history left", async () => {
   const { one, clock, kv, put, age } = await started();
-  await answerOf(clock, kv.compact(BigInt(await put("a"))));
+  await awaitResult(clock, kv.compact(BigInt(await put("a"))));
   await age();
   const { header } = await one.call(`${KV}/Range`, ALL);
   const revision = await put("b");

@@ -5,7 +5,7 @@ import type { Network } from "../../../../client/admin/network.ts";
 import { systemClock } from "../../../../client/base/clock.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
-import { ENCRYPTION_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_3 } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { folderPerTest, kv as run } from "../streams.ts";
 
@@ -28,7 +28,7 @@ function found(level: number): void {
 
 beforeEach(() => {
   path = folder.in("cluster.json");
-  found(ENCRYPTION_LEVEL);
+  found(LEVEL_3);
   writeFileSync(folder.in("client.key"), keyFileText("client", newIdentity(crypto)), { mode: 0o600 });
   const named = (client: string, lastMs: number) => ({ client, lastMs });
   reports = [
@@ -94,7 +94,7 @@ test("several administrators can sign the rule, which needs level 3", async () =
   const order = folder.in("order.json");
   expect((await kv("client", "encryption", "required", "--sign-only", order)).code).toBe(0);
   expect((await kv("sign", order, "--dry-run")).out).toMatch(/^clients must encrypt their connections\nmade /);
-  found(ENCRYPTION_LEVEL - 1);
+  found(LEVEL_3 - 1);
   const early = await kv("client", "encryption", "required", "--yes");
   expect(early).toMatchObject({ code: 4, err: expect.stringContaining("below level 3") });
 });

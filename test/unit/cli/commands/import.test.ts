@@ -16,14 +16,14 @@ import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 import { keyFileText, newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
-import { ETCD_LEVEL, HARDENING_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_4, LEVEL_6 } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { RuledService } from "../../client/ruled-service.ts";
 import { kv as run, temporaryFolder, testIo } from "../streams.ts";
 
 const base64 = (text: string): string => Buffer.from(text).toString("base64");
 
-function newCluster(level: number = HARDENING_LEVEL, policy: Record<string, string> = {}) {
+function newCluster(level: number = LEVEL_6, policy: Record<string, string> = {}) {
   const folder = temporaryFolder();
   onTestFinished(folder.remove);
   const transport = new FakeCluster({
@@ -211,7 +211,7 @@ describe("files of other programs", () => {
   });
 
   test("a cluster that cannot begin above etcd's revision gets no keys, unless the user accepts this", async () => {
-    const { kv, listed } = newCluster(ETCD_LEVEL);
+    const { kv, listed } = newCluster(LEVEL_4);
     expect(await kv("import -", JSON.stringify(etcdctl))).toMatchObject({
       code: 4,
       err: expect.stringContaining("--keep-revision"),

@@ -10,7 +10,7 @@ import { type Identity, keyFileText, newIdentity, publicKeysBytes } from "../../
 import { clusterFileText } from "../../../../protocol/membership/cluster.ts";
 import { decodeSignedStatement } from "../../../../protocol/ordering/administration.ts";
 import { decodeGrant } from "../../../../protocol/ordering/grants.ts";
-import { STORE_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_2 } from "../../../support/levels.ts";
 import { crypto, FakeCluster } from "../../client/fake-replicas.ts";
 import { folderPerTest, kv as run } from "../streams.ts";
 import { inVirtualTime } from "../virtual-time.ts";
@@ -104,7 +104,7 @@ test("--sign-only --expires does not wait for the timeout of an unreachable clus
 });
 
 test("limits of the history can be passed round", async () => {
-  found(STORE_LEVEL);
+  found(LEVEL_2);
   const limits = ["--seconds", "86400", "--changes", "5000000", "--bytes", "4294967296"];
   expect((await as("alice", "retention", "set", ...limits, "--sign-only", order)).code).toBe(0);
   const text = "keep at most 86400 seconds of history, 5000000 changes, 4294967296 bytes\n";

@@ -9,7 +9,7 @@ import { encodeNaming } from "../../../../protocol/governance/names.ts";
 import { encodeGrant } from "../../../../protocol/ordering/grants.ts";
 import { encodeClientEncryption, encodeClientLimit } from "../../../../protocol/ordering/settings.ts";
 import { foundingEntries } from "../../../../server/service/founding-entries.ts";
-import { HARDENING_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_6 } from "../../../support/levels.ts";
 import { folderPerTest, kv } from "../streams.ts";
 import { History, Keys, START_MS } from "./histories.ts";
 
@@ -19,7 +19,7 @@ let start: History;
 
 beforeEach(async () => {
   keys = await Keys.create(folder.in("c"));
-  start = History.of(keys, foundingEntries(nodeCrypto, { level: HARDENING_LEVEL }));
+  start = History.of(keys, foundingEntries(nodeCrypto, { level: LEVEL_6 }));
 });
 
 /** With the log from `checkpoint` on. */

@@ -21,7 +21,7 @@ import {
   salvageStatement,
 } from "../../../../server/snapshot/file.ts";
 import type { InstanceRecord } from "../../../../storage/base/contract.ts";
-import { HARDENING_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_6 } from "../../../support/levels.ts";
 import { folderPerTest, kv } from "../streams.ts";
 import { dumpedValues, History, Keys } from "./histories.ts";
 
@@ -294,7 +294,7 @@ describe("a survivor that lies", () => {
 
   test("cannot sign under the name of another party", async () => {
     const { signKey } = keys.identity(keys.cluster.view, 3);
-    await invent(foundingEntries(nodeCrypto, { level: HARDENING_LEVEL, names: [{ key: signKey, name: "alice" }] }));
+    await invent(foundingEntries(nodeCrypto, { level: LEVEL_6, names: [{ key: signKey, name: "alice" }] }));
     expect(await verify()).toMatchObject({ code: 4, out: expect.not.stringContaining("alice") });
   });
 

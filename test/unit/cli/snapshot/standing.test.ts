@@ -4,7 +4,7 @@ import { beforeEach, describe, expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import { foundingEntries } from "../../../../server/service/founding-entries.ts";
-import { HARDENING_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_6 } from "../../../support/levels.ts";
 import { folderPerTest, kv } from "../streams.ts";
 import { History, Keys, START_MS } from "./histories.ts";
 
@@ -145,7 +145,7 @@ describe("a true snapshot", () => {
 
   test("shows the names of its signers with their keys, and where the names come from", async () => {
     const { signKey } = keys.identity(keys.cluster.view, 1);
-    const first = foundingEntries(nodeCrypto, { level: HARDENING_LEVEL, names: [{ key: signKey, name: "bob" }] });
+    const first = foundingEntries(nodeCrypto, { level: LEVEL_6, names: [{ key: signKey, name: "bob" }] });
     await History.of(keys, first).writeSnapshot(path, { roots: { 0: 0, 1: 0 } });
     const names = `bob (${hex(signKey).slice(0, 8)})\n           the names come from the snapshot itself\n`;
     expect((await verify()).out).toContain(names);

@@ -6,7 +6,7 @@ import { encodeAddressFile, encodeAddressList, signAddressList } from "../../../
 import { ViewChain } from "../../../../protocol/membership/view-chain.ts";
 import { addressOf } from "../../protocol/view-fixture.ts";
 import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
-import { answerOf, errorOf, opened } from "../fixture.ts";
+import { awaitResult, errorOf, opened } from "../fixture.ts";
 
 /** The list of a cluster whose replicas have the ports of others now; those in `moved` are there. */
 function listOf(cluster: FakeCluster, moved: readonly number[], number = 1) {
@@ -33,12 +33,12 @@ test("a client that reaches one replica is handed the list, finds the others, an
     save: () => undefined,
     saveAddresses: (bytes) => void saved.push(bytes),
   };
-  const kv = await answerOf(clock, opened(cluster, clock, { views }), 4_000);
-  expect(await answerOf(clock, kv.put("a", "1"), 4_000)).toMatchObject({ version: 1n });
+  const kv = await awaitResult(clock, opened(cluster, clock, { views }), 4_000);
+  expect(await awaitResult(clock, kv.put("a", "1"), 4_000)).toMatchObject({ version: 1n });
   expect([kv.view.digest, kv.view.members]).toEqual([cluster.world.genesis.digest, cluster.world.genesis.members]);
   expect(saved).toEqual([encodeAddressFile(ViewChain.of(cluster.world.genesis), list)]);
   expect(cluster.faults).toEqual([]);
-  await answerOf(clock, kv.close());
+  await awaitResult(clock, kv.close());
 });
 
 test("a client with the list beside its cluster file reaches everybody at once; a wrong list is no obstacle", async () => {
@@ -48,10 +48,10 @@ test("a client with the list beside its cluster file reaches everybody at once; 
     move(cluster, moved);
     const file = encodeAddressFile(ViewChain.of(cluster.world.genesis), listOf(cluster, [0, 1, 2, 3]));
     const views: ViewStore = { load: () => null, save: () => undefined, loadAddresses: () => file };
-    const kv = await answerOf(clock, opened(cluster, clock, { views }), 4_000);
+    const kv = await awaitResult(clock, opened(cluster, clock, { views }), 4_000);
     await clock.advance(1_000);
     expect(kv.replicas().map(({ connected }) => connected)).toEqual([true, true, true, true]);
-    await answerOf(clock, kv.close());
+    await awaitResult(clock, kv.close());
   }
 });
 
@@ -88,12 +88,12 @@ test.each(Object.entries(MOVES))(
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     moveAway(cluster, [1, 2, 3]);
-    const kv = await answerOf(
+    const kv = await awaitResult(
       clock,
       opened(cluster, clock, { transport: withForeign(cluster, clock, [1, 2, 3]) }),
       2_000,
     );
-    expect(await answerOf(clock, kv.put("a", "1"), 1_000)).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"), 1_000)).toMatchObject({ version: 1n });
   },
 );
 

@@ -5,9 +5,9 @@ import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
 import { DEFAULT_RETENTION } from "../../../../protocol/ordering/settings.ts";
-import { STORE_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_2 } from "../../../support/levels.ts";
 import { behaviours, crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
-import { answerOf, errorOf, opened } from "../fixture.ts";
+import { awaitResult, errorOf, opened } from "../fixture.ts";
 
 test("signatures of too few administrators: how many there are and must be", async () => {
   const clock = new FakeClock();
@@ -17,13 +17,13 @@ test("signatures of too few administrators: how many there are and must be", asy
   }
   const administrators = cluster.world.administrators.slice(0, 1);
   const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
-  const administration = await answerOf(clock, Administration.open(options));
+  const administration = await awaitResult(clock, Administration.open(options));
   expect(await errorOf(clock, administration.list())).toMatchObject({
     code: "NOT_ADMINISTRATOR",
     message: expect.stringMatching(/^2 of the cluster's administrators must sign; keys given: 1; .*--admin-key/),
     detail: { have: 1, need: 2 },
   });
-  await answerOf(clock, administration.close());
+  await awaitResult(clock, administration.close());
 });
 
 test("the administrators are those of the view in force, also for a client that knows only the first one", async () => {
@@ -34,8 +34,8 @@ test("the administrators are those of the view in force, also for a client that 
   cluster.reconfigure(() => ({ type: "administrators", keys: [after.signKey], threshold: 1 }));
   const open = (administrators: readonly (typeof after)[]) =>
     Administration.open({ cluster: cluster.file, administrators, crypto, clock, transport: cluster });
-  const administration = await answerOf(clock, open([after]), 10_000);
-  await answerOf(clock, administration.close());
+  const administration = await awaitResult(clock, open([after]), 10_000);
+  await awaitResult(clock, administration.close());
   const refused = errorOf(clock, open([before as typeof after]), 10_000);
   expect(await refused).toMatchObject({ code: "NOT_ADMINISTRATOR" });
 });
@@ -45,7 +45,7 @@ test("an administrator who is refused after sending a change is told that its ou
   const cluster = new FakeCluster({ clock });
   const { administrators } = cluster.world;
   const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
-  const administration = await answerOf(clock, Administration.open(options));
+  const administration = await awaitResult(clock, Administration.open(options));
   for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
   const failure = administration.upgrade(1).catch((error) => error);
   await clock.advance(100);
@@ -53,27 +53,27 @@ test("an administrator who is refused after sending a change is told that its ou
     replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
     cluster.disconnect(replica);
   }
-  expect(await answerOf(clock, failure, 1_000)).toMatchObject({
+  expect(await awaitResult(clock, failure, 1_000)).toMatchObject({
     code: "REFUSED",
     message: expect.stringContaining("the change may still take effect"),
     detail: { outcome: "unknown" },
   });
-  await answerOf(clock, administration.close());
+  await awaitResult(clock, administration.close());
 });
 
 test("a client is told the level in force, 0 by replicas that may not know the question (protocol.md section 9.8)", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   const { administrators } = cluster.world;
-  const kv = await answerOf(clock, opened(cluster, clock));
+  const kv = await awaitResult(clock, opened(cluster, clock));
   const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
-  const administration = await answerOf(clock, Administration.open(options));
-  expect(await answerOf(clock, kv.level(), 1_000)).toBe(0);
-  await answerOf(clock, administration.upgrade(1), 1_000);
-  expect(await answerOf(clock, kv.level(), 1_000)).toBe(1);
-  await answerOf(clock, administration.limitClients(7), 1_000);
-  await answerOf(clock, administration.close());
-  await answerOf(clock, kv.close());
+  const administration = await awaitResult(clock, Administration.open(options));
+  expect(await awaitResult(clock, kv.level(), 1_000)).toBe(0);
+  await awaitResult(clock, administration.upgrade(1), 1_000);
+  expect(await awaitResult(clock, kv.level(), 1_000)).toBe(1);
+  await awaitResult(clock, administration.limitClients(7), 1_000);
+  await awaitResult(clock, administration.close());
+  await awaitResult(clock, kv.close());
 });
 
 describe("how much history is kept", () => {
@@ -84,26 +84,26 @@ describe("how much history is kept", () => {
     const cluster = new FakeCluster({ clock, level });
     const { administrators } = cluster.world;
     const options = { cluster: cluster.file, administrators, crypto, clock, transport: cluster };
-    return { clock, cluster, administration: await answerOf(clock, Administration.open(options)) };
+    return { clock, cluster, administration: await awaitResult(clock, Administration.open(options)) };
   }
 
   test("is what the administrators said last", async () => {
-    const { clock, cluster, administration } = await connected(STORE_LEVEL);
-    const kv = await answerOf(clock, opened(cluster, clock));
-    expect(await answerOf(clock, kv.historyState())).toMatchObject(DEFAULT_RETENTION);
-    await answerOf(clock, administration.limitHistory(LIMITS), 1_000);
-    expect(await answerOf(clock, kv.historyState())).toEqual({ revision: 0n, oldest: 0n, ...LIMITS });
-    await answerOf(clock, administration.close());
-    await answerOf(clock, kv.close());
+    const { clock, cluster, administration } = await connected(LEVEL_2);
+    const kv = await awaitResult(clock, opened(cluster, clock));
+    expect(await awaitResult(clock, kv.historyState())).toMatchObject(DEFAULT_RETENTION);
+    await awaitResult(clock, administration.limitHistory(LIMITS), 1_000);
+    expect(await awaitResult(clock, kv.historyState())).toEqual({ revision: 0n, oldest: 0n, ...LIMITS });
+    await awaitResult(clock, administration.close());
+    await awaitResult(clock, kv.close());
   });
 
   test("cannot be set below level 2, and not to an amount that ends watches", async () => {
-    const { clock, administration } = await connected(STORE_LEVEL - 1);
+    const { clock, administration } = await connected(LEVEL_2 - 1);
     expect(await errorOf(clock, administration.limitHistory(LIMITS), 1_000)).toMatchObject({ code: "LEVEL_TOO_LOW" });
     for (const wrong of [{ seconds: 59 }, { changes: 9_999 }, { changes: 1e9 }, { bytes: 1.5 }, { bytes: undefined }]) {
       const limits = { ...LIMITS, ...wrong } as typeof LIMITS;
       expect(await errorOf(clock, administration.limitHistory(limits))).toMatchObject({ code: "INVALID_ARGUMENT" });
     }
-    await answerOf(clock, administration.close());
+    await awaitResult(clock, administration.close());
   });
 });

@@ -7,7 +7,7 @@ import { op } from "../../../../client/kv/operations.ts";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { KEY_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { behaviours } from "../fake-replicas.ts";
-import { answerOf, connected, connectedToStore, errorOf, type Fixture } from "../fixture.ts";
+import { awaitResult, connected, connectedToStore, errorOf, type Fixture } from "../fixture.ts";
 
 async function collected<T>(entries: AsyncIterable<T>): Promise<T[]> {
   const all: T[] = [];
@@ -16,7 +16,7 @@ async function collected<T>(entries: AsyncIterable<T>): Promise<T[]> {
 }
 
 async function written({ clock, kv }: Fixture, ...pairs: (readonly [string, string])[]): Promise<void> {
-  for (const [key, value] of pairs) await answerOf(clock, kv.put(key, value));
+  for (const [key, value] of pairs) await awaitResult(clock, kv.put(key, value));
 }
 
 describe("reading at a revision", () => {
@@ -24,12 +24,16 @@ describe("reading at a revision", () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"], ["b", "1"], ["a", "2"], ["c", "1"]);
-    await answerOf(clock, kv.delete("b"));
-    expect(await answerOf(clock, kv.get("a", { revision: 2n }))).toMatchObject({ key: "a", value: "1", version: 1n });
-    expect(await answerOf(clock, kv.get("c", { revision: 3n }))).toBeNull();
-    const then = await answerOf(clock, collected(kv.range({ revision: 3n })));
+    await awaitResult(clock, kv.delete("b"));
+    expect(await awaitResult(clock, kv.get("a", { revision: 2n }))).toMatchObject({
+      key: "a",
+      value: "1",
+      version: 1n,
+    });
+    expect(await awaitResult(clock, kv.get("c", { revision: 3n }))).toBeNull();
+    const then = await awaitResult(clock, collected(kv.range({ revision: 3n })));
     expect(then.map(({ key, value }) => key + value)).toEqual(["a2", "b1"]);
-    const page = await answerOf(clock, kv.page({ revision: 3n, reverse: true, keysOnly: true }));
+    const page = await awaitResult(clock, kv.page({ revision: 3n, reverse: true, keysOnly: true }));
     expect(page).toMatchObject({ revision: 3n, entries: [{ key: "b" }, { key: "a" }], continuation: null });
   });
 
@@ -37,7 +41,7 @@ describe("reading at a revision", () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"], ["a", "2"], ["a", "3"]);
-    expect(await answerOf(clock, kv.compact(2n))).toBe(2n);
+    expect(await awaitResult(clock, kv.compact(2n))).toBe(2n);
     const gone = await errorOf(clock, kv.get("a", { revision: 1n }));
     expect(gone).toMatchObject({ code: "COMPACTED", detail: { oldest: 2n } });
     expect(await errorOf(clock, kv.page({ revision: 9n }))).toMatchObject({ code: "FUTURE_REVISION" });
@@ -45,7 +49,7 @@ describe("reading at a revision", () => {
     for (const revision of [0n, -1n, 3 as unknown as bigint]) {
       expect(await errorOf(clock, kv.get("a", { revision }))).toMatchObject({ code: "INVALID_ARGUMENT" });
     }
-    expect(await answerOf(clock, kv.historyState())).toMatchObject({ revision: 3n, oldest: 2n, seconds: 3_600 });
+    expect(await awaitResult(clock, kv.historyState())).toMatchObject({ revision: 3n, oldest: 2n, seconds: 3_600 });
   });
 
   test.each([false, true])("all pages of a range belong to one revision (reverse: %s)", async (reverse) => {
@@ -62,19 +66,19 @@ describe("reading at a revision", () => {
       return seen;
     })();
     const all = ["a1", "b1", "c1", "d1"];
-    expect(await answerOf(clock, reading)).toEqual(reverse ? all.reverse() : all);
+    expect(await awaitResult(clock, reading)).toEqual(reverse ? all.reverse() : all);
   });
 
   test("pages of one revision can be asked for one by one", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"], ["b", "1"], ["c", "1"]);
-    const first = await answerOf(clock, kv.page({ limit: 1 }));
+    const first = await awaitResult(clock, kv.page({ limit: 1 }));
     await written(fixture, ["aa", "2"], ["b", "2"]);
     const { revision } = first;
     const keys: string[] = [];
     for (let { continuation } = first; continuation !== null; ) {
-      const page = await answerOf(clock, kv.page({ limit: 1, revision, continuation }));
+      const page = await awaitResult(clock, kv.page({ limit: 1, revision, continuation }));
       keys.push(...page.entries.map(({ key, value }) => key + value));
       continuation = page.continuation;
     }
@@ -88,9 +92,9 @@ test("getMany: all keys at one revision, in their order, and typed by their numb
   await written(fixture, ["a", "1"], ["b", "1"]);
   const reading = kv.getMany(["b", "absent", "a"]);
   expectTypeOf(reading).resolves.toEqualTypeOf<[Entry<string> | null, Entry<string> | null, Entry<string> | null]>();
-  const [b, absent, a] = await answerOf(clock, reading);
+  const [b, absent, a] = await awaitResult(clock, reading);
   expect([b?.value, absent, a?.value]).toEqual(["1", null, "1"]);
-  expect(await answerOf(clock, kv.getMany([]))).toEqual([]);
+  expect(await awaitResult(clock, kv.getMany([]))).toEqual([]);
 
   // The reply has no room for b, and b is written before it is read again. Then a is read again, too.
   let left = cluster.replicas.length;
@@ -99,7 +103,7 @@ test("getMany: all keys at one revision, in their order, and typed by their numb
     if (--left === 0) store.store.commit([{ key: "b", value: utf8("2"), lease: "" }]);
     return true;
   };
-  const both = await answerOf(clock, kv.getMany(["a", "b"]));
+  const both = await awaitResult(clock, kv.getMany(["a", "b"]));
   expect(both.map((entry) => entry?.value)).toEqual(["1", "2"]);
   const last = store.seen.at(-1);
   expect(last?.type === "getAt" && [latin1(last.key), last.revision]).toEqual(["a", 3]);
@@ -110,12 +114,12 @@ test("count: over as many commands as it takes, at one revision", async () => {
   const { clock, kv, store } = fixture;
   await written(fixture, ["a", ""], ["b/1", ""], ["b/2", ""], ["b/3", ""], ["c", ""]);
   store.pageMax = 2;
-  expect(await answerOf(clock, kv.count())).toBe(5);
+  expect(await awaitResult(clock, kv.count())).toBe(5);
   const revisions = store.seen.flatMap((command) => (command.type === "count" ? [command.revision] : []));
   expect([...new Set(revisions)]).toEqual([0, 5]);
-  expect(await answerOf(clock, kv.count({ prefix: "b/" }))).toBe(3);
-  expect(await answerOf(clock, kv.count({ from: "b/2", to: "c" }))).toBe(2);
-  expect(await answerOf(clock, kv.count({ revision: 2n }))).toBe(2);
+  expect(await awaitResult(clock, kv.count({ prefix: "b/" }))).toBe(3);
+  expect(await awaitResult(clock, kv.count({ from: "b/2", to: "c" }))).toBe(2);
+  expect(await awaitResult(clock, kv.count({ revision: 2n }))).toBe(2);
 });
 
 describe("history", () => {
@@ -124,11 +128,11 @@ describe("history", () => {
     const { clock, kv, store } = fixture;
     store.pageMax = 2;
     await written(fixture, ["a", "1"], ["b", "x"], ["a", "2"]);
-    await answerOf(clock, kv.delete("a"));
+    await awaitResult(clock, kv.delete("a"));
     await written(fixture, ["a", "3"]);
-    const { id } = await answerOf(clock, kv.lease(60));
-    await answerOf(clock, kv.put("a", "4", { lease: id }));
-    const all = await answerOf(clock, collected(kv.history("a")));
+    const { id } = await awaitResult(clock, kv.lease(60));
+    await awaitResult(clock, kv.put("a", "4", { lease: id }));
+    const all = await awaitResult(clock, collected(kv.history("a")));
     expectTypeOf(all).toEqualTypeOf<(Put<string> | Deletion)[]>();
     const key = { key: "a", keyBytes: utf8("a") };
     const put = { type: "put", ...key, lease: null };
@@ -151,12 +155,12 @@ describe("history", () => {
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"], ["a", "2"], ["a", "3"]);
     const revisions = async (options: Parameters<typeof kv.history>[1]) =>
-      (await answerOf(clock, collected(kv.history("a", options)))).map(({ revision }) => revision);
+      (await awaitResult(clock, collected(kv.history("a", options)))).map(({ revision }) => revision);
     expect(await revisions({ limit: 2 })).toEqual([3n, 2n]);
     expect(await revisions({ before: 3n })).toEqual([2n, 1n]);
     expect(await revisions({ before: 1n })).toEqual([]);
     expect(await revisions({ limit: 0 })).toEqual([]);
-    const [newest] = await answerOf(clock, collected(kv.history("a", { keysOnly: true })));
+    const [newest] = await awaitResult(clock, collected(kv.history("a", { keysOnly: true })));
     expectTypeOf(newest).toEqualTypeOf<KeyPut | Deletion | undefined>();
     expect(newest).not.toHaveProperty("value");
   });
@@ -168,9 +172,9 @@ describe("deletePrefix", () => {
     const { clock, kv, store } = fixture;
     await written(fixture, ["a", ""], ["b/1", ""], ["b/2", ""], ["b/3", ""], ["c", ""]);
     store.pageMax = 2;
-    expect(await answerOf(clock, kv.deletePrefix("b/"))).toEqual({ deleted: 3, revision: 7n });
-    expect((await answerOf(clock, collected(kv.range()))).map(({ key }) => key)).toEqual(["a", "c"]);
-    expect(await answerOf(clock, kv.deletePrefix("b/"))).toEqual({ deleted: 0, revision: 7n });
+    expect(await awaitResult(clock, kv.deletePrefix("b/"))).toEqual({ deleted: 3, revision: 7n });
+    expect((await awaitResult(clock, collected(kv.range()))).map(({ key }) => key)).toEqual(["a", "c"]);
+    expect(await awaitResult(clock, kv.deletePrefix("b/"))).toEqual({ deleted: 0, revision: 7n });
   });
 
   test("its outcome may be unknown, as that of a put", async () => {
@@ -181,7 +185,7 @@ describe("deletePrefix", () => {
     const error = await errorOf(clock, kv.deletePrefix("b/", { timeoutMs: 500 }), 1_000);
     expect(error).toBeInstanceOf(UnknownOutcomeError);
     for (const replica of cluster.replicas) replica.behaviour = null;
-    const outcome = await answerOf(clock, kv.outcome((error as UnknownOutcomeError).requestId), 5_000);
+    const outcome = await awaitResult(clock, kv.outcome((error as UnknownOutcomeError).requestId), 5_000);
     expect(outcome).toMatchObject({ type: "replied", result: { type: "deletedRange", deleted: 1 } });
   });
 });
@@ -193,21 +197,21 @@ describe("a namespace", () => {
     await written(fixture, ["app", "0"], ["app/", "0"], ["app0", "0"]);
     const app = kv.namespace("app/");
     await written({ ...fixture, kv: app }, ["a", "1"], ["b/1", "1"], ["b/2", "1"]);
-    expect(await answerOf(clock, kv.get("app/a"))).toMatchObject({ key: "app/a", value: "1" });
-    expect(await answerOf(clock, app.get("a"))).toMatchObject({ key: "a", keyBytes: utf8("a"), value: "1" });
+    expect(await awaitResult(clock, kv.get("app/a"))).toMatchObject({ key: "app/a", value: "1" });
+    expect(await awaitResult(clock, app.get("a"))).toMatchObject({ key: "a", keyBytes: utf8("a"), value: "1" });
     const keys = async (options: Parameters<typeof kv.range>[0]) =>
-      (await answerOf(clock, collected(app.range({ pageSize: 1, ...options })))).map(({ key }) => key);
+      (await awaitResult(clock, collected(app.range({ pageSize: 1, ...options })))).map(({ key }) => key);
     expect(await keys({})).toEqual(["a", "b/1", "b/2"]);
     expect(await keys({ reverse: true })).toEqual(["b/2", "b/1", "a"]);
     expect(await keys({ prefix: "b/" })).toEqual(["b/1", "b/2"]);
     expect(await keys({ from: "b", to: "b/2" })).toEqual(["b/1"]);
-    expect(await answerOf(clock, app.count())).toBe(3);
-    expect((await answerOf(clock, app.getMany(["a", "app"]))).map((entry) => entry?.key)).toEqual(["a", undefined]);
-    expect(await answerOf(clock, app.cas("a", { expect: "absent", value: "" }))).toMatchObject({ swapped: false });
-    expect(await answerOf(clock, app.namespace("b/").get("1"))).toMatchObject({ key: "1" });
-    expect(await answerOf(clock, app.delete("a"))).toMatchObject({ deleted: true });
-    expect(await answerOf(clock, app.deletePrefix(""))).toMatchObject({ deleted: 2 });
-    expect((await answerOf(clock, collected(kv.range()))).map(({ key }) => key)).toEqual(["app", "app/", "app0"]);
+    expect(await awaitResult(clock, app.count())).toBe(3);
+    expect((await awaitResult(clock, app.getMany(["a", "app"]))).map((entry) => entry?.key)).toEqual(["a", undefined]);
+    expect(await awaitResult(clock, app.cas("a", { expect: "absent", value: "" }))).toMatchObject({ swapped: false });
+    expect(await awaitResult(clock, app.namespace("b/").get("1"))).toMatchObject({ key: "1" });
+    expect(await awaitResult(clock, app.delete("a"))).toMatchObject({ deleted: true });
+    expect(await awaitResult(clock, app.deletePrefix(""))).toMatchObject({ deleted: 2 });
+    expect((await awaitResult(clock, collected(kv.range()))).map(({ key }) => key)).toEqual(["app", "app/", "app0"]);
   });
 
   test("needs a prefix, and counts it to the length of keys", async () => {
@@ -215,7 +219,7 @@ describe("a namespace", () => {
     expect(() => kv.namespace("")).toThrow(expect.objectContaining({ code: "KEY_EMPTY" }));
     const deep = kv.namespace("n".repeat(KEY_BYTES_MAX));
     expect(await errorOf(clock, deep.put("a", ""))).toMatchObject({ code: "KEY_TOO_LARGE" });
-    expect(await answerOf(clock, deep.count({ prefix: "a" }))).toBe(0);
+    expect(await awaitResult(clock, deep.count({ prefix: "a" }))).toBe(0);
   });
 });
 
@@ -246,6 +250,6 @@ describe("a cluster below level 2", () => {
     for (const call of calls) {
       expect(await errorOf(clock, call, 1_000)).toMatchObject({ code: "LEVEL_TOO_LOW", detail: { needed: 2 } });
     }
-    expect(await answerOf(clock, kv.get("a"))).toMatchObject({ value: "1", modRevision: 1n });
+    expect(await awaitResult(clock, kv.get("a"))).toMatchObject({ value: "1", modRevision: 1n });
   });
 });

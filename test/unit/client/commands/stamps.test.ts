@@ -6,9 +6,9 @@ import { Proof } from "../../../../client/watch/proof.ts";
 import { bytesOf, EMPTY } from "../../../../protocol/base/bytes.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
 import { encodeStoreResult, type StampedChange } from "../../../../protocol/store/store-commands.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_5, LEVEL_6 } from "../../../support/levels.ts";
 import { crypto } from "../fake-replicas.ts";
-import { answerOf, errorOf, opened } from "../fixture.ts";
+import { awaitResult, errorOf, opened } from "../fixture.ts";
 import { connectedToService } from "../real-store.ts";
 
 const NONE = { writer: null, timeMs: null };
@@ -21,62 +21,62 @@ async function first<T>(count: number, items: AsyncIterable<T>): Promise<T[]> {
 }
 
 test("reads have stamps only if they ask, and null for versions from below level 6", async () => {
-  let level: number = SPEED_LEVEL;
+  let level: number = LEVEL_5;
   const { clock, cluster, kv: whole } = await connectedToService(() => level);
-  const other = await answerOf(clock, opened(cluster, clock));
+  const other = await awaitResult(clock, opened(cluster, clock));
   const kv = whole.namespace("n/");
-  await answerOf(clock, Promise.all([kv.put("a", "old"), kv.put("b", "old")]));
-  level = HARDENING_LEVEL;
-  await answerOf(clock, other.put("n/a", "new"));
+  await awaitResult(clock, Promise.all([kv.put("a", "old"), kv.put("b", "old")]));
+  level = LEVEL_6;
+  await awaitResult(clock, other.put("n/a", "new"));
   const stamp = { writer: other.clientId, timeMs: cluster.executor.applied.timestampMs };
-  const entry = await answerOf(clock, kv.get("a", { stamps }));
+  const entry = await awaitResult(clock, kv.get("a", { stamps }));
   expect(JSON.parse(JSON.stringify(entry))).toMatchObject({ key: "a", value: "new", ...stamp });
-  expect(await answerOf(clock, kv.get("a"))).not.toHaveProperty("writer");
-  expect(await answerOf(clock, kv.get("a", { stamps, revision: 2n }))).toMatchObject({ value: "old", ...NONE });
-  expect(await answerOf(clock, kv.getMany(["a", "b", "c"], { stamps }))).toMatchObject([stamp, NONE, null]);
-  expect(await answerOf(clock, first(9, kv.range({ stamps, pageSize: 1 })))).toMatchObject([stamp, NONE]);
+  expect(await awaitResult(clock, kv.get("a"))).not.toHaveProperty("writer");
+  expect(await awaitResult(clock, kv.get("a", { stamps, revision: 2n }))).toMatchObject({ value: "old", ...NONE });
+  expect(await awaitResult(clock, kv.getMany(["a", "b", "c"], { stamps }))).toMatchObject([stamp, NONE, null]);
+  expect(await awaitResult(clock, first(9, kv.range({ stamps, pageSize: 1 })))).toMatchObject([stamp, NONE]);
   const reversed = kv.range({ stamps, pageSize: 1, reverse: true, keysOnly: true });
-  expect(await answerOf(clock, first(9, reversed))).toMatchObject([NONE, stamp]);
-  await answerOf(clock, kv.delete("a"));
-  const versions = await answerOf(clock, first(9, kv.history("a", { stamps })));
+  expect(await awaitResult(clock, first(9, reversed))).toMatchObject([NONE, stamp]);
+  await awaitResult(clock, kv.delete("a"));
+  const versions = await awaitResult(clock, first(9, kv.history("a", { stamps })));
   expect(JSON.parse(JSON.stringify(versions))).toMatchObject([{ type: "delete", writer: kv.clientId }, stamp, NONE]);
-  const now = await answerOf(clock, kv.now());
+  const now = await awaitResult(clock, kv.now());
   expect(now).toEqual({ revision: 4n, timeMs: cluster.executor.applied.timestampMs });
 });
 
-test.each([0, SPEED_LEVEL])("at level %i, reads with stamps give null, and now is refused", async (level) => {
+test.each([0, LEVEL_5])("at level %i, reads with stamps give null, and now is refused", async (level) => {
   const { clock, kv } = await connectedToService(() => level);
-  await answerOf(clock, Promise.all([kv.put("a", "1"), kv.put("b", "2")]));
-  expect(await answerOf(clock, kv.get("a", { stamps }))).toMatchObject({ value: "1", ...NONE });
-  expect(await answerOf(clock, kv.get("c", { stamps }))).toBeNull();
-  expect(await answerOf(clock, first(9, kv.range({ stamps, pageSize: 1 })))).toMatchObject([NONE, NONE]);
-  expect(await answerOf(clock, new WriterNames(kv).of(kv.clientId))).toBeNull();
+  await awaitResult(clock, Promise.all([kv.put("a", "1"), kv.put("b", "2")]));
+  expect(await awaitResult(clock, kv.get("a", { stamps }))).toMatchObject({ value: "1", ...NONE });
+  expect(await awaitResult(clock, kv.get("c", { stamps }))).toBeNull();
+  expect(await awaitResult(clock, first(9, kv.range({ stamps, pageSize: 1 })))).toMatchObject([NONE, NONE]);
+  expect(await awaitResult(clock, new WriterNames(kv).of(kv.clientId))).toBeNull();
   expect(await errorOf(clock, kv.now())).toMatchObject({ code: "LEVEL_TOO_LOW", detail: { needed: 6 } });
 });
 
 test("a watch gets stamps from the raise of the level on, each change once", async () => {
-  let level: number = SPEED_LEVEL;
+  let level: number = LEVEL_5;
   const { clock, kv } = await connectedToService(() => level);
   const watch = kv.watch({ stamps, previous: true, fromRevision: 1n });
   const early = watch.next();
-  await answerOf(clock, kv.put("a", "1"));
-  expect((await answerOf(clock, early)).value).toMatchObject({ value: "1", ...NONE });
-  level = HARDENING_LEVEL;
-  await answerOf(clock, kv.put("a", "2"));
-  await answerOf(clock, kv.delete("a"));
+  await awaitResult(clock, kv.put("a", "1"));
+  expect((await awaitResult(clock, early)).value).toMatchObject({ value: "1", ...NONE });
+  level = LEVEL_6;
+  await awaitResult(clock, kv.put("a", "2"));
+  await awaitResult(clock, kv.delete("a"));
   const own = { writer: kv.clientId, timeMs: expect.any(Number) };
-  expect(await answerOf(clock, first(2, watch))).toMatchObject([
+  expect(await awaitResult(clock, first(2, watch))).toMatchObject([
     { value: "2", ...own, previous: NONE },
     { type: "delete", ...own, previous: own },
   ]);
 });
 
 test("each change of a revision gets its stamp, also in watches that share a stream", async () => {
-  const { clock, kv } = await connectedToService(() => HARDENING_LEVEL);
-  await answerOf(clock, Promise.all([kv.put("a", "1"), kv.put("b", "1")]));
-  await answerOf(clock, kv.deletePrefix(""));
+  const { clock, kv } = await connectedToService(() => LEVEL_6);
+  await awaitResult(clock, Promise.all([kv.put("a", "1"), kv.put("b", "1")]));
+  await awaitResult(clock, kv.deletePrefix(""));
   const read = (key: string, asks: boolean) => first(1, kv.watch({ key, stamps: asks, fromRevision: 3n }));
-  const [a, b, plain] = await answerOf(clock, Promise.all([read("a", true), read("b", true), read("b", false)]));
+  const [a, b, plain] = await awaitResult(clock, Promise.all([read("a", true), read("b", true), read("b", false)]));
   expect([a, b]).toMatchObject([[{ writer: kv.clientId }], [{ writer: kv.clientId }]]);
   expect(plain[0]).not.toHaveProperty("writer");
 });

@@ -5,7 +5,7 @@ import type { Call } from "../../../../client/requests/call.ts";
 import { refusedBy } from "../../../../client/requests/failures.ts";
 import { nonceAt, timeIn } from "../../../../protocol/gateway/client-handshake.ts";
 import { crypto, type FakeCluster } from "../fake-replicas.ts";
-import { answerOf, connected, errorOf } from "../fixture.ts";
+import { awaitResult, connected, errorOf } from "../fixture.ts";
 
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
@@ -24,11 +24,11 @@ describe("a client whose clock is wrong", () => {
     async (ms) => {
       const { clock, cluster, kv } = await connected({ prepare: clientAhead(ms) });
       // In another session than the one that its own clock gave.
-      await answerOf(clock, kv.put("a", "1"), 500);
-      await answerOf(clock, kv.put("a", "2", { deadlineMs: clock.wallMs() + 1_000 }));
+      await awaitResult(clock, kv.put("a", "1"), 500);
+      await awaitResult(clock, kv.put("a", "2", { deadlineMs: clock.wallMs() + 1_000 }));
       const late = kv.put("a", "3", { deadlineMs: clock.wallMs() - 10_000 });
       expect(await errorOf(clock, late)).toMatchObject({ code: "DEADLINE" });
-      expect((await answerOf(clock, kv.get("a")))?.value).toBe("2");
+      expect((await awaitResult(clock, kv.get("a")))?.value).toBe("2");
       const session = cluster.replica(0).sessions.at(-1) ?? 0;
       expect(Math.abs(session / 1_000 - (clock.wallMs() - ms))).toBeLessThan(HOUR_MS);
     },
@@ -36,12 +36,12 @@ describe("a client whose clock is wrong", () => {
 
   test("is told the time anew when a deadline passes too early", async () => {
     const { clock, cluster, kv } = await connected({ prepare: clientAhead(0) });
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     // The clocks of all replicas jump: the cluster's time is ahead from now on.
     cluster.aheadMs = HOUR_MS;
     const put = () => kv.put("a", "2", { deadlineMs: clock.wallMs() + 60_000 });
     expect(await errorOf(clock, put())).toMatchObject({ code: "DEADLINE", detail: { outcome: "not-executed" } });
-    await answerOf(clock, put(), 500);
+    await awaitResult(clock, put(), 500);
   });
 
   test("and whose replicas tell no time is told that its clock is ahead", async () => {
@@ -58,14 +58,14 @@ describe("a client whose clock is wrong", () => {
     cluster.aheadMs = 0;
     cluster.forgetWaiting();
     cluster.resume();
-    expect(await answerOf(clock, kv.outcome(requestId), 500)).toEqual({ type: "unknown" });
+    expect(await awaitResult(clock, kv.outcome(requestId), 500)).toEqual({ type: "unknown" });
     // A process that did not send it hears why.
     expect(refusedBy({ lane: "resolve" } as Call, "SESSION_AHEAD").message).toMatch(/not executed yet/);
   });
 
   test("opens one session only when its clock is right", async () => {
     const { clock, cluster, kv } = await connected({ prepare: clientAhead(1_000) });
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     expect(new Set(cluster.replica(0).sessions).size).toBe(1);
   });
 });

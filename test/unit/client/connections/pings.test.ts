@@ -13,7 +13,7 @@ import {
   GATEWAY_LIMITS,
 } from "../../../../server/network/gateway/client-session.ts";
 import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
-import { answerOf, connectedToStore, opened } from "../fixture.ts";
+import { awaitResult, connectedToStore, opened } from "../fixture.ts";
 
 const STEP_MS = 50;
 
@@ -113,7 +113,7 @@ async function onLine(kind: { blind?: boolean; older?: boolean } = {}) {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ n: 1, clock });
   const line = new Line(clock, cluster, kind);
-  const kv = await answerOf(clock, opened(cluster, clock, { transport: line }), 1_000);
+  const kv = await awaitResult(clock, opened(cluster, clock, { transport: line }), 1_000);
   await clock.advance(10_000);
   const [wire] = line.wires as [Line["wires"][number]];
   return { clock, kv, line, wire };
@@ -164,8 +164,8 @@ describe("a dead connection", () => {
         },
       };
       cluster.regency = 0;
-      const kv = await answerOf(clock, opened(cluster, clock, { transport }));
-      const lease = await answerOf(clock, kv.lease(seconds));
+      const kv = await awaitResult(clock, opened(cluster, clock, { transport }));
+      const lease = await awaitResult(clock, kv.lease(seconds));
       await clock.advance(1_000 * seconds * (1 + phase / 30) - 1);
       epoch++;
       await clock.advance(1_000 * seconds);

@@ -13,7 +13,7 @@ import { encodeLink } from "../../../../protocol/membership/view-chain.ts";
 import type { View } from "../../../../protocol/ordering/view.ts";
 import { addressOf } from "../../protocol/view-fixture.ts";
 import { FakeClock, FakeCluster, type FakeReplica } from "../fake-replicas.ts";
-import { answerOf, connected, opened } from "../fixture.ts";
+import { awaitResult, connected, opened } from "../fixture.ts";
 
 const replaceFirst =
   (cluster: FakeCluster) =>
@@ -45,15 +45,15 @@ class Memory implements ViewStore {
 describe("adopting a view (section 7)", () => {
   test("a request of an older view is answered NEWER_VIEW; the link is fetched, and the same request goes on", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     const view = cluster.reconfigure((now) => cluster.world.adding(now, 4));
-    expect(await answerOf(clock, kv.put("a", "2"), 2_000)).toMatchObject({ version: 2n });
+    expect(await awaitResult(clock, kv.put("a", "2"), 2_000)).toMatchObject({ version: 2n });
     expect(kv.view.digest).toBe(view.digest);
     await clock.advance(1_000);
     expect(kv.replicas().map(({ replica, connected: up }) => [replica, up])).toEqual(
       [0, 1, 2, 3, 4].map((id) => [id, true]),
     );
-    expect(await answerOf(clock, kv.put("a", "3"))).toMatchObject({ version: 3n });
+    expect(await awaitResult(clock, kv.put("a", "3"))).toMatchObject({ version: 3n });
     expect(cluster.executed).toHaveLength(3);
     const [last] = cluster.replica(4).received.slice(-1);
     expect(last?.envelope.view).toBe(1);
@@ -74,7 +74,7 @@ describe("adopting a view (section 7)", () => {
       }
       cluster.reconfigure(replaceFirst(cluster));
       if (when === "after") cluster.resume();
-      expect(await answerOf(clock, written, 10_000)).toMatchObject({ version: 1n });
+      expect(await awaitResult(clock, written, 10_000)).toMatchObject({ version: 1n });
       expect(kv.view.id).toBe(1);
       expect(cluster.executed).toHaveLength(1);
       const sequences = new Set(
@@ -97,20 +97,20 @@ describe("adopting a view (section 7)", () => {
     cluster.forgetWaiting();
     cluster.reconfigure(replaceFirst(cluster));
     cluster.resume();
-    await answerOf(clock, written, 10_000);
+    await awaitResult(clock, written, 10_000);
     expect(cluster.executed).toHaveLength(1);
   });
 
   test("a replica with other keys, one at another address, one that left: each connection is what it must be", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.reconfigure((view) => cluster.world.rotating(view, 1));
-    await answerOf(clock, kv.put("a", "1"), 10_000);
+    await awaitResult(clock, kv.put("a", "1"), 10_000);
     cluster.reconfigure(() => ({ type: "setAddress", id: 2, address: { ...addressOf(40) } }));
-    await answerOf(clock, kv.put("a", "2"), 10_000);
+    await awaitResult(clock, kv.put("a", "2"), 10_000);
     cluster.reconfigure((view) => cluster.world.adding(view, 4));
-    await answerOf(clock, kv.put("a", "3"), 10_000);
+    await awaitResult(clock, kv.put("a", "3"), 10_000);
     cluster.reconfigure(() => ({ type: "remove", id: 0 }));
-    await answerOf(clock, kv.put("a", "4"), 10_000);
+    await awaitResult(clock, kv.put("a", "4"), 10_000);
     await clock.advance(6_000);
     expect(kv.replicas().map(({ replica, address, connected: up }) => [replica, address, up])).toEqual([
       [1, "127.0.0.1:7010", true],
@@ -119,14 +119,14 @@ describe("adopting a view (section 7)", () => {
       [4, "127.0.0.1:7040", true],
     ]);
     expect(cluster.openChannels).toBe(4);
-    await answerOf(clock, kv.close());
+    await awaitResult(clock, kv.close());
     expect([cluster.openChannels, clock.timers]).toEqual([0, 0]);
   });
 
   test("the one that lags behind is no obstacle, and no vote of another view counts", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.reconfigure(replaceFirst(cluster), { except: [3] });
-    await answerOf(clock, kv.put("a", "1"), 10_000);
+    await awaitResult(clock, kv.put("a", "1"), 10_000);
     expect([kv.view.id, cluster.replica(3).view.id]).toEqual([1, 0]);
     cluster.replica(1).behaviour = (honest) => ({ ...honest, view: 0 });
     const written = kv.put("a", "2");
@@ -139,7 +139,7 @@ describe("adopting a view (section 7)", () => {
     // 2 and 4 said so in view 1, and 1 for view 0: two votes.
     expect(done).toBe(false);
     cluster.replica(1).behaviour = null;
-    expect(await answerOf(clock, written, 10_000)).toMatchObject({ version: 2n });
+    expect(await awaitResult(clock, written, 10_000)).toMatchObject({ version: 2n });
   });
 
   test("votes of the old view and of the new one are not added up", async () => {
@@ -160,12 +160,12 @@ describe("adopting a view (section 7)", () => {
     await clock.advance(5_000);
     expect([done, kv.view.id]).toEqual([false, 1]);
     for (const id of [0, 1]) cluster.replica(id).behaviour = null;
-    expect(await answerOf(clock, written, 10_000)).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, written, 10_000)).toMatchObject({ version: 1n });
   });
 
   test("reads that ran at once in the old view are not completed by the new one's answers", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     // Two of the three equal answers that a read takes.
     for (const id of [2, 3]) cluster.replica(id).behaviour = () => null;
     const read = kv.get("a");
@@ -181,7 +181,7 @@ describe("adopting a view (section 7)", () => {
     await clock.advance(90);
     expect(done).toBe(false);
     for (const id of [0, 1]) cluster.replica(id).behaviour = null;
-    expect((await answerOf(clock, read, 10_000))?.value).toBe("1");
+    expect((await awaitResult(clock, read, 10_000))?.value).toBe("1");
     expect(kv.view.id).toBe(1);
   });
 });
@@ -191,9 +191,9 @@ describe("a client that was away (section 7)", () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     moveOn(cluster);
-    const kv = await answerOf(clock, opened(cluster, clock), 10_000);
+    const kv = await awaitResult(clock, opened(cluster, clock), 10_000);
     expect(ids(kv.view)).toEqual([4, 5, 6, 7]);
-    expect(await answerOf(clock, kv.put("a", "1"), 1_000)).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"), 1_000)).toMatchObject({ version: 1n });
     for (const id of [0, 1, 2, 3]) expect(cluster.replica(id).received).toEqual([]);
   });
 
@@ -202,9 +202,9 @@ describe("a client that was away (section 7)", () => {
     const cluster = new FakeCluster({ clock, n: 4, f: 1, mode: "cft" });
     cluster.reconfigure(() => ({ type: "remove", id: 3 }));
     for (const id of [0, 3]) cluster.replica(id).down = true;
-    const kv = await answerOf(clock, opened(cluster, clock), 10_000);
+    const kv = await awaitResult(clock, opened(cluster, clock), 10_000);
     expect(ids(kv.view)).toEqual([0, 1, 2]);
-    expect(await answerOf(clock, kv.put("a", "1"), 1_000)).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"), 1_000)).toMatchObject({ version: 1n });
   });
 
   test("a replica that took the place of a member at its address shows the way, too", async () => {
@@ -217,18 +217,18 @@ describe("a client that was away (section 7)", () => {
         return { type: "replace", id, member, ready: world.ready(view, member) };
       });
     }
-    const kv = await answerOf(clock, opened(cluster, clock), 10_000);
+    const kv = await awaitResult(clock, opened(cluster, clock), 10_000);
     expect(ids(kv.view)).toEqual([4, 5, 6, 7]);
     expect(kv.replicas().map(({ faults }) => faults)).toEqual([0, 0, 0, 0]);
-    await answerOf(clock, kv.put("a", "1"), 1_000);
+    await awaitResult(clock, kv.put("a", "1"), 1_000);
   });
 
   test("asks again for what does not fit one answer", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     for (let step = 0; step < 2 * LINKS_PER_ANSWER_MAX + 3; step++) cluster.reconfigure(setF(step % 2));
-    const kv = await answerOf(clock, opened(cluster, clock), 10_000);
-    await answerOf(clock, kv.put("a", "1"), 10_000);
+    const kv = await awaitResult(clock, opened(cluster, clock), 10_000);
+    await awaitResult(clock, kv.put("a", "1"), 10_000);
     expect(kv.view.id).toBe(2 * LINKS_PER_ANSWER_MAX + 3);
   });
 
@@ -237,14 +237,14 @@ describe("a client that was away (section 7)", () => {
     const cluster = new FakeCluster({ clock });
     moveOn(cluster);
     const views = new Memory();
-    const first = await answerOf(clock, opened(cluster, clock, { views }), 10_000);
-    await answerOf(clock, first.close());
+    const first = await awaitResult(clock, opened(cluster, clock, { views }), 10_000);
+    await awaitResult(clock, first.close());
     expect(views.saves).toBeGreaterThan(0);
     // Those of the first view are gone for good.
     for (const id of [0, 1, 2, 3]) cluster.replica(id).down = true;
-    const second = await answerOf(clock, opened(cluster, clock, { views }), 10_000);
+    const second = await awaitResult(clock, opened(cluster, clock, { views }), 10_000);
     expect(ids(second.view)).toEqual([4, 5, 6, 7]);
-    await answerOf(clock, second.put("a", "1"), 1_000);
+    await awaitResult(clock, second.put("a", "1"), 1_000);
     const saved = views.bytes as Uint8Array;
     const other = new FakeCluster({ clock: new FakeClock() });
     moveOn(other);
@@ -256,10 +256,10 @@ describe("a client that was away (section 7)", () => {
     ]) {
       views.bytes = bytes;
       const kv = opened(cluster, clock, { views, timeoutMs: 500 });
-      await expect(answerOf(clock, kv, 2_000)).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE" });
+      await expect(awaitResult(clock, kv, 2_000)).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE" });
     }
     views.bytes = saved;
-    const elsewhere = await answerOf(
+    const elsewhere = await awaitResult(
       other.clock as FakeClock,
       opened(other, other.clock as FakeClock, { views }),
       5_000,
@@ -272,9 +272,9 @@ describe("a client that was away (section 7)", () => {
     const cluster = new FakeCluster({ clock });
     moveOn(cluster);
     const fails = () => Promise.reject(new Error("no disk"));
-    const kv = await answerOf(clock, opened(cluster, clock, { views: { load: fails, save: fails } }), 10_000);
+    const kv = await awaitResult(clock, opened(cluster, clock, { views: { load: fails, save: fails } }), 10_000);
     expect(kv.view.id).toBe(4);
-    await answerOf(clock, kv.close());
+    await awaitResult(clock, kv.close());
   });
 });
 
@@ -347,7 +347,7 @@ describe("liars (section 7)", () => {
     expect(liar.fetches).toBeGreaterThan(0);
     expect(kv.view.id).toBe(0);
     expect(kv.replicas()[0]?.faults).toBeGreaterThan(0);
-    expect(await answerOf(clock, kv.put("a", "1"), 1_000)).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"), 1_000)).toMatchObject({ version: 1n });
     expect(cluster.executed).toHaveLength(1);
   });
 
@@ -362,7 +362,7 @@ describe("liars (section 7)", () => {
     expect([kv.view.id, cluster.executed.length]).toEqual([0, 1]);
     for (const { fetches } of cluster.replicas) expect(fetches).toBeGreaterThan(0);
     for (const replica of cluster.replicas) replica.behaviour = null;
-    await answerOf(clock, other, 10_000);
+    await awaitResult(clock, other, 10_000);
   });
 
   test("a storm of NEWER_VIEW costs a fetch per half second, and no request its end", async () => {
@@ -372,7 +372,7 @@ describe("liars (section 7)", () => {
     liar.behaviour = () =>
       Array.from({ length: 50 }, (_, at) => ({ status: "NEWER_VIEW", body: "full", result: EMPTY, view: at }));
     for (let round = 0; round < 20; round++) {
-      await answerOf(clock, kv.put("a", `${round}`), 1_000);
+      await awaitResult(clock, kv.put("a", `${round}`), 1_000);
       await clock.advance(100);
     }
     expect(liar.fetches).toBeGreaterThan(0);
@@ -398,7 +398,7 @@ describe("liars (section 7)", () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     cluster.replica(0).hello = { replica: 9, view: 3 };
-    const kv = await answerOf(clock, opened(cluster, clock), 5_000);
+    const kv = await awaitResult(clock, opened(cluster, clock), 5_000);
     expect(kv.replicas()[0]?.fault).toMatchObject({ code: "CLUSTER_MISMATCH", definite: true });
     expect(cluster.replica(0).fetches).toBe(1);
   });
@@ -449,7 +449,7 @@ describe("the view file", () => {
     const opening = opened(cluster, clock, { views });
     // Reading the file takes real time.
     while (cluster.openChannels === 0) await new Promise((resolve) => setImmediate(resolve));
-    const kv = await answerOf(clock, opening, 10_000);
+    const kv = await awaitResult(clock, opening, 10_000);
     expect(kv.view.id).toBe(4);
     const closing = kv.close();
     await clock.settle();

@@ -1,15 +1,15 @@
 /** What spares callers a search: JSON of entries, errors that name the key, misspelt options, updates. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { bytes, json } from "../../../../client/base/codecs.ts";
-import { answerOf, connected, errorOf } from "../fixture.ts";
+import { awaitResult, connected, errorOf } from "../fixture.ts";
 
 afterEach(() => vi.restoreAllMocks());
 
 describe("JSON.stringify of an entry", () => {
   test("gives revisions as text, and bytes that are not UTF-8 as base64", async () => {
     const { clock, kv } = await connected();
-    await answerOf(clock, kv.put("a", "1"));
-    const entry = await answerOf(clock, kv.get("a"), 100);
+    await awaitResult(clock, kv.put("a", "1"));
+    const entry = await awaitResult(clock, kv.get("a"), 100);
     expect(JSON.parse(JSON.stringify(entry))).toEqual({
       key: "a",
       value: "1",
@@ -18,36 +18,36 @@ describe("JSON.stringify of an entry", () => {
       version: 1,
     });
     const raw = kv.withCodec(bytes);
-    await answerOf(clock, raw.put(Uint8Array.of(0xff), Uint8Array.of(0xfe)));
-    const { entries } = await answerOf(clock, raw.page({ from: Uint8Array.of(0xff) }), 100);
+    await awaitResult(clock, raw.put(Uint8Array.of(0xff), Uint8Array.of(0xfe)));
+    const { entries } = await awaitResult(clock, raw.page({ from: Uint8Array.of(0xff) }), 100);
     expect(JSON.parse(JSON.stringify(entries))).toMatchObject([{ keyBase64: "/w==", valueBase64: "/g==" }]);
-    const keys = await answerOf(clock, kv.page({ prefix: "a", keysOnly: true }), 100);
+    const keys = await awaitResult(clock, kv.page({ prefix: "a", keysOnly: true }), 100);
     expect(JSON.parse(JSON.stringify(keys.entries))[0]).not.toHaveProperty("value");
   });
 });
 
 test("a value that does not fit the codec: the error names the key, and its advice works", async () => {
   const { clock, kv } = await connected();
-  await answerOf(clock, kv.withCodec(bytes).put("color/sky", Uint8Array.of(0xff)));
+  await awaitResult(clock, kv.withCodec(bytes).put("color/sky", Uint8Array.of(0xff)));
   for (const read of [() => kv.get("color/sky"), () => kv.page({ prefix: "color/" })]) {
     const error = await errorOf(clock, read(), 100);
     expect(error).toMatchObject({ code: "DECODE_FAILED", detail: { key: "color/sky" } });
     expect(String(error)).toContain('"color/sky": the value is not UTF-8 text; read it with kv.withCodec(bytes)');
   }
-  expect((await answerOf(clock, kv.withCodec(bytes).get("color/sky"), 100))?.value).toEqual(Uint8Array.of(0xff));
+  expect((await awaitResult(clock, kv.withCodec(bytes).get("color/sky"), 100))?.value).toEqual(Uint8Array.of(0xff));
 });
 
 test("a misspelt option is named once, with the one that was meant; known ones are not", async () => {
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
   const { clock, kv } = await connected();
-  await answerOf(
+  await awaitResult(
     clock,
     kv.put("a", "1", { ifAbsent: true, timeoutMs: 1_000, signal: undefined, deadlineMs: undefined }),
   );
   expect(warn).not.toHaveBeenCalled();
   const misspelt = { ifrevision: 7n } as object;
-  for (let time = 0; time < 2; time++) await answerOf(clock, kv.put("a", "2", misspelt));
-  await answerOf(clock, kv.get("a", { timeout: 5 } as object), 100);
+  for (let time = 0; time < 2; time++) await awaitResult(clock, kv.put("a", "2", misspelt));
+  await awaitResult(clock, kv.get("a", { timeout: 5 } as object), 100);
   const said = warn.mock.calls.map(([text]) => String(text));
   expect(said).toHaveLength(2);
   expect(said[0]).toContain('put() has no option "ifrevision", and ignores it; did you mean ifRevision?');
@@ -65,7 +65,7 @@ describe("update", () => {
     });
     // The pause between two attempts uses the system's clock.
     await expect.poll(() => clock.advance(100).then(() => calls)).toBe(2);
-    expect(await answerOf(clock, increment, 100)).toEqual({ value: 11, revision: 2n });
+    expect(await awaitResult(clock, increment, 100)).toEqual({ value: 11, revision: 2n });
     expect(calls).toBe(2);
   });
 
@@ -76,6 +76,6 @@ describe("update", () => {
       throw stop;
     });
     expect(await errorOf(clock, update, 1_000)).toBe(stop);
-    expect(await answerOf(clock, kv.get("n"), 100)).toBeNull();
+    expect(await awaitResult(clock, kv.get("n"), 100)).toBeNull();
   });
 });

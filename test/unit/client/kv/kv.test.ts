@@ -8,7 +8,7 @@ import { utf8 as utf8Bytes } from "../../../../protocol/base/bytes.ts";
 import { EARLIER_LIMITS, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
 import { behaviours } from "../fake-replicas.ts";
-import { answerOf, connected, errorOf } from "../fixture.ts";
+import { awaitResult, connected, errorOf } from "../fixture.ts";
 
 async function collected<T>(entries: AsyncIterable<T>): Promise<T[]> {
   const all: T[] = [];
@@ -19,7 +19,7 @@ async function collected<T>(entries: AsyncIterable<T>): Promise<T[]> {
 describe("writes", () => {
   test("put with conditions, delete, compare-and-swap", async () => {
     const { clock, kv } = await connected();
-    const run = <T>(promise: Promise<T>) => answerOf(clock, promise);
+    const run = <T>(promise: Promise<T>) => awaitResult(clock, promise);
     expect(await run(kv.put("a", "1", { ifAbsent: true }))).toEqual({ revision: 1n, createRevision: 1n, version: 1n });
     expect(await run(kv.put("a", "2", { ifRevision: 1n }))).toEqual({ revision: 2n, createRevision: 1n, version: 2n });
     await expect(errorOf(clock, kv.put("a", "3", { ifRevision: 1n }))).resolves.toMatchObject({ revision: 2n });
@@ -48,8 +48,8 @@ describe("writes", () => {
   test("the largest key and value pass; a larger value, a wrong revision and both conditions do not", async () => {
     const { clock, kv } = await connected();
     const key = "k".repeat(KEY_BYTES_MAX);
-    await answerOf(clock, kv.put(key, "v".repeat(EARLIER_LIMITS.valueBytes)));
-    expect((await answerOf(clock, kv.get(key), 500))?.value).toHaveLength(EARLIER_LIMITS.valueBytes);
+    await awaitResult(clock, kv.put(key, "v".repeat(EARLIER_LIMITS.valueBytes)));
+    expect((await awaitResult(clock, kv.get(key), 500))?.value).toHaveLength(EARLIER_LIMITS.valueBytes);
     expect(await errorOf(clock, kv.put("a", "v".repeat(VALUE_BYTES_MAX)))).toMatchObject({
       code: "VALUE_TOO_LARGE",
       message: expect.stringContaining("kv view upgrade"),
@@ -69,14 +69,14 @@ describe("writes", () => {
   test("times and counts that are none are refused; Infinity is for ever", async () => {
     const { clock, cluster, kv } = await connected({ timeoutMs: Number.POSITIVE_INFINITY });
     const forEver = { timeoutMs: Number.POSITIVE_INFINITY, deadlineMs: Number.POSITIVE_INFINITY };
-    await answerOf(clock, kv.put("a", "1", forEver));
-    await answerOf(clock, kv.put("b", "2", { deadlineMs: clock.wallMs() + 5_000.5 }));
+    await awaitResult(clock, kv.put("a", "1", forEver));
+    await awaitResult(clock, kv.put("b", "2", { deadlineMs: clock.wallMs() + 5_000.5 }));
     const all = async (options: object): Promise<string[]> => {
       const keys: string[] = [];
       for await (const { key } of kv.range(options)) keys.push(key);
       return keys;
     };
-    expect(await answerOf(clock, all({ limit: Number.POSITIVE_INFINITY, timeoutMs: forEver.timeoutMs }))).toEqual([
+    expect(await awaitResult(clock, all({ limit: Number.POSITIVE_INFINITY, timeoutMs: forEver.timeoutMs }))).toEqual([
       "a",
       "b",
     ]);
@@ -97,7 +97,7 @@ describe("writes", () => {
 
   test("a refusal by the service carries its code", async () => {
     const { clock, kv } = await connected();
-    const result = await answerOf(clock, kv.service.invokeOrdered(utf8Bytes("nonsense")));
+    const result = await awaitResult(clock, kv.service.invokeOrdered(utf8Bytes("nonsense")));
     expect(result).toBeInstanceOf(Uint8Array);
   });
 });
@@ -116,8 +116,8 @@ describe("reads", () => {
     const raw = kv.withCodec(bytes);
     const key = new Uint8Array([0, 255, 128, 10]);
     const value = Uint8Array.from({ length: 256 }, (_, at) => at);
-    await answerOf(clock, raw.put(key, value));
-    const entry = await answerOf(clock, raw.get(key));
+    await awaitResult(clock, raw.put(key, value));
+    const entry = await awaitResult(clock, raw.get(key));
     expect(entry?.keyBytes).toEqual(key);
     expect(entry?.value).toEqual(value);
     expect(await errorOf(clock, kv.get(key))).toMatchObject({ code: "DECODE_FAILED" });
@@ -126,18 +126,18 @@ describe("reads", () => {
   test("text comes back as it was, a byte order mark included", async () => {
     const { clock, kv } = await connected();
     for (const text of ["", "\ufeffmark", "grüße 🙂", "\0"]) {
-      await answerOf(clock, kv.put("\ufeffkey", text));
-      expect(await answerOf(clock, kv.get("\ufeffkey"))).toMatchObject({ key: "\ufeffkey", value: text });
+      await awaitResult(clock, kv.put("\ufeffkey", text));
+      expect(await awaitResult(clock, kv.get("\ufeffkey"))).toMatchObject({ key: "\ufeffkey", value: text });
     }
-    expect((await answerOf(clock, kv.page())).entries[0]?.key).toBe("\ufeffkey");
+    expect((await awaitResult(clock, kv.page())).entries[0]?.key).toBe("\ufeffkey");
   });
 
   test("range: prefix, bounds, limit, reverse, keysOnly, over pages of any size", async () => {
     const { clock, kv } = await connected();
     const keys = ["a", "b/1", "b/2", "b/3", "b\uffff", "c"];
-    await answerOf(clock, Promise.all(keys.map((key) => kv.put(key, `v ${key}`))));
+    await awaitResult(clock, Promise.all(keys.map((key) => kv.put(key, `v ${key}`))));
     const names = async (options: Parameters<typeof kv.range>[0]) =>
-      (await answerOf(clock, collected(kv.range(options)))).map(({ key }) => key);
+      (await awaitResult(clock, collected(kv.range(options)))).map(({ key }) => key);
     for (const pageSize of [undefined, 1, 2, 100]) {
       const page = { pageSize };
       expect(await names({ ...page })).toEqual(keys);
@@ -149,20 +149,20 @@ describe("reads", () => {
       expect(await names({ ...page, limit: 0 })).toEqual([]);
       expect(await names({ ...page, prefix: "z" })).toEqual([]);
     }
-    const only = await answerOf(clock, collected(kv.range({ keysOnly: true, pageSize: 2 })));
+    const only = await awaitResult(clock, collected(kv.range({ keysOnly: true, pageSize: 2 })));
     expect(only.map((entry) => "value" in entry)).toEqual(keys.map(() => false));
   });
 
   test("page: atomic, with the store revision and a continuation", async () => {
     const { clock, kv } = await connected();
-    await answerOf(clock, Promise.all(["a", "b", "c"].map((key) => kv.put(key, key))));
-    const first = await answerOf(clock, kv.page({ limit: 2 }));
+    await awaitResult(clock, Promise.all(["a", "b", "c"].map((key) => kv.put(key, key))));
+    const first = await awaitResult(clock, kv.page({ limit: 2 }));
     expect(first).toMatchObject({ revision: 3n, entries: [{ key: "a" }, { key: "b", value: "b" }] });
     if (first.continuation === null) throw new Error("there is more");
-    const second = await answerOf(clock, kv.page({ limit: 2, continuation: first.continuation }));
+    const second = await awaitResult(clock, kv.page({ limit: 2, continuation: first.continuation }));
     expect(second).toMatchObject({ entries: [{ key: "c" }], continuation: null });
-    const back = await answerOf(clock, kv.page({ limit: 2, reverse: true }));
-    const rest = await answerOf(clock, kv.page({ limit: 2, reverse: true, continuation: back.continuation ?? "" }));
+    const back = await awaitResult(clock, kv.page({ limit: 2, reverse: true }));
+    const rest = await awaitResult(clock, kv.page({ limit: 2, reverse: true, continuation: back.continuation ?? "" }));
     expect(rest.entries.map(({ key }) => key)).toEqual(["a"]);
     for (const wrong of [
       { continuation: "zz" },
@@ -177,7 +177,7 @@ describe("reads", () => {
 
   test("an abort ends a range between and within pages", async () => {
     const { clock, kv } = await connected();
-    await answerOf(clock, Promise.all(["a", "b", "c"].map((key) => kv.put(key, key))));
+    await awaitResult(clock, Promise.all(["a", "b", "c"].map((key) => kv.put(key, key))));
     const controller = new AbortController();
     const seen: string[] = [];
     const reading = (async () => {
@@ -195,16 +195,16 @@ describe("codecs", () => {
   test("json: typed, and checked by a schema both ways", async () => {
     const { clock, kv } = await connected();
     const users = kv.withCodec(json(z.object({ name: z.string() })));
-    await answerOf(clock, users.put("u", { name: "Ada" }));
-    const entry = await answerOf(clock, users.get("u"));
+    await awaitResult(clock, users.put("u", { name: "Ada" }));
+    const entry = await awaitResult(clock, users.get("u"));
     expectTypeOf(entry).toEqualTypeOf<Entry<{ name: string }> | null>();
     expect(entry?.value).toEqual({ name: "Ada" });
     expect(await errorOf(clock, users.put("u", { name: 1 } as unknown as { name: string }))).toMatchObject({
       code: "INVALID_ARGUMENT",
     });
-    await answerOf(clock, kv.put("u", '{"name":1}'));
+    await awaitResult(clock, kv.put("u", '{"name":1}'));
     expect(await errorOf(clock, users.get("u"))).toMatchObject({ code: "DECODE_FAILED" });
-    await answerOf(clock, kv.put("u", "{"));
+    await awaitResult(clock, kv.put("u", "{"));
     expect(await errorOf(clock, kv.withCodec(json<unknown>()).get("u"))).toMatchObject({ code: "DECODE_FAILED" });
     expect(await errorOf(clock, kv.withCodec(json<unknown>()).put("u", undefined))).toMatchObject({
       code: "INVALID_ARGUMENT",

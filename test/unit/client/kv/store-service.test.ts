@@ -1,7 +1,7 @@
 /** The SDK and the key-value service at level 2 understand each other. */
 import { expect, test } from "vitest";
 import { compare, op } from "../../../../client/kv/operations.ts";
-import { answerOf, errorOf, opened } from "../fixture.ts";
+import { awaitResult, errorOf, opened } from "../fixture.ts";
 import { connectedToService } from "../real-store.ts";
 
 async function collected<T>(entries: AsyncIterable<T>): Promise<T[]> {
@@ -12,30 +12,30 @@ async function collected<T>(entries: AsyncIterable<T>): Promise<T[]> {
 
 test("history", async () => {
   const { clock, kv } = await connectedToService();
-  for (const value of ["1", "2", "3"]) await answerOf(clock, kv.put("a", value));
-  await answerOf(clock, kv.delete("a"));
-  await answerOf(clock, kv.put("b", "1"));
-  const versions = await answerOf(clock, collected(kv.history("a", { limit: 3 })));
+  for (const value of ["1", "2", "3"]) await awaitResult(clock, kv.put("a", value));
+  await awaitResult(clock, kv.delete("a"));
+  await awaitResult(clock, kv.put("b", "1"));
+  const versions = await awaitResult(clock, collected(kv.history("a", { limit: 3 })));
   expect(versions).toMatchObject([{ type: "delete", revision: 4n }, { value: "3" }, { value: "2", version: 2n }]);
-  expect(await answerOf(clock, kv.get("a", { revision: 2n }))).toMatchObject({ value: "2" });
-  expect(await answerOf(clock, kv.getMany(["a", "b"], { revision: 3n }))).toMatchObject([{ value: "3" }, null]);
-  expect(await answerOf(clock, kv.getMany(["a", "b"]))).toMatchObject([null, { value: "1" }]);
+  expect(await awaitResult(clock, kv.get("a", { revision: 2n }))).toMatchObject({ value: "2" });
+  expect(await awaitResult(clock, kv.getMany(["a", "b"], { revision: 3n }))).toMatchObject([{ value: "3" }, null]);
+  expect(await awaitResult(clock, kv.getMany(["a", "b"]))).toMatchObject([null, { value: "1" }]);
   expect(await errorOf(clock, kv.get("a", { revision: 9n }), 500)).toMatchObject({ code: "FUTURE_REVISION" });
-  expect(await answerOf(clock, kv.count({ revision: 4n }))).toBe(0);
-  expect(await answerOf(clock, kv.compact(3n))).toBe(3n);
-  expect(await answerOf(clock, kv.get("a", { revision: 2n }))).toMatchObject({ value: "2" });
+  expect(await awaitResult(clock, kv.count({ revision: 4n }))).toBe(0);
+  expect(await awaitResult(clock, kv.compact(3n))).toBe(3n);
+  expect(await awaitResult(clock, kv.get("a", { revision: 2n }))).toMatchObject({ value: "2" });
   await clock.advance(60_000);
-  await answerOf(clock, kv.put("b", "2"));
+  await awaitResult(clock, kv.put("b", "2"));
   expect(await errorOf(clock, kv.get("a", { revision: 2n }))).toMatchObject({
     code: "COMPACTED",
     detail: { oldest: 3n },
   });
-  expect(await answerOf(clock, kv.historyState())).toMatchObject({ revision: 6n, oldest: 3n });
+  expect(await awaitResult(clock, kv.historyState())).toMatchObject({ revision: 6n, oldest: 3n });
 });
 
 test("ranges of one revision, in both directions", async () => {
   const { clock, kv } = await connectedToService();
-  for (const key of ["a", "b", "c", "d"]) await answerOf(clock, kv.put(key, "1"));
+  for (const key of ["a", "b", "c", "d"]) await awaitResult(clock, kv.put(key, "1"));
   for (const reverse of [false, true]) {
     const seen: string[] = [];
     const reading = (async () => {
@@ -45,19 +45,19 @@ test("ranges of one revision, in both directions", async () => {
         seen.push(key + value);
       }
     })();
-    await answerOf(clock, reading);
+    await awaitResult(clock, reading);
     expect(seen).toEqual(reverse ? ["d1", "c1", "b1", "a1"] : ["a1", "b1", "c1", "d1"]);
-    await answerOf(clock, kv.put("b", "1"));
-    await answerOf(clock, kv.put("c", "1"));
+    await awaitResult(clock, kv.put("b", "1"));
+    await awaitResult(clock, kv.put("c", "1"));
   }
-  expect(await answerOf(clock, kv.deletePrefix(""))).toMatchObject({ deleted: 4 });
-  expect(await answerOf(clock, kv.count())).toBe(0);
+  expect(await awaitResult(clock, kv.deletePrefix(""))).toMatchObject({ deleted: 4 });
+  expect(await awaitResult(clock, kv.count())).toBe(0);
 });
 
 test("transactions", async () => {
   const { clock, cluster, kv } = await connectedToService();
-  await answerOf(clock, kv.put("a", "1"));
-  await answerOf(clock, kv.put("b", "2"));
+  await awaitResult(clock, kv.put("a", "1"));
+  await awaitResult(clock, kv.put("b", "2"));
   const inner = kv.txn().if(compare("c").missing()).do(op.put("d", "4")).else(op.get("a"));
   const txn = kv
     .txn()
@@ -65,7 +65,7 @@ test("transactions", async () => {
     .do(op.put("c", "3"), op.get("c"), op.delete("a"), op.get("a"), op.page({ from: "b", limit: 1 }), op.count({}))
     .do(op.deleteRange({ prefix: "b" }), op.get("b", { revision: 2n }), inner)
     .else(op.get("a"));
-  expect(await answerOf(clock, txn.commit())).toMatchObject({
+  expect(await awaitResult(clock, txn.commit())).toMatchObject({
     succeeded: true,
     revision: 3n,
     results: [
@@ -80,43 +80,43 @@ test("transactions", async () => {
       { succeeded: true, results: [{ revision: 3n }] },
     ],
   });
-  expect(await answerOf(clock, txn.commit())).toMatchObject({ succeeded: false, results: [null] });
+  expect(await awaitResult(clock, txn.commit())).toMatchObject({ succeeded: false, results: [null] });
   const twice = kv.txn().do(op.put("a", "1"), op.put("a", "2"));
   expect(await errorOf(clock, twice.commit())).toMatchObject({ code: "DUPLICATE_KEY" });
   const ordered = cluster.executed.length;
-  await answerOf(clock, kv.txn().do(op.get("a")).commit());
+  await awaitResult(clock, kv.txn().do(op.get("a")).commit());
   expect(cluster.executed).toHaveLength(ordered);
 });
 
 test("leases, locks and elections", async () => {
   const { clock, cluster, kv } = await connectedToService();
-  const other = await answerOf(clock, opened(cluster, clock));
-  const lease = await answerOf(clock, kv.lease(60));
-  await answerOf(clock, kv.put("a", "1", { lease }));
-  expect(await answerOf(clock, kv.txn().if(compare("a").lease("=", lease)).commit())).toMatchObject({
+  const other = await awaitResult(clock, opened(cluster, clock));
+  const lease = await awaitResult(clock, kv.lease(60));
+  await awaitResult(clock, kv.put("a", "1", { lease }));
+  expect(await awaitResult(clock, kv.txn().if(compare("a").lease("=", lease)).commit())).toMatchObject({
     succeeded: true,
   });
-  expect(await answerOf(clock, collected(kv.leases()))).toMatchObject([
+  expect(await awaitResult(clock, collected(kv.leases()))).toMatchObject([
     { id: lease.id, owner: kv.clientId, seconds: 60 },
   ]);
   await clock.advance(100_000);
   expect(lease.signal.aborted).toBe(false);
-  const held = await answerOf(clock, kv.lock("l"));
+  const held = await awaitResult(clock, kv.lock("l"));
   const waiting = other.lock("l");
   await clock.advance(3_000);
-  expect(await answerOf(clock, kv.txn().if(held.held).do(op.put("x", "1")).commit())).toMatchObject({
+  expect(await awaitResult(clock, kv.txn().if(held.held).do(op.put("x", "1")).commit())).toMatchObject({
     succeeded: true,
   });
-  await answerOf(clock, held.release());
-  const next = await answerOf(clock, waiting, 3_000);
+  await awaitResult(clock, held.release());
+  const next = await awaitResult(clock, waiting, 3_000);
   expect(next.fencingNumber).toBeGreaterThan(held.fencingNumber);
-  expect(await answerOf(clock, kv.txn().if(held.held).do(op.put("x", "2")).commit())).toMatchObject({
+  expect(await awaitResult(clock, kv.txn().if(held.held).do(op.put("x", "2")).commit())).toMatchObject({
     succeeded: false,
   });
-  const leadership = await answerOf(clock, kv.elect("e", "me"));
-  expect(await answerOf(clock, other.leader("e"))).toMatchObject({ value: "me" });
-  await answerOf(clock, leadership.resign());
-  await answerOf(clock, lease.release());
-  expect(await answerOf(clock, kv.get("a"))).toBeNull();
+  const leadership = await awaitResult(clock, kv.elect("e", "me"));
+  expect(await awaitResult(clock, other.leader("e"))).toMatchObject({ value: "me" });
+  await awaitResult(clock, leadership.resign());
+  await awaitResult(clock, lease.release());
+  expect(await awaitResult(clock, kv.get("a"))).toBeNull();
   expect(await errorOf(clock, kv.revokeLease(lease))).toMatchObject({ code: "LEASE_NOT_FOUND" });
 });

@@ -7,12 +7,12 @@ import type { Condition, Counted, TxnResult } from "../../../../client/commands/
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { TXN_DEPTH_MAX, TXN_LIST_MAX } from "../../../../protocol/base/limits.ts";
 import { behaviours } from "../fake-replicas.ts";
-import { answerOf, connectedToStore, errorOf } from "../fixture.ts";
+import { awaitResult, connectedToStore, errorOf } from "../fixture.ts";
 
 describe("the results of a transaction", () => {
   test("each has the type that follows from its operation", async () => {
     const { clock, kv } = await connectedToStore();
-    await answerOf(clock, Promise.all([kv.put("a", "1"), kv.put("b", "2")]));
+    await awaitResult(clock, Promise.all([kv.put("a", "1"), kv.put("b", "2")]));
     const txn = kv
       .txn()
       .if(compare("a").value("=", "1"))
@@ -20,7 +20,7 @@ describe("the results of a transaction", () => {
       .do(op.page({ from: "b" }), op.page({ keysOnly: true, limit: 1 }), op.count({ prefix: "b" }))
       .do(op.deleteRange({ prefix: "b" }), op.get("b", { revision: 2n }))
       .else(op.get("a"));
-    const result = await answerOf(clock, txn.commit());
+    const result = await awaitResult(clock, txn.commit());
     type Results = [
       Written,
       Entry<string> | null,
@@ -49,14 +49,14 @@ describe("the results of a transaction", () => {
       { deleted: 1 },
       { key: "b", value: "2" },
     ]);
-    const { entries } = await answerOf(clock, kv.page());
+    const { entries } = await awaitResult(clock, kv.page());
     expect(entries.map(({ key }) => key)).toEqual(["c"]);
   });
 
   test("when a condition does not hold, they are those of else", async () => {
     const { clock, kv } = await connectedToStore();
-    await answerOf(clock, kv.put("seat", "Ada"));
-    const taken = await answerOf(
+    await awaitResult(clock, kv.put("seat", "Ada"));
+    const taken = await awaitResult(
       clock,
       kv.txn().if(compare("seat").missing()).do(op.put("seat", "Bob")).else(op.get("seat")).commit(),
     );
@@ -71,7 +71,7 @@ describe("the results of a transaction", () => {
     const { clock, kv } = await connectedToStore();
     // The inner condition looks at the state before the outer put.
     const inner = kv.txn().if(compare("a").missing()).do(op.put("b", "1")).else(op.get("a"));
-    const result = await answerOf(clock, kv.txn().do(op.put("a", "1"), inner).commit());
+    const result = await awaitResult(clock, kv.txn().do(op.put("a", "1"), inner).commit());
     if (!result.succeeded) throw new Error("there is no condition");
     expectTypeOf(result.results[1]).toEqualTypeOf<TxnResult<string, typeof inner.success, typeof inner.failure>>();
     expect(result).toMatchObject({
@@ -82,9 +82,9 @@ describe("the results of a transaction", () => {
 
   test("a transaction without writes is asked like a read, without being ordered", async () => {
     const { clock, cluster, kv } = await connectedToStore();
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     const ordered = cluster.executed.length;
-    const read = await answerOf(clock, kv.txn().do(op.get("a"), op.count({})).commit());
+    const read = await awaitResult(clock, kv.txn().do(op.get("a"), op.count({})).commit());
     expect(read.results).toMatchObject([{ value: "1" }, { count: 1 }]);
     expect(cluster.executed).toHaveLength(ordered);
   });
@@ -92,19 +92,19 @@ describe("the results of a transaction", () => {
 
 test("a quorum answers, also where reads are local by default", async () => {
   const { clock, cluster, kv } = await connectedToStore({ consistency: "local" });
-  await answerOf(clock, kv.txn().do(op.get("a")).commit());
+  await awaitResult(clock, kv.txn().do(op.get("a")).commit());
   expect(cluster.replicas.filter(({ received }) => received.length > 0)).toHaveLength(4);
 });
 
 test("conditions: on each target, on keys and ranges", async () => {
   const { clock, kv } = await connectedToStore();
-  const lease = await answerOf(clock, kv.lease(60));
-  await answerOf(clock, kv.put("a", "m"));
-  await answerOf(clock, kv.put("a", "n", { lease }));
-  await answerOf(clock, kv.put("b", "m"));
+  const lease = await awaitResult(clock, kv.lease(60));
+  await awaitResult(clock, kv.put("a", "m"));
+  await awaitResult(clock, kv.put("a", "n", { lease }));
+  await awaitResult(clock, kv.put("b", "m"));
   const holds = async (...conditions: Condition<string>[]) =>
     (
-      await answerOf(
+      await awaitResult(
         clock,
         kv
           .txn()
@@ -139,8 +139,8 @@ test("values and conditions have the codec's type", async () => {
   const { clock, kv } = await connectedToStore();
   const colors = kv.withCodec(json<"red" | "blue">());
   const users = kv.withCodec(json<{ name: string; tags: string[] }>());
-  await answerOf(clock, colors.txn().do(op.put("color", "red")).commit());
-  await answerOf(
+  await awaitResult(clock, colors.txn().do(op.put("color", "red")).commit());
+  await awaitResult(
     clock,
     users
       .txn()
@@ -148,7 +148,7 @@ test("values and conditions have the codec's type", async () => {
       .commit(),
   );
   const isRed = colors.txn().if(compare("color").value("=", "red"));
-  expect((await answerOf(clock, isRed.commit())).succeeded).toBe(true);
+  expect((await awaitResult(clock, isRed.commit())).succeeded).toBe(true);
   // @ts-expect-error: green is no color
   colors.txn().do(op.put("color", "green"));
   // @ts-expect-error: a number is no color
@@ -164,24 +164,24 @@ test("each step returns a new transaction, so that a common beginning can be use
   const free = kv.txn().if(compare("a").missing());
   const first = free.do(op.put("a", "1"));
   const second = free.do(op.put("a", "2"));
-  expect((await answerOf(clock, first.commit())).succeeded).toBe(true);
-  expect((await answerOf(clock, second.commit())).succeeded).toBe(false);
-  expect(await answerOf(clock, kv.get("a"))).toMatchObject({ value: "1" });
+  expect((await awaitResult(clock, first.commit())).succeeded).toBe(true);
+  expect((await awaitResult(clock, second.commit())).succeeded).toBe(false);
+  expect(await awaitResult(clock, kv.get("a"))).toMatchObject({ value: "1" });
 });
 
 test("in a namespace all keys lie below its prefix", async () => {
   const { clock, kv } = await connectedToStore();
   const app = kv.namespace("app/");
-  await answerOf(clock, kv.put("a", "outside"));
+  await awaitResult(clock, kv.put("a", "outside"));
   const txn = app
     .txn()
     .if(compare("a").missing(), compare({}).missing())
     .do(op.put("a", "1"), op.get("a"), op.page({}));
-  expect(await answerOf(clock, txn.commit())).toMatchObject({
+  expect(await awaitResult(clock, txn.commit())).toMatchObject({
     succeeded: true,
     results: [{}, { key: "a", value: "1" }, { entries: [{ key: "a", value: "1" }] }],
   });
-  expect(await answerOf(clock, kv.get("app/a"))).toMatchObject({ value: "1" });
+  expect(await awaitResult(clock, kv.get("app/a"))).toMatchObject({ value: "1" });
 });
 
 describe("a transaction that is not executed", () => {
@@ -205,8 +205,8 @@ describe("a transaction that is not executed", () => {
     ] as const;
     for (const [txn, code] of wrong) expect(await errorOf(clock, txn.commit())).toMatchObject({ code });
     expect(store.seen).toHaveLength(0);
-    expect(await answerOf(clock, deepest.commit())).toMatchObject({ succeeded: true });
-    expect(await answerOf(clock, one.do(...many.slice(1)).commit())).toMatchObject({ succeeded: true });
+    expect(await awaitResult(clock, deepest.commit())).toMatchObject({ succeeded: true });
+    expect(await awaitResult(clock, one.do(...many.slice(1)).commit())).toMatchObject({ succeeded: true });
   });
 
   test("a refusal changes nothing", async () => {
@@ -215,7 +215,7 @@ describe("a transaction that is not executed", () => {
     expect(await errorOf(clock, twice.commit())).toMatchObject({ code: "DUPLICATE_KEY" });
     const unleased = kv.txn().do(op.put("b", "1"), op.put("a", "1", { lease: "0000000000000001" }));
     expect(await errorOf(clock, unleased.commit())).toMatchObject({ code: "LEASE_NOT_FOUND" });
-    expect(await answerOf(clock, kv.page())).toMatchObject({ revision: 0n, entries: [] });
+    expect(await awaitResult(clock, kv.page())).toMatchObject({ revision: 0n, entries: [] });
   });
 
   test("one that found no room in the reply is sent again, but not for ever", async () => {
@@ -223,10 +223,10 @@ describe("a transaction that is not executed", () => {
     let left = 2;
     store.crowdedOut = ({ type }) => type === "txn" && left-- > 0;
     const txn = kv.txn().do(op.put("a", "1"), op.get("a"));
-    expect(await answerOf(clock, txn.commit())).toMatchObject({ succeeded: true, revision: 1n });
+    expect(await awaitResult(clock, txn.commit())).toMatchObject({ succeeded: true, revision: 1n });
     left = Number.POSITIVE_INFINITY;
     expect(await errorOf(clock, txn.commit())).toMatchObject({ code: "BUSY" });
-    expect(await answerOf(clock, kv.get("a"))).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, kv.get("a"))).toMatchObject({ version: 1n });
   });
 });
 
@@ -237,6 +237,6 @@ test("an unknown outcome can be asked for, and is that of the whole transaction"
   const error = await errorOf(clock, txn.commit({ timeoutMs: 500 }), 1_000);
   if (!(error instanceof UnknownOutcomeError)) throw error;
   for (const replica of cluster.replicas) replica.behaviour = null;
-  const outcome = await answerOf(clock, kv.outcome(error.requestId), 5_000);
+  const outcome = await awaitResult(clock, kv.outcome(error.requestId), 5_000);
   expect(outcome).toMatchObject({ type: "replied", result: { type: "txn", succeeded: true, revision: 1 } });
 });

@@ -7,15 +7,15 @@ import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
 import { decodeStoreCommand, encodeStoreResult } from "../../../../protocol/store/store-commands.ts";
 import { crypto, type FakeReplica } from "../fake-replicas.ts";
-import { answerOf, connectedToStore, errorOf, opened } from "../fixture.ts";
+import { awaitResult, connectedToStore, errorOf, opened } from "../fixture.ts";
 import { connectedToService } from "../real-store.ts";
 
 /** `holder` has the lock "l". */
 async function held() {
   const fixture = await connectedToStore();
   const { clock, cluster, store } = fixture;
-  const holder = await answerOf(clock, opened(cluster, clock));
-  const lock = await answerOf(clock, holder.lock("l"));
+  const holder = await awaitResult(clock, opened(cluster, clock));
+  const lock = await awaitResult(clock, holder.lock("l"));
   const restart = (as: Partial<FakeReplica>, ids = [0, 1, 2, 3]): void => {
     for (const id of ids) cluster.disconnect(Object.assign(cluster.replica(id), as));
   };
@@ -38,10 +38,10 @@ const REPLACED = { hello: { cluster: crypto.sha256(Uint8Array.of(1)) } };
 describe("a try", () => {
   test("gets a free lock, and leaves nothing behind at a taken one", async () => {
     const { clock, kv, lock, left } = await held();
-    expect(await answerOf(clock, kv.tryLock("l"))).toBeNull();
+    expect(await awaitResult(clock, kv.tryLock("l"))).toBeNull();
     expect(left()).toEqual({ keys: 1, leases: 1 });
-    await answerOf(clock, lock.release());
-    const tries = await answerOf(clock, Promise.all([kv.tryLock("l"), kv.tryLock("l"), kv.tryLock("l")]));
+    await awaitResult(clock, lock.release());
+    const tries = await awaitResult(clock, Promise.all([kv.tryLock("l"), kv.tryLock("l"), kv.tryLock("l")]));
     expect(tries.filter(Boolean)).toHaveLength(1);
     expect(left()).toEqual({ keys: 1, leases: 1 });
   });
@@ -56,9 +56,9 @@ describe("a try", () => {
 describe("the holder learns within a second", () => {
   test.each([0, 5_000])("that its key was deleted or its lease revoked, %i ms after it got the lock", async (ms) => {
     const { clock, kv, holder, lock } = await held();
-    const leadership = await answerOf(clock, holder.elect("e", "me"));
+    const leadership = await awaitResult(clock, holder.elect("e", "me"));
     await clock.advance(ms);
-    await answerOf(clock, Promise.all([kv.delete(keyOf(lock)), holder.revokeLease(leaseOf(leadership))]));
+    await awaitResult(clock, Promise.all([kv.delete(keyOf(lock)), holder.revokeLease(leaseOf(leadership))]));
     await clock.advance(1_000);
     for (const { signal } of [lock, leadership]) {
       expect(signal.reason).toMatchObject({
@@ -70,13 +70,13 @@ describe("the holder learns within a second", () => {
 
   test("also with more locks than a connection has watches, which stay usable", async () => {
     const { clock, cluster, kv } = await connectedToService();
-    const holder = await answerOf(clock, opened(cluster, clock));
+    const holder = await awaitResult(clock, opened(cluster, clock));
     const names = Array.from({ length: WATCH_RANGES_MAX + 100 }, (_, name) => `${name}`);
-    const locks = await answerOf(clock, Promise.all(names.map((name) => holder.lock(name))), 1_000);
+    const locks = await awaitResult(clock, Promise.all(names.map((name) => holder.lock(name))), 1_000);
     await clock.advance(300);
     const change = holder.watch({ key: "k", fromRevision: 1n }).next();
     const lost = [locks[0], locks.at(-1)] as Lock[];
-    await answerOf(clock, Promise.all([...lost.map((lock) => kv.delete(keyOf(lock))), kv.put("k", "")]));
+    await awaitResult(clock, Promise.all([...lost.map((lock) => kv.delete(keyOf(lock))), kv.put("k", "")]));
     await clock.advance(1_000);
     expect(locks.filter(({ signal }) => signal.aborted).map(keyOf)).toEqual(lost.map(keyOf));
     expect(await change).toMatchObject({ value: { key: "k" } });
@@ -106,13 +106,13 @@ describe("holder and waiters end with the true cause", () => {
     restart(REPLACED, [0]);
     await clock.advance(30_000);
     expect(lock.signal.aborted).toBe(false);
-    await answerOf(clock, lock.release(), 1_000);
-    await answerOf(clock, waiter, 3_000);
+    await awaitResult(clock, lock.release(), 1_000);
+    await awaitResult(clock, waiter, 3_000);
   });
 
   test("a lost lease of the caller is not the caller's abort", async () => {
     const { clock, kv, lock, restart } = await held();
-    const waiter = handled(kv.lock("l", { lease: await answerOf(clock, kv.lease(30)) }));
+    const waiter = handled(kv.lock("l", { lease: await awaitResult(clock, kv.lease(30)) }));
     await clock.advance(1_000);
     restart({ down: true });
     const lost = { code: "LEASE_NOT_FOUND", message: expect.stringContaining("0 of the 3 required replicas") };
@@ -122,7 +122,7 @@ describe("holder and waiters end with the true cause", () => {
 
   test("a name that is too long is measured as the caller gave it", async () => {
     const { clock, kv } = await held();
-    await answerOf(clock, kv.lock("n".repeat(4_077)));
+    await awaitResult(clock, kv.lock("n".repeat(4_077)));
     expect(await errorOf(clock, kv.lock("n".repeat(4_078)))).toMatchObject({
       message: "the lock name is 4078 bytes long; the maximum is 4077",
     });
@@ -139,7 +139,7 @@ describe("a waiter", () => {
     restart({ down: true });
     await clock.advance(ms);
     restart({ down: false });
-    const next = await answerOf(clock, waiter, 40_000);
+    const next = await awaitResult(clock, waiter, 40_000);
     // It keeps its place if its lease is still there.
     expect(next.fencingNumber === lock.fencingNumber + 1n).toBe(ms < 30_000);
     await clock.advance(60_000);
@@ -153,7 +153,7 @@ describe("a waiter", () => {
     const waiter = handled(kv.lock("free"));
     await clock.advance(1_000);
     restart({ closeCode: null }, [1]);
-    expect((await answerOf(clock, waiter, 10_000)).signal.aborted).toBe(false);
+    expect((await awaitResult(clock, waiter, 10_000)).signal.aborted).toBe(false);
   });
 
   test("may begin during an outage", async () => {
@@ -162,7 +162,7 @@ describe("a waiter", () => {
     const waiter = kv.lock("free");
     await clock.advance(60_000);
     restart({ down: false });
-    expect((await answerOf(clock, waiter, 5_000)).signal.aborted).toBe(false);
+    expect((await awaitResult(clock, waiter, 5_000)).signal.aborted).toBe(false);
   });
 
   test("is one of four hundred in two programs, which get the lock in order and read little", async () => {
@@ -178,7 +178,7 @@ describe("a waiter", () => {
       all.push(...Array.from({ length: 100 }, () => work(client)));
       await clock.settle();
     }
-    await answerOf(clock, Promise.all([lock.release(), ...all]), 10_000);
+    await awaitResult(clock, Promise.all([lock.release(), ...all]), 10_000);
     expect(numbers).toEqual([...numbers].sort((a, b) => Number(a - b)));
     expect([numbers.length, left()]).toEqual([400, { keys: 0, leases: 0 }]);
     const commands = cluster.replica(0).received.flatMap(({ request }) => request.commands.map(decodeStoreCommand));
@@ -190,11 +190,11 @@ describe("a waiter that gives up holds nothing", () => {
   test.each(["close", "abort and close"])("after %s", async (how) => {
     const { clock, kv, left } = await held();
     const stop = new AbortController();
-    const lease = await answerOf(clock, kv.lease(600));
+    const lease = await awaitResult(clock, kv.lease(600));
     const waiters = [kv.lock("l", { signal: stop.signal }), kv.elect("l", "me", { lease })].map(handled);
     await clock.advance(1_000);
     if (how !== "close") stop.abort();
-    await answerOf(clock, kv.close());
+    await awaitResult(clock, kv.close());
     expect(await errorOf(clock, waiters[0] as Promise<Lock>)).toMatchObject({
       code: how === "close" ? "CLOSED" : "ABORTED",
     });
@@ -218,7 +218,7 @@ describe("a waiter that gives up holds nothing", () => {
   test("also if the outcome of its first deletion is unknown", async () => {
     const { clock, kv, left } = await held();
     const stop = new AbortController();
-    handled(kv.lock("l", { signal: stop.signal, lease: await answerOf(clock, kv.lease(600)) }));
+    handled(kv.lock("l", { signal: stop.signal, lease: await awaitResult(clock, kv.lease(600)) }));
     await clock.advance(1_000);
     const write = vi
       .spyOn(kv.service, "invokeOrderedHashed")

@@ -4,7 +4,7 @@ import type { Kv } from "../../../../client/kv/kv.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import type { Lock, LockOptions } from "../../../../client/locking/lock.ts";
 import { behaviours } from "../fake-replicas.ts";
-import { answerOf, connectedToStore, errorOf, type Fixture, opened } from "../fixture.ts";
+import { awaitResult, connectedToStore, errorOf, type Fixture, opened } from "../fixture.ts";
 
 /** Asks for the lock, and notes when it is this client's turn. */
 function wanted(kv: Kv<string>, turns: string[], { name, ...options }: LockOptions & { name: string }): Promise<Lock> {
@@ -18,7 +18,7 @@ function wanted(kv: Kv<string>, turns: string[], { name, ...options }: LockOptio
 
 async function clients({ cluster, clock }: Fixture, count: number): Promise<Kv<string>[]> {
   const all: Kv<string>[] = [];
-  for (let index = 0; index < count; index++) all.push(await answerOf(clock, opened(cluster, clock)));
+  for (let index = 0; index < count; index++) all.push(await awaitResult(clock, opened(cluster, clock)));
   return all;
 }
 
@@ -36,10 +36,10 @@ describe("a lock", () => {
     }
     const numbers: bigint[] = [];
     for (const [index, lock] of locks.entries()) {
-      const held = await answerOf(clock, lock, 3_000);
+      const held = await awaitResult(clock, lock, 3_000);
       expect(turns).toEqual(Array.from({ length: index + 1 }, (_, turn) => `${turn}`));
       numbers.push(held.fencingNumber);
-      await answerOf(clock, held.release());
+      await awaitResult(clock, held.release());
     }
     expect(numbers).toEqual([...numbers].sort((a, b) => Number(a - b)));
     expect(new Set(numbers).size).toBe(4);
@@ -48,8 +48,8 @@ describe("a lock", () => {
 
   test("does not wait for other keys below its name", async () => {
     const { clock, kv } = await connectedToStore();
-    for (const key of ["l/last", "l/last-1", "l/42", "l/0/1", "l/"]) await answerOf(clock, kv.put(key, ""));
-    const lock = await answerOf(clock, kv.lock("l"), 1_000);
+    for (const key of ["l/last", "l/last-1", "l/42", "l/0/1", "l/"]) await awaitResult(clock, kv.put(key, ""));
+    const lock = await awaitResult(clock, kv.lock("l"), 1_000);
     expect(lock.fencingNumber).toBe(6n);
   });
 
@@ -57,26 +57,26 @@ describe("a lock", () => {
     const fixture = await connectedToStore();
     const { clock } = fixture;
     const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
-    const lease = await answerOf(clock, first.lease(3_600));
-    await answerOf(clock, first.put(`l/${BigInt(`0x${lease.id}`).toString(16)}`, "", { lease }));
+    const lease = await awaitResult(clock, first.lease(3_600));
+    await awaitResult(clock, first.put(`l/${BigInt(`0x${lease.id}`).toString(16)}`, "", { lease }));
     const turns: string[] = [];
     const waiting = wanted(second, turns, { name: "second" });
     await clock.advance(10_000);
     expect(turns).toEqual([]);
-    await answerOf(clock, lease.release());
-    await answerOf(clock, waiting, 3_000);
+    await awaitResult(clock, lease.release());
+    await awaitResult(clock, waiting, 3_000);
   });
 
   test("becomes free after the cluster was out of reach at its release, although its lease is renewed", async () => {
     const fixture = await connectedToStore();
     const { clock, cluster } = fixture;
     const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
-    const lease = await answerOf(clock, first.lease(3_600));
-    const held = await answerOf(clock, first.lock("l", { lease }));
+    const lease = await awaitResult(clock, first.lease(3_600));
+    const held = await awaitResult(clock, first.lock("l", { lease }));
     for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
     expect(await errorOf(clock, held.release(), 30_000)).toMatchObject({ code: expect.any(String) });
     for (const replica of cluster.replicas) replica.behaviour = (honest) => honest;
-    expect((await answerOf(clock, second.lock("l"), 60_000)).fencingNumber).toBeGreaterThan(held.fencingNumber);
+    expect((await awaitResult(clock, second.lock("l"), 60_000)).fencingNumber).toBeGreaterThan(held.fencingNumber);
     expect(lease.signal.aborted).toBe(false);
   });
 
@@ -84,8 +84,8 @@ describe("a lock", () => {
     const fixture = await connectedToStore();
     const { clock, cluster, store } = fixture;
     const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
-    const frozen = await answerOf(clock, first.lock("l"));
-    expect(await answerOf(clock, write(first, frozen, "first"))).toMatchObject({ succeeded: true });
+    const frozen = await awaitResult(clock, first.lock("l"));
+    expect(await awaitResult(clock, write(first, frozen, "first"))).toMatchObject({ succeeded: true });
     const turns: string[] = [];
     const waiting = wanted(second, turns, { name: "second" });
     await clock.advance(25_000);
@@ -96,11 +96,11 @@ describe("a lock", () => {
     store.crowdedOut = (command) =>
       command.type === "keepLeases" && command.ids.some((id) => Buffer.from(id).toString("latin1") === holder);
     expect(frozen.signal.aborted).toBe(false);
-    const held = await answerOf(clock, waiting, 40_000);
+    const held = await awaitResult(clock, waiting, 40_000);
     expect(held.fencingNumber).toBeGreaterThan(frozen.fencingNumber);
-    expect(await answerOf(clock, write(second, held, "second"))).toMatchObject({ succeeded: true });
-    expect(await answerOf(clock, write(first, frozen, "late"))).toMatchObject({ succeeded: false });
-    expect(await answerOf(clock, second.get("data"))).toMatchObject({ value: "second" });
+    expect(await awaitResult(clock, write(second, held, "second"))).toMatchObject({ succeeded: true });
+    expect(await awaitResult(clock, write(first, frozen, "late"))).toMatchObject({ succeeded: false });
+    expect(await awaitResult(clock, second.get("data"))).toMatchObject({ value: "second" });
     expect(frozen.signal.aborted).toBe(true);
     expect(cluster.faults).toEqual([]);
   });
@@ -110,8 +110,8 @@ describe("a lock", () => {
     const { clock, store } = fixture;
     const [first, second, third] = (await clients(fixture, 3)) as [Kv<string>, Kv<string>, Kv<string>];
     const turns: string[] = [];
-    const lease = await answerOf(clock, second.lease(60));
-    const held = await answerOf(clock, wanted(first, turns, { name: "1" }));
+    const lease = await awaitResult(clock, second.lease(60));
+    const held = await awaitResult(clock, wanted(first, turns, { name: "1" }));
     const controller = new AbortController();
     const impatient = wanted(second, turns, { name: "2", signal: controller.signal, lease });
     await clock.advance(100);
@@ -121,8 +121,8 @@ describe("a lock", () => {
     expect(await errorOf(clock, impatient)).toMatchObject({ code: "ABORTED", cause: { message: "enough" } });
     await clock.advance(5_000);
     expect(turns).toEqual(["1", "not 2"]);
-    await answerOf(clock, held.release());
-    await answerOf(clock, last, 3_000);
+    await awaitResult(clock, held.release());
+    await awaitResult(clock, last, 3_000);
     expect(turns).toEqual(["1", "not 2", "3"]);
     // The lease of the second client is its own affair.
     expect(lease.signal.aborted).toBe(false);
@@ -132,7 +132,7 @@ describe("a lock", () => {
   test("leaves no key behind when the caller gives up while the key is being written", async () => {
     const fixture = await connectedToStore();
     const { clock, cluster, kv, store } = fixture;
-    const lease = await answerOf(clock, kv.lease(60));
+    const lease = await awaitResult(clock, kv.lease(60));
     cluster.paused = true;
     const controller = new AbortController();
     const locking = kv.lock("l", { lease, signal: controller.signal });
@@ -145,19 +145,19 @@ describe("a lock", () => {
     // The write of the key could also be ordered after the deletion, unless its outcome is settled first.
     const kinds = cluster.replica(0).received.map(({ request }) => request.kind);
     expect(kinds.slice(-3)).toEqual(["ordered", "resolve", "ordered"]);
-    expect(await answerOf(clock, kv.lock("l", { lease }))).toMatchObject({ signal: lease.signal });
+    expect(await awaitResult(clock, kv.lock("l", { lease }))).toMatchObject({ signal: lease.signal });
   });
 
   test("is exclusive also between two callers with the same lease", async () => {
     const { clock, kv } = await connectedToStore();
-    const lease = await answerOf(clock, kv.lease(60));
+    const lease = await awaitResult(clock, kv.lease(60));
     const turns: string[] = [];
-    const held = await answerOf(clock, wanted(kv, turns, { name: "a", lease }));
+    const held = await awaitResult(clock, wanted(kv, turns, { name: "a", lease }));
     const next = wanted(kv, turns, { name: "b", lease });
     await clock.advance(3_000);
     expect(turns).toEqual(["a"]);
-    await answerOf(clock, held.release());
-    await answerOf(clock, next, 3_000);
+    await awaitResult(clock, held.release());
+    await awaitResult(clock, next, 3_000);
     expect(turns).toEqual(["a", "b"]);
   });
 
@@ -170,9 +170,9 @@ describe("a lock", () => {
       [app, "a"],
       [kv, "ab"],
     ] as const) {
-      const lock = await answerOf(clock, client.lock(name));
+      const lock = await awaitResult(clock, client.lock(name));
       const txn = client.txn().if(lock.held).do(op.put("data", name));
-      expect(await answerOf(clock, txn.commit())).toMatchObject({ succeeded: true });
+      expect(await awaitResult(clock, txn.commit())).toMatchObject({ succeeded: true });
     }
     expect(await errorOf(clock, kv.lock(""))).toMatchObject({ code: "KEY_EMPTY" });
   });
@@ -183,17 +183,17 @@ describe("an election", () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     const [one, two] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
-    expect(await answerOf(clock, kv.leader("e"))).toBeNull();
-    const first = await answerOf(clock, one.elect("e", "one"));
+    expect(await awaitResult(clock, kv.leader("e"))).toBeNull();
+    const first = await awaitResult(clock, one.elect("e", "one"));
     const candidate = two.elect("e", "two");
     await clock.advance(2_000);
-    const leader = await answerOf(clock, kv.leader("e"));
+    const leader = await awaitResult(clock, kv.leader("e"));
     expect(leader).toMatchObject({ value: "one", createRevision: first.fencingNumber });
-    await answerOf(clock, first.resign());
-    const second = await answerOf(clock, candidate, 3_000);
-    expect(await answerOf(clock, kv.leader("e"))).toMatchObject({ value: "two" });
+    await awaitResult(clock, first.resign());
+    const second = await awaitResult(clock, candidate, 3_000);
+    expect(await awaitResult(clock, kv.leader("e"))).toMatchObject({ value: "two" });
     const announced = kv.txn().if(first.held, compare("e").missing()).do(op.put("data", "one"));
-    expect(await answerOf(clock, announced.commit())).toMatchObject({ succeeded: false });
+    expect(await awaitResult(clock, announced.commit())).toMatchObject({ succeeded: false });
     expect(second.fencingNumber).toBeGreaterThan(first.fencingNumber);
   });
 });

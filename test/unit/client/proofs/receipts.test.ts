@@ -10,7 +10,7 @@ import { DECLINES } from "../../../../protocol/proofs/sign.ts";
 import { encodeResults, NO_COMMAND } from "../../../../protocol/store/commands.ts";
 import { encodeStoreResult } from "../../../../protocol/store/store-commands.ts";
 import { type Answer, crypto } from "../fake-replicas.ts";
-import { answerOf, errorOf, outcomeOf } from "../fixture.ts";
+import { awaitResult, errorOf, outcomeOf } from "../fixture.ts";
 import { declining, hidingKeys, type Lie, NOT_READY, saying, signing, signingCluster } from "./signing-cluster.ts";
 
 const LARGE = "v".repeat(100_000);
@@ -58,7 +58,7 @@ describe("what a receipt says", () => {
   test("the changes of a transaction", async () => {
     const { put, verified, kv, clock } = await signingCluster();
     await put("b", "1");
-    const { revision } = await answerOf(
+    const { revision } = await awaitResult(
       clock,
       kv.txn().do(op.put("c", "2"), op.delete("b"), op.put("a", "3")).commit(),
     );
@@ -73,7 +73,7 @@ describe("what a receipt says", () => {
   test("a namespace adds its prefix, and reaches no key outside it", async () => {
     const { put, receipt, clock, cluster } = await signingCluster();
     for (const key of ["n/a", "o"]) await put(key, "1");
-    const { text } = await answerOf(clock, receipt({}, new Scope(textCodec).namespace("n/")));
+    const { text } = await awaitResult(clock, receipt({}, new Scope(textCodec).namespace("n/")));
     expect(verifyReceipt(text, { cluster: cluster.file }).entries).toMatchObject([{ key: "n/a" }]);
   });
 });
@@ -174,7 +174,7 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
     await put("a", "true");
     cluster.lies.set(0, declining("NOT_PERMITTED")).set(1, declining("NOT_PERMITTED"));
     clock.after(500, () => cluster.lies.delete(1));
-    expect((await answerOf(clock, receipt({ key: "a" }), 1_100)).signers).toEqual([1, 2, 3]);
+    expect((await awaitResult(clock, receipt({ key: "a" }), 1_100)).signers).toEqual([1, 2, 3]);
   });
 
   test("a liar does not choose the oldest revision of an error", async () => {
@@ -199,7 +199,7 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
     const { put, receipt, cluster, clock } = await signingCluster();
     await put("a", "true");
     cluster.lies.set(0, (honest, replica) => [...hidingKeys(honest, replica), ...saying(honest)]);
-    expect((await answerOf(clock, receipt({ key: "a" }))).signers).toEqual([1, 2, 3]);
+    expect((await awaitResult(clock, receipt({ key: "a" }))).signers).toEqual([1, 2, 3]);
   });
 });
 
@@ -243,7 +243,7 @@ describe("replicas that cannot sign yet", () => {
     await clock.advance(50);
     cluster.reconfigure((view) => cluster.world.replacing(view, 0, 4));
     cluster.lies.clear();
-    const { text } = await answerOf(clock, pending, 900);
+    const { text } = await awaitResult(clock, pending, 900);
     const proven = verifyReceipt(text, { cluster: cluster.file });
     expect(proven).toMatchObject({ view: 1, current: true, entries: [{ value: "1" }] });
     expect(proven.signers).not.toContain(0);

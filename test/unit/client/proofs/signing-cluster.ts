@@ -18,9 +18,9 @@ import {
 } from "../../../../protocol/proofs/sign.ts";
 import { decodeResults, encodeResults } from "../../../../protocol/store/commands.ts";
 import { Notary } from "../../../../server/proofs/notary.ts";
-import { HARDENING_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_6 } from "../../../support/levels.ts";
 import { type Answer, crypto, FakeClock, FakeCluster, type FakeReplica } from "../fake-replicas.ts";
-import { answerOf, opened } from "../fixture.ts";
+import { awaitResult, opened } from "../fixture.ts";
 
 export type NoteAnswer = Extract<SignAnswer, { type: "note" }>;
 /** What a replica sends instead of its signed note. */
@@ -56,7 +56,7 @@ export class SigningCluster extends FakeCluster {
   onSign: () => void = () => undefined;
 
   constructor(options: Partial<ConstructorParameters<typeof FakeCluster>[0]> & { clock: Clock }) {
-    super({ level: HARDENING_LEVEL, ...options });
+    super({ level: LEVEL_6, ...options });
     this.onUnordered = ({ replica, request, answer }) => {
       if (!hasSignTag(request.commands[0] ?? EMPTY)) return false;
       this.asked.push(replica.id);
@@ -97,7 +97,7 @@ export class SigningCluster extends FakeCluster {
 export async function signingCluster(options: Partial<ConstructorParameters<typeof FakeCluster>[0]> = {}) {
   const clock = new FakeClock();
   const cluster = new SigningCluster({ ...options, clock });
-  const kv = await answerOf(clock, opened(cluster, clock));
+  const kv = await awaitResult(clock, opened(cluster, clock));
   const commands = new Commands(kv.service, { clock, orderedReads: false, consistency: "linearizable" });
   /** `kv.receipt` loads its code first, which takes real time. */
   const receipt = (asked: ReceiptOptions, scope = new Scope(text)) => takeReceipt(commands, scope, asked);
@@ -106,9 +106,9 @@ export async function signingCluster(options: Partial<ConstructorParameters<type
     cluster,
     kv,
     receipt,
-    put: (key: string, value: string) => answerOf(clock, kv.put(key, value), 1_000),
+    put: (key: string, value: string) => awaitResult(clock, kv.put(key, value), 1_000),
     /** The receipt must come within this time. */
     verified: async (asked: ReceiptOptions, ms = 0) =>
-      verifyReceipt((await answerOf(clock, receipt(asked), ms)).text, { cluster: cluster.file }),
+      verifyReceipt((await awaitResult(clock, receipt(asked), ms)).text, { cluster: cluster.file }),
   };
 }

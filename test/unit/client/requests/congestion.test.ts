@@ -3,7 +3,7 @@ import { describe, expect, test } from "vitest";
 import { Congestion } from "../../../../client/requests/congestion.ts";
 import { Latency } from "../../../../client/requests/latency.ts";
 import { behaviours, FakeClock } from "../fake-replicas.ts";
-import { answerOf, connected } from "../fixture.ts";
+import { awaitResult, connected } from "../fixture.ts";
 import { ordered, requestsOf } from "../received.ts";
 
 const KIB = 1_024;
@@ -71,7 +71,7 @@ describe("the window of requests", () => {
     const first = kv.put("a", "0");
     await clock.settle();
     for (const replica of cluster.replicas) replica.behaviour = null;
-    await answerOf(clock, first, 1_000);
+    await awaitResult(clock, first, 1_000);
     const before = ordered(cluster).length;
     cluster.paused = true;
     const puts: Promise<unknown>[] = [];
@@ -82,7 +82,7 @@ describe("the window of requests", () => {
     // One answer since: a little more than half, and so one more.
     expect(ordered(cluster).length - before).toBe(33);
     cluster.resume();
-    await answerOf(clock, Promise.all(puts));
+    await awaitResult(clock, Promise.all(puts));
   });
 });
 
@@ -109,7 +109,7 @@ describe("a client with large values", () => {
     await clock.advance(10);
     expect(ordered(cluster).map(({ request }) => request.commands.length)).toEqual([2, 2, 2, 1]);
     for (const replica of cluster.replicas) replica.behaviour = null;
-    await answerOf(clock, Promise.all([puts, read]), 5_000);
+    await awaitResult(clock, Promise.all([puts, read]), 5_000);
     expect(cluster.faults).toEqual([]);
   });
 
@@ -122,13 +122,13 @@ describe("a client with large values", () => {
     await clock.advance(300);
     expect(cluster.replica(0).received).toHaveLength(4);
     for (const replica of cluster.replicas) replica.behaviour = null;
-    await answerOf(clock, puts, 5_000);
+    await awaitResult(clock, puts, 5_000);
   });
 
   test("waits longer for large results before it orders a read, but not much longer than a second", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", VALUE));
-    await answerOf(clock, kv.get("a"));
+    await awaitResult(clock, kv.put("a", VALUE));
+    await awaitResult(clock, kv.get("a"));
     for (const replica of cluster.replicas) {
       replica.behaviour = behaviours.silent;
       replica.received.length = 0;
@@ -140,6 +140,6 @@ describe("a client with large values", () => {
     await clock.advance(250);
     expect(kinds()).toEqual(new Set(["unordered", "ordered"]));
     for (const replica of cluster.replicas) replica.behaviour = null;
-    await answerOf(clock, reads, 10_000);
+    await awaitResult(clock, reads, 10_000);
   });
 });

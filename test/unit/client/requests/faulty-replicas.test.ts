@@ -6,7 +6,7 @@ import { REPLY_STATUSES } from "../../../../protocol/gateway/client-frames.ts";
 import { encodeResult, encodeResults } from "../../../../protocol/store/commands.ts";
 import { searched } from "../../../support/soak.ts";
 import { type Answer, type Behaviour, behaviours, crypto, type FakeCluster } from "../fake-replicas.ts";
-import { answerOf, connected, outcomeOf } from "../fixture.ts";
+import { awaitResult, connected, outcomeOf } from "../fixture.ts";
 
 const forged = encodeResults([
   encodeResult({
@@ -72,7 +72,7 @@ describe("f faulty replicas", () => {
           if (collects) cluster.regency = first;
         };
         const { clock, cluster, kv } = await connected({ ...size, timeoutMs: 60_000, prepare });
-        if (collects) for (let at = 0; at < 2; at++) await answerOf(clock, kv.delete("nothing"));
+        if (collects) for (let at = 0; at < 2; at++) await awaitResult(clock, kv.delete("nothing"));
         corrupt(
           cluster,
           Array.from({ length: size.f }, (_, at) => (first + at) % size.n),
@@ -85,30 +85,30 @@ describe("f faulty replicas", () => {
           const held = model.get(key);
           const value = `${at}${large ? "x".repeat(3_000) : ""}`;
           if (step === "put") {
-            const written = await answerOf(clock, kv.put(key, value), 60_000);
+            const written = await awaitResult(clock, kv.put(key, value), 60_000);
             expect(written.revision).toBe(++revision);
             model.set(key, { value, revision });
           } else if (step === "cas") {
             const expect_ = at % 2 === 0 ? (held?.revision ?? ("absent" as const)) : 999n;
-            const swap = await answerOf(clock, kv.cas(key, { expect: expect_, value }), 60_000);
+            const swap = await awaitResult(clock, kv.cas(key, { expect: expect_, value }), 60_000);
             expect(swap.swapped).toBe(at % 2 === 0);
             if (swap.swapped) model.set(key, { value, revision: ++revision });
             expect(swap.revision).toBe(model.get(key)?.revision ?? 0n);
           } else if (step === "delete") {
-            const deleted = await answerOf(clock, kv.delete(key), 60_000);
+            const deleted = await awaitResult(clock, kv.delete(key), 60_000);
             expect(deleted.deleted).toBe(held !== undefined);
             if (model.delete(key)) revision++;
           } else if (step === "range") {
-            const page = await answerOf(clock, kv.page({ prefix: "k" }), 60_000);
+            const page = await awaitResult(clock, kv.page({ prefix: "k" }), 60_000);
             const entries = page.entries.map((entry) => [entry.key, entry.value]);
             const held = [...model].map(([name, entry]) => [name, entry.value]);
             expect(entries).toEqual(held.sort(([a = ""], [b = ""]) => (a < b ? -1 : 1)));
           } else {
-            const entry = await answerOf(clock, kv.get(key, { ordered: step === "orderedGet" }), 60_000);
+            const entry = await awaitResult(clock, kv.get(key, { ordered: step === "orderedGet" }), 60_000);
             expect(entry && { value: entry.value, revision: entry.modRevision }).toEqual(held ?? null);
           }
         }
-        await answerOf(clock, kv.close());
+        await awaitResult(clock, kv.close());
         await clock.advance(3_000);
         expect(cluster.openChannels).toBe(0);
         expect(clock.timers).toBe(0);
@@ -126,7 +126,7 @@ describe("f faulty replicas", () => {
       resultDigest: crypto.sha256(forged),
     });
     for (const id of [0, 1, 2]) cluster.replica(id).behaviour = lies;
-    expect((await answerOf(clock, kv.get("k")))?.value).toBe("lie");
+    expect((await awaitResult(clock, kv.get("k")))?.value).toBe("lie");
   });
 
   test("a write that ends in an error was either surely not executed or is said to be unknown", async () => {
@@ -148,10 +148,10 @@ describe("f faulty replicas", () => {
         else expect(cluster.executed).toHaveLength(1);
         for (const replica of cluster.replicas) replica.behaviour = null;
         if ("error" in outcome && outcome.error instanceof UnknownOutcomeError) {
-          const asked = await answerOf(clock, kv.outcome(outcome.error.requestId), 10_000);
+          const asked = await awaitResult(clock, kv.outcome(outcome.error.requestId), 10_000);
           expect(asked.type).toBe(cluster.executed.length === 1 ? "replied" : "cancelled");
         }
-        await answerOf(clock, kv.close());
+        await awaitResult(clock, kv.close());
       },
     );
     await fc.assert(property, { numRuns: searched(40) });

@@ -10,7 +10,7 @@ import { COLLECTOR } from "../../../../protocol/ordering/request.ts";
 import { encodeCommand } from "../../../../protocol/store/commands.ts";
 import { searched } from "../../../support/soak.ts";
 import { behaviours, type Collected, type FakeClock, type FakeCluster, type FakeReplica } from "../fake-replicas.ts";
-import { answerOf, connected, errorOf, type Fixture } from "../fixture.ts";
+import { awaitResult, connected, errorOf, type Fixture } from "../fixture.ts";
 import { LARGE } from "../received.ts";
 
 /** A client that has its keys known and its sample taken, so that its next request may go to the leader alone. */
@@ -27,7 +27,7 @@ async function led(options: Parameters<typeof connected>[0] = {}): Promise<Fixtu
 }
 
 async function sampled({ clock, cluster, kv }: Fixture): Promise<void> {
-  for (let at = 0; at < 2; at++) await answerOf(clock, kv.put("warm", `${at}`), 1_000);
+  for (let at = 0; at < 2; at++) await awaitResult(clock, kv.put("warm", `${at}`), 1_000);
   forget(cluster);
 }
 
@@ -50,7 +50,7 @@ const frames = (cluster: FakeCluster): number[] => cluster.replicas.map(({ recei
 /** Where the next write goes. Nothing may delay its answer. */
 async function next({ clock, cluster, kv }: Fixture): Promise<"leader" | "all"> {
   forget(cluster);
-  await answerOf(clock, kv.put("next", "v"));
+  await awaitResult(clock, kv.put("next", "v"));
   const sent = frames(cluster);
   const toLeader = sent.reduce((sum, count) => sum + count) === 1 && alone(cluster).includes(1);
   if (!toLeader) expect(sent.every((count) => count === 1)).toBe(true);
@@ -64,28 +64,28 @@ function expectOnce(cluster: FakeCluster): void {
 }
 
 async function writes({ clock, kv }: { clock: FakeClock; kv: Kv<string> }, count: number, ms = 0): Promise<void> {
-  for (let at = 0; at < count; at++) await answerOf(clock, kv.put(`k${at}`, "v"), ms);
+  for (let at = 0; at < count; at++) await awaitResult(clock, kv.put(`k${at}`, "v"), ms);
 }
 
 describe("a request that goes to the leader alone", () => {
   test("is one frame, to one replica, answered by one frame; ordered reads too, unordered ones go to all", async () => {
     const { clock, cluster, kv } = await led();
-    expect(await answerOf(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
     expect([frames(cluster), alone(cluster)]).toEqual([
       [1, 0, 0, 0],
       [1, 0, 0, 0],
     ]);
-    expect((await answerOf(clock, kv.get("a", { ordered: true })))?.value).toBe("1");
+    expect((await awaitResult(clock, kv.get("a", { ordered: true })))?.value).toBe("1");
     expect(alone(cluster)).toEqual([2, 0, 0, 0]);
-    await answerOf(clock, kv.get("a"));
+    await awaitResult(clock, kv.get("a"));
     expect(frames(cluster)).toEqual([3, 1, 1, 1]);
     expectOnce(cluster);
   });
 
   test("has its large result from the leader alone", async () => {
     const { clock, cluster, kv } = await led();
-    await answerOf(clock, kv.put("a", LARGE));
-    expect((await answerOf(clock, kv.get("a", { ordered: true })))?.value).toBe(LARGE);
+    await awaitResult(clock, kv.put("a", LARGE));
+    expect((await awaitResult(clock, kv.get("a", { ordered: true })))?.value).toBe(LARGE);
     expect(frames(cluster)).toEqual([2, 0, 0, 0]);
   });
 
@@ -105,12 +105,15 @@ describe("a request that goes to the leader alone", () => {
   test("is not one that wants each replica's reply, or all of them in full", async () => {
     const { clock, cluster, kv } = await led();
     const command = Uint8Array.from(encodeCommand({ type: "get", key: utf8("a") }));
-    await answerOf(clock, kv.service.invokeOrdered(command));
+    await awaitResult(clock, kv.service.invokeOrdered(command));
     const heard: number[] = [];
-    await answerOf(clock, kv.service.invokeOrderedHashed(command, { onReply: ({ replica }) => heard.push(replica) }));
+    await awaitResult(
+      clock,
+      kv.service.invokeOrderedHashed(command, { onReply: ({ replica }) => heard.push(replica) }),
+    );
     expect(frames(cluster)).toEqual([2, 2, 2, 2]);
     expect(heard.length).toBeGreaterThanOrEqual(3);
-    await answerOf(clock, kv.service.invokeOrderedHashed(command));
+    await awaitResult(clock, kv.service.invokeOrderedHashed(command));
     expect(frames(cluster)).toEqual([3, 2, 2, 2]);
   });
 
@@ -141,10 +144,10 @@ describe("a leader that does not prove its answer costs one resend, without any 
     const fixture = await led();
     const { clock, cluster, kv } = fixture;
     Object.assign(cluster.leader, fault);
-    expect(await answerOf(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
     expect(alone(cluster)).toEqual([1, 0, 0, 0]);
     expect(frames(cluster)).toEqual([2, 1, 1, 1]);
-    expect((await answerOf(clock, kv.get("a", { ordered: true })))?.value).toBe("1");
+    expect((await awaitResult(clock, kv.get("a", { ordered: true })))?.value).toBe("1");
     await writes({ clock, kv }, FAULTS);
     cluster.leader.behaviour = null;
     cluster.leader.collecting = null;
@@ -156,7 +159,7 @@ describe("a leader that does not prove its answer costs one resend, without any 
     const { clock, cluster, kv } = await led();
     cluster.plain = true;
     cluster.leader.behaviour = behaviours.wrongMac;
-    expect(await answerOf(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
     expect(kv.replicas().map(({ faults }) => faults)).toEqual([1, 0, 0, 0]);
     expectOnce(cluster);
   });
@@ -164,7 +167,7 @@ describe("a leader that does not prove its answer costs one resend, without any 
   test("a follower with a wrong MAC costs a resend as well, and is not believed", async () => {
     const { clock, cluster, kv } = await led();
     cluster.replica(1).behaviour = behaviours.wrongMac;
-    expect(await answerOf(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
     expect(frames(cluster)).toEqual([2, 1, 1, 1]);
     expectOnce(cluster);
   });
@@ -172,7 +175,7 @@ describe("a leader that does not prove its answer costs one resend, without any 
   test("a silent follower costs nothing, others make the quorum", async () => {
     const { clock, cluster, kv } = await led();
     cluster.replica(1).behaviour = behaviours.silent;
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     expect(frames(cluster)).toEqual([1, 0, 0, 0]);
   });
 });
@@ -186,7 +189,7 @@ describe("a leader that is late", () => {
       written.push(kv.put(`k${at}`, "v"));
       await clock.settle();
     }
-    await answerOf(clock, Promise.all(written), 400);
+    await awaitResult(clock, Promise.all(written), 400);
     cluster.leader.behaviour = null;
   }
 
@@ -316,7 +319,7 @@ describe("a leader that is late", () => {
     allTake(cluster, 0);
     (cluster.replicas[0] as FakeReplica).behaviour = behaviours.silent;
     forget(cluster);
-    await answerOf(clock, kv.put("a", "v"), 1_000);
+    await awaitResult(clock, kv.put("a", "v"), 1_000);
     expect(alone(cluster)).toEqual([1, 0, 0, 0]);
   });
 
@@ -329,7 +332,7 @@ describe("a leader that is late", () => {
     await clock.advance(10_000);
     expect(frames(cluster)[1]).toBeGreaterThanOrEqual(10);
     allTake(cluster, 0);
-    await answerOf(clock, put, 1_000);
+    await awaitResult(clock, put, 1_000);
   });
 
   test("all are slow for a moment, again and again: the leader stays trusted", async () => {
@@ -351,7 +354,7 @@ describe("a leader that is late", () => {
     allTake(cluster, 0);
     await writes({ clock, kv }, 30);
     cluster.leader.behaviour = behaviours.silent;
-    await answerOf(clock, kv.put("a", "1"), 300);
+    await awaitResult(clock, kv.put("a", "1"), 300);
   });
 
   test.each([20, 50, 150])("by %i ms after a long good time: found out within a second", async (delayMs) => {
@@ -382,7 +385,7 @@ describe("a leader that is late", () => {
     const fixture = await led();
     const { clock, cluster, kv } = fixture;
     await clock.advance(4_500);
-    await answerOf(clock, kv.put("large", "v".repeat(200_000)));
+    await awaitResult(clock, kv.put("large", "v".repeat(200_000)));
     expect(frames(cluster)).toEqual([1, 0, 0, 0]);
     expect(await next(fixture)).toBe("all");
   });
@@ -394,7 +397,7 @@ describe("a leader that is late", () => {
     forget(cluster);
     for (let at = 0; at < 32; at++) {
       await clock.advance(500);
-      await answerOf(clock, kv.put("k", "v"));
+      await awaitResult(clock, kv.put("k", "v"));
     }
     expect(frames(cluster)).toEqual([32, 4, 4, 4]);
   });
@@ -414,7 +417,7 @@ describe("a leader that does not take a request", () => {
     async (status) => {
       const { clock, cluster, kv } = await led();
       cluster.leader.refusesAlone = status;
-      expect(await answerOf(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
+      expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
       expect(frames(cluster)).toEqual([2, 1, 1, 1]);
       expectOnce(cluster);
     },
@@ -423,7 +426,7 @@ describe("a leader that does not take a request", () => {
   test("BUSY for a write that it has ordered: the write is executed once", async () => {
     const { clock, cluster, kv } = await led();
     cluster.leader.behaviour = behaviours.says("BUSY", EMPTY);
-    expect(await answerOf(clock, kv.put("a", "1"), 150)).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"), 150)).toMatchObject({ version: 1n });
     expectOnce(cluster);
   });
 });
@@ -441,7 +444,7 @@ describe("who leads", () => {
     await clock.settle();
     expect(frames(cluster)).toEqual([1, 1, 1, 1]);
     cluster.resume();
-    expect(await answerOf(clock, written)).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, written)).toMatchObject({ version: 1n });
     expect(frames(cluster)).toEqual([1, 1, 1, 1]);
     cluster.leader.down = false;
     await clock.advance(2_000);
@@ -460,7 +463,7 @@ describe("who leads", () => {
     await clock.settle();
     expect(frames(cluster)).toEqual([2, 1, 1, 1]);
     cluster.resume();
-    expect(await answerOf(clock, written)).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, written)).toMatchObject({ version: 1n });
     expect(await next(fixture)).toBe("leader");
     expect(alone(cluster)).toEqual([0, 1, 0, 0]);
     expectOnce(cluster);
@@ -480,7 +483,7 @@ describe("who leads", () => {
     cluster.lead(0);
     expect(await next(fixture)).toBe("all");
     forget(cluster);
-    await answerOf(clock, kv.put("large", "v".repeat(70_000)));
+    await awaitResult(clock, kv.put("large", "v".repeat(70_000)));
     expect(alone(cluster)).toEqual([1, 0, 0, 0]);
   });
 
@@ -529,7 +532,7 @@ describe("who leads", () => {
     cluster.reconfigure((view) => cluster.world.adding(view, 5));
     cluster.lead(0);
     cluster.resume();
-    expect(await answerOf(clock, written, 3_000)).toMatchObject({ version: 1n });
+    expect(await awaitResult(clock, written, 3_000)).toMatchObject({ version: 1n });
     expectOnce(cluster);
   });
 });
@@ -571,7 +574,7 @@ test("whatever happens to the leader, each write is answered once, and executed 
     const commands = cluster.executed.slice(before).flatMap((request) => request.commands);
     expect(commands).toHaveLength(script.length);
     expectOnce(cluster);
-    await answerOf(clock, kv.close());
+    await awaitResult(clock, kv.close());
   });
   await fc.assert(property, { numRuns: searched(100) });
 });

@@ -6,7 +6,7 @@ import type { ConnectionOptions } from "../../../../client/open.ts";
 import { LOCAL_READ } from "../../../../protocol/ordering/request.ts";
 import { encodeResult, encodeResults } from "../../../../protocol/store/commands.ts";
 import { behaviours, FakeClock, FakeCluster } from "../fake-replicas.ts";
-import { answerOf, connected, errorOf, opened } from "../fixture.ts";
+import { awaitResult, connected, errorOf, opened } from "../fixture.ts";
 import { ordered } from "../received.ts";
 
 const local = { consistency: "local" } as const;
@@ -20,8 +20,8 @@ const asked = (cluster: FakeCluster): number[] =>
 describe("a local read", () => {
   test("asks one replica, and believes it, whatever it says", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", "1"));
-    expect((await answerOf(clock, kv.get("a", local)))?.value).toBe("1");
+    await awaitResult(clock, kv.put("a", "1"));
+    expect((await awaitResult(clock, kv.get("a", local)))?.value).toBe("1");
     expect(asked(cluster)).toHaveLength(1);
     // What a quorum would expose is taken from one.
     for (const replica of cluster.replicas) {
@@ -35,11 +35,11 @@ describe("a local read", () => {
   test("goes to another replica when the one asked cannot answer, or does not; it is never ordered", async () => {
     for (const behaviour of [behaviours.says("NOT_READY"), () => null]) {
       const { clock, cluster, kv } = await connected();
-      await answerOf(clock, kv.put("a", "1"));
+      await awaitResult(clock, kv.put("a", "1"));
       for (const id of [0, 1, 2]) {
         cluster.replica(id).behaviour = (honest, request) => (request.kind === "unordered" ? behaviour() : honest);
       }
-      expect((await answerOf(clock, kv.get("a", local), 3_000))?.value).toBe("1");
+      expect((await awaitResult(clock, kv.get("a", local), 3_000))?.value).toBe("1");
       expect(ordered(cluster)).toHaveLength(1);
     }
   });
@@ -49,18 +49,18 @@ describe("a local read", () => {
     const marks = () =>
       cluster.replicas.flatMap(({ received }) => received.splice(0).map(({ request }) => request.ackedBelow));
     marks();
-    await answerOf(clock, kv.get("a", local));
+    await awaitResult(clock, kv.get("a", local));
     expect(marks()).toEqual([LOCAL_READ]);
-    await answerOf(clock, kv.get("a"));
+    await awaitResult(clock, kv.get("a"));
     expect(new Set(marks())).toEqual(new Set([0]));
   });
 
   test("asks the next replica for a revision that one has not reached", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     const future = encodeResults([encodeResult({ type: "refused", code: "FUTURE_REVISION", message: "" })]);
     for (const id of [0, 1, 2]) cluster.replica(id).behaviour = behaviours.says("OK", future);
-    for (const _ of cluster.replicas) expect((await answerOf(clock, kv.get("a", local)))?.value).toBe("1");
+    for (const _ of cluster.replicas) expect((await awaitResult(clock, kv.get("a", local)))?.value).toBe("1");
   });
 
   test("fails when nobody answers, and says so; a quorum is not asked instead", async () => {
@@ -75,8 +75,8 @@ describe("a local read", () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ n: 4, mode: "bft", clock });
     for (const id of [0, 1, 2]) cluster.replica(id).down = true;
-    const kv = await answerOf(clock, opened(cluster, clock, { consistency: "local" }), 2_000);
-    expect(await answerOf(clock, kv.get("a"), 1_000)).toBeNull();
+    const kv = await awaitResult(clock, opened(cluster, clock, { consistency: "local" }), 2_000);
+    expect(await awaitResult(clock, kv.get("a"), 1_000)).toBeNull();
     const options = { consistency: "linearizable", timeoutMs: 1_000 } as const;
     expect(await errorOf(clock, kv.get("a", options), 2_000)).toMatchObject({ code: "QUORUM_UNAVAILABLE" });
     expect(await errorOf(clock, kv.put("a", "1", { timeoutMs: 1_000 }), 2_000)).toMatchObject({
@@ -88,15 +88,15 @@ describe("a local read", () => {
 describe("what was asked for", () => {
   test("linearizable by default: a quorum is asked", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.get("a"));
+    await awaitResult(clock, kv.get("a"));
     expect(asked(cluster).length).toBeGreaterThanOrEqual(cluster.cluster.view.quorum);
   });
 
   test("the connection's default, unless the call says otherwise; pages too", async () => {
     const { clock, cluster, kv } = await connected({ consistency: "local" });
-    await answerOf(clock, kv.page());
+    await awaitResult(clock, kv.page());
     expect(asked(cluster)).toHaveLength(1);
-    await answerOf(clock, kv.get("a", { consistency: "linearizable" }));
+    await awaitResult(clock, kv.get("a", { consistency: "linearizable" }));
     expect(asked(cluster).length).toBeGreaterThanOrEqual(cluster.cluster.view.quorum);
   });
 

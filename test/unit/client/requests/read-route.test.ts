@@ -5,7 +5,7 @@ import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
 import { encodeStoreResult } from "../../../../protocol/store/store-commands.ts";
 import { behaviours, type FakeCluster, type FakeReplica } from "../fake-replicas.ts";
-import { answerOf, connected, connectedToStore, type Fixture } from "../fixture.ts";
+import { awaitResult, connected, connectedToStore, type Fixture } from "../fixture.ts";
 import { LARGE, ordered } from "../received.ts";
 
 const frames = (cluster: FakeCluster): number[] => cluster.replicas.map(({ received }) => received.length);
@@ -35,7 +35,7 @@ async function reads({ clock, kv }: Fixture, count: number, value = "1"): Promis
 async function reading(value = "1", fixture?: Fixture): Promise<Fixture> {
   fixture ??= await connected();
   const { clock, cluster, kv } = fixture;
-  await answerOf(clock, kv.put("a", value));
+  await awaitResult(clock, kv.put("a", value));
   cluster.replica(1).behaviour = (honest) => ({ ...honest, delayMs: value === LARGE ? 0 : 1 });
   forget(cluster);
   await reads(fixture, 16, value);
@@ -48,7 +48,7 @@ test("if all replicas are slow, only the first reads are ordered; if they are qu
   const fixture = await reading();
   const { clock, cluster, kv } = fixture;
   for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(400);
-  for (let at = 0; at < 20; at++) await answerOf(clock, kv.get("a"), 2_000);
+  for (let at = 0; at < 20; at++) await awaitResult(clock, kv.get("a"), 2_000);
   expect(ordered(cluster).length).toBeLessThanOrEqual(2);
   for (const replica of cluster.replicas) replica.behaviour = null;
   await reads(fixture, 400);
@@ -77,7 +77,7 @@ describe("a client that reads often", () => {
   test("asks all if the caller has little time, or if a replica is not connected", async () => {
     const fixture = await reading();
     const { clock, cluster, kv } = fixture;
-    await answerOf(clock, kv.get("a", { timeoutMs: 500 }));
+    await awaitResult(clock, kv.get("a", { timeoutMs: 500 }));
     expect(frames(cluster)).toEqual([1, 1, 1, 1]);
     cluster.replica(2).down = true;
     cluster.disconnect(cluster.replica(2));
@@ -124,7 +124,7 @@ describe("a page at a past revision", () => {
   async function paging() {
     const fixture = await reading("1", await connectedToStore());
     const { clock, cluster, kv } = fixture;
-    const revision = Number((await answerOf(clock, kv.get("a")))?.modRevision);
+    const revision = Number((await awaitResult(clock, kv.get("a")))?.modRevision);
     forget(cluster);
     const commands = new Commands(kv.service, { clock, orderedReads: false, consistency: "linearizable" });
     const range = { type: "rangeAt", from: utf8("a"), to: null, limit: 0, reverse: false, keysOnly: false } as const;
@@ -134,14 +134,14 @@ describe("a page at a past revision", () => {
 
   test("is asked of f+1 replicas", async () => {
     const { clock, cluster, page } = await paging();
-    expect(await answerOf(clock, page(), 1_000)).toMatchObject(PAGE);
+    expect(await awaitResult(clock, page(), 1_000)).toMatchObject(PAGE);
     expect(frames(cluster)).toEqual([0, 0, 1, 1]);
   });
 
   test("needs a quorum at the newest revision, and in one request with another read", async () => {
     const { clock, cluster, kv, page } = await paging();
-    await answerOf(clock, page(0));
-    await answerOf(clock, Promise.all([page(), kv.get("a")]));
+    await awaitResult(clock, page(0));
+    await awaitResult(clock, Promise.all([page(), kv.get("a")]));
     expect(frames(cluster)).toEqual([2, 0, 2, 2]);
   });
 
@@ -152,7 +152,7 @@ describe("a page at a past revision", () => {
     const { clock, cluster, page } = await paging();
     cluster.replica(2).behaviour = behaviour;
     cluster.replica(3).behaviour = behaviours.delayed(1);
-    expect(await answerOf(clock, page(), 1_000)).toMatchObject(PAGE);
+    expect(await awaitResult(clock, page(), 1_000)).toMatchObject(PAGE);
     expect(frames(cluster)).toEqual([1, 1, 1, 1]);
   });
 
@@ -161,6 +161,6 @@ describe("a page at a past revision", () => {
     const refusal = behaviours.says("OK", encodeResults([encodeStoreResult({ type: "compacted", oldest: 9 })]));
     for (const id of [2, 3])
       cluster.replica(id).behaviour = (honest, { kind }) => (kind === "unordered" ? refusal() : honest);
-    expect(await answerOf(clock, page(), 1_000)).toMatchObject(PAGE);
+    expect(await awaitResult(clock, page(), 1_000)).toMatchObject(PAGE);
   });
 });

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { type Answer, behaviours, type FakeClock, type FakeCluster } from "../fake-replicas.ts";
-import { answerOf, connected } from "../fixture.ts";
+import { awaitResult, connected } from "../fixture.ts";
 
 const PUTS = 10_000;
 const REQUEST_MS = 2_000;
@@ -33,7 +33,7 @@ describe("a burst that takes four times the connection's time-out", () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock);
     const begun = clock.now;
-    expect(codesOf(await answerOf(clock, burst(kv), 60_000))).toEqual(new Set(["written"]));
+    expect(codesOf(await awaitResult(clock, burst(kv), 60_000))).toEqual(new Set(["written"]));
     expect(clock.now - begun).toBeGreaterThan(15_000);
   });
 
@@ -41,7 +41,7 @@ describe("a burst that takes four times the connection's time-out", () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock);
     const begun = clock.now;
-    const codes = codesOf(await answerOf(clock, burst(kv, { timeoutMs: 5_000 }), 60_000));
+    const codes = codesOf(await awaitResult(clock, burst(kv, { timeoutMs: 5_000 }), 60_000));
     expect(clock.now - begun).toBeLessThan(5_200);
     expect(codes).toContain("written");
     expect(codes).toContain("UNKNOWN_OUTCOME");
@@ -51,7 +51,7 @@ describe("a burst that takes four times the connection's time-out", () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock, 3);
     const begun = clock.now;
-    expect(codesOf(await answerOf(clock, burst(kv), 60_000))).toEqual(new Set(["written", "UNKNOWN_OUTCOME"]));
+    expect(codesOf(await awaitResult(clock, burst(kv), 60_000))).toEqual(new Set(["written", "UNKNOWN_OUTCOME"]));
     expect(clock.now - begun).toBeGreaterThan(3 * REQUEST_MS + 4_900);
     expect(clock.now - begun).toBeLessThan(3 * REQUEST_MS + 5_300);
   });
@@ -69,7 +69,7 @@ describe("a burst on busy machines is written whole", () => {
           ? behaviours.says("BUSY")()
           : (behaviour?.(honest, request, ...rest) ?? null);
     }
-    expect(codesOf(await answerOf(clock, burst(kv), 60_000))).toEqual(new Set(["written"]));
+    expect(codesOf(await awaitResult(clock, burst(kv), 60_000))).toEqual(new Set(["written"]));
   });
 
   test("when it takes the caller longer than the time-out to issue it", async () => {
@@ -77,6 +77,6 @@ describe("a burst on busy machines is written whole", () => {
     slow(cluster, clock);
     const puts = burst(kv);
     clock.now += 6_000;
-    expect(codesOf(await answerOf(clock, puts, 60_000))).toEqual(new Set(["written"]));
+    expect(codesOf(await awaitResult(clock, puts, 60_000))).toEqual(new Set(["written"]));
   });
 });

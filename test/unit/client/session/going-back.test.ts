@@ -2,7 +2,7 @@
 import { describe, expect, test, vi } from "vitest";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { ModelStore } from "../../service/store/model-store.ts";
-import { answerOf, connectedToStore, errorOf } from "../fixture.ts";
+import { awaitResult, connectedToStore, errorOf } from "../fixture.ts";
 
 const WENT_BACK = { code: "CLUSTER_MISMATCH", message: expect.stringContaining("was rolled back from revision 5 to ") };
 
@@ -10,7 +10,7 @@ const WENT_BACK = { code: "CLUSTER_MISMATCH", message: expect.stringContaining("
 async function atRevision5(options: Parameters<typeof connectedToStore>[0] = {}) {
   const fixture = await connectedToStore(options);
   const { clock, cluster, kv, store } = fixture;
-  for (let value = 1; value <= 5; value++) await answerOf(clock, kv.put("deed", String(value)));
+  for (let value = 1; value <= 5; value++) await awaitResult(clock, kv.put("deed", String(value)));
   const restart = (ids = cluster.replicas.map((_, id) => id)) => {
     for (const id of ids) cluster.disconnect(cluster.replica(id));
   };
@@ -68,8 +68,8 @@ test("an idle client notices at once, and sends nothing when the cluster has pas
 test("a mere restart fails nothing", async () => {
   const { clock, kv, restart } = await atRevision5();
   restart();
-  expect(await answerOf(clock, kv.get("deed"), 2_000)).toMatchObject({ value: "5" });
-  expect(await answerOf(clock, kv.put("deed", "6"))).toMatchObject({ revision: 6n });
+  expect(await awaitResult(clock, kv.get("deed"), 2_000)).toMatchObject({ value: "5" });
+  expect(await awaitResult(clock, kv.put("deed", "6"))).toMatchObject({ revision: 6n });
 });
 
 test("one member that keeps closing its connection causes no check", async () => {
@@ -86,6 +86,6 @@ test("one member that keeps closing its connection causes no check", async () =>
 test("a local read, which one liar can answer, does not raise the floor", async () => {
   const { clock, kv, resetTo } = await atRevision5();
   resetTo(1_000);
-  await answerOf(clock, kv.page({ consistency: "local" }));
+  await awaitResult(clock, kv.page({ consistency: "local" }));
   expect(kv.service.floor.revision).toBe(5);
 });

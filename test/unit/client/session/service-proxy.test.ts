@@ -6,7 +6,7 @@ import { CACHED_REPLY_BYTES_MAX } from "../../../../protocol/base/limits.ts";
 import { EVERYBODY } from "../../../../protocol/ordering/request.ts";
 import { type Command, decodeResult, encodeCommand } from "../../../../protocol/store/commands.ts";
 import { behaviours, type FakeCluster } from "../fake-replicas.ts";
-import { answerOf, connected, errorOf } from "../fixture.ts";
+import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { LARGE, ordered, requestsOf } from "../received.ts";
 
 const command = (made: Command): Uint8Array => Uint8Array.from(encodeCommand(made));
@@ -24,10 +24,10 @@ describe("who sends the result", () => {
   test("plain: everybody; hashed: one, and the others its digest; each in requests of their own", async () => {
     const { clock, cluster, kv } = await connected();
     const { service } = kv;
-    await answerOf(clock, service.invokeOrdered(put("a", LARGE)));
+    await awaitResult(clock, service.invokeOrdered(put("a", LARGE)));
     const all: ReplicaReply[] = [];
     const one: ReplicaReply[] = [];
-    const results = await answerOf(
+    const results = await awaitResult(
       clock,
       Promise.all([
         service.invokeOrdered(get("a"), { onReply: (reply) => all.push(reply) }),
@@ -47,26 +47,26 @@ describe("who sends the result", () => {
   test("a replica that withholds the bytes costs the hashed variant a resend, the plain one nothing", async () => {
     const { clock, cluster, kv } = await connected();
     const { service } = kv;
-    await answerOf(clock, service.invokeOrdered(put("a", LARGE)));
+    await awaitResult(clock, service.invokeOrdered(put("a", LARGE)));
     for (const id of [0, 1]) cluster.replica(id).behaviour = behaviours.withholding;
     const frames = () => cluster.replica(3).received.length;
     const before = frames();
-    for (let at = 0; at < 4; at++) expect(found(await answerOf(clock, service.invokeOrdered(get("a"))))).toBe(LARGE);
+    for (let at = 0; at < 4; at++) expect(found(await awaitResult(clock, service.invokeOrdered(get("a"))))).toBe(LARGE);
     expect(frames() - before).toBe(4);
     for (let at = 0; at < 4; at++) {
-      expect(found(await answerOf(clock, service.invokeOrderedHashed(get("a")), 1_000))).toBe(LARGE);
+      expect(found(await awaitResult(clock, service.invokeOrderedHashed(get("a")), 1_000))).toBe(LARGE);
     }
     expect(frames() - before).toBeGreaterThan(8);
   });
 
   test("no replica alone is believed, however it is asked", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.service.invokeOrdered(put("a")));
+    await awaitResult(clock, kv.service.invokeOrdered(put("a")));
     cluster.replica(2).behaviour = behaviours.wrongResult;
     const { service } = kv;
     const calls = [service.invokeOrdered(get("a")), service.invokeUnordered(get("a"))];
     const hashed = [service.invokeOrderedHashed(get("a")), service.invokeUnorderedHashed(get("a"))];
-    const results = await answerOf(clock, Promise.all([...calls, ...hashed]), 1_000);
+    const results = await awaitResult(clock, Promise.all([...calls, ...hashed]), 1_000);
     expect(results.map(found)).toEqual(["1", "1", "1", "1"]);
   });
 });
@@ -74,8 +74,8 @@ describe("who sends the result", () => {
 test("ordered commands with large results travel in bundles whose results the replicas keep", async () => {
   const { clock, cluster, kv } = await connected();
   const bytes = 20_000;
-  await answerOf(clock, kv.service.invokeOrdered(noop(bytes)));
-  await answerOf(clock, Promise.all(Array.from({ length: 20 }, () => kv.service.invokeOrdered(noop(bytes)))), 1_000);
+  await awaitResult(clock, kv.service.invokeOrdered(noop(bytes)));
+  await awaitResult(clock, Promise.all(Array.from({ length: 20 }, () => kv.service.invokeOrdered(noop(bytes)))), 1_000);
   const sizes = ordered(cluster).map(({ request }) => request.commands.length);
   expect(sizes.reduce((sum, size) => sum + size, 0)).toBe(21);
   expect(Math.max(...sizes) * bytes).toBeLessThanOrEqual(CACHED_REPLY_BYTES_MAX);
@@ -113,7 +113,7 @@ describe("single replies", () => {
     const error = await errorOf(clock, throwing);
     expect(error).toBeInstanceOf(UnknownOutcomeError);
     expect(error).toMatchObject({ code: "ABORTED", cause: wrong });
-    expect(decodeResult(await answerOf(clock, other)).type).toBe("written");
+    expect(decodeResult(await awaitResult(clock, other)).type).toBe("written");
   });
 });
 
@@ -121,11 +121,11 @@ describe("with a handle", () => {
   test("the result, and the outcome of what was answered", async () => {
     const { clock, kv } = await connected();
     const write = kv.service.invokeOrderedAsync(put("a"), { hashed: true });
-    expect(decodeResult(await answerOf(clock, write.result)).type).toBe("written");
-    const outcome = await answerOf(clock, write.outcome());
+    expect(decodeResult(await awaitResult(clock, write.result)).type).toBe("written");
+    const outcome = await awaitResult(clock, write.outcome());
     expect(outcome.type === "replied" && decodeResult(outcome.bytes).type).toBe("written");
     const read = kv.service.invokeUnorderedAsync(get("a"));
-    expect(found(await answerOf(clock, read.result))).toBe("1");
+    expect(found(await awaitResult(clock, read.result))).toBe("1");
     read.cancel();
     expect(found(await read.result)).toBe("1");
   });
@@ -135,7 +135,7 @@ describe("with a handle", () => {
     const write = kv.service.invokeOrderedAsync(put("a"));
     write.cancel("changed my mind");
     expect(await errorOf(clock, write.result)).toMatchObject({ code: "ABORTED", cause: "changed my mind" });
-    expect(await answerOf(clock, write.outcome())).toEqual({ type: "cancelled" });
+    expect(await awaitResult(clock, write.outcome())).toEqual({ type: "cancelled" });
     expect(ordered(cluster)).toHaveLength(0);
   });
 
@@ -147,7 +147,7 @@ describe("with a handle", () => {
     executed.cancel();
     cluster.resume();
     await clock.settle();
-    expect(await answerOf(clock, executed.outcome(), 1_000)).toMatchObject({ type: "replied", status: "OK" });
+    expect(await awaitResult(clock, executed.outcome(), 1_000)).toMatchObject({ type: "replied", status: "OK" });
 
     cluster.paused = true;
     const lost = kv.service.invokeOrderedAsync(put("b"));
@@ -156,8 +156,8 @@ describe("with a handle", () => {
     expect(await errorOf(clock, lost.result)).toBeInstanceOf(UnknownOutcomeError);
     cluster.forgetWaiting();
     cluster.resume();
-    expect(await answerOf(clock, lost.outcome(), 1_000)).toEqual({ type: "cancelled" });
-    expect(await answerOf(clock, kv.get("b"))).toBeNull();
+    expect(await awaitResult(clock, lost.outcome(), 1_000)).toEqual({ type: "cancelled" });
+    expect(await awaitResult(clock, kv.get("b"))).toBeNull();
   });
 
   test("the caller's own signal still counts", async () => {

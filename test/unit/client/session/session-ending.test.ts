@@ -5,14 +5,14 @@ import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { CLOSE_CODES, REVOKED_REASON } from "../../../../protocol/gateway/client-frames.ts";
 import { EVERYBODY } from "../../../../protocol/ordering/request.ts";
 import { behaviours } from "../fake-replicas.ts";
-import { answerOf, connected, errorOf } from "../fixture.ts";
+import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { LARGE, ordered, requestsOf } from "../received.ts";
 
 describe("what ends an ordered request", () => {
   test("Q matching results: one silent replica is no obstacle, two are", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(0).behaviour = behaviours.silent;
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     cluster.replica(1).behaviour = behaviours.silent;
     const error = await errorOf(clock, kv.put("a", "2", { timeoutMs: 2_000 }), 2_100);
     expect(error).toBeInstanceOf(UnknownOutcomeError);
@@ -27,7 +27,7 @@ describe("what ends an ordered request", () => {
     const { clock, cluster, kv } = await connected({ n: 6, f: 1 });
     cluster.replica(0).behaviour = behaviours.silent;
     cluster.replica(1).behaviour = behaviours.silent;
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     cluster.replica(2).behaviour = behaviours.silent;
     await errorOf(clock, kv.put("a", "2", { timeoutMs: 500 }), 600);
   });
@@ -41,7 +41,7 @@ describe("what ends an ordered request", () => {
     expect(kv.replicas()[1]?.faults).toBeGreaterThan(0);
     cluster.replica(0).behaviour = null;
     cluster.plain = false;
-    await answerOf(clock, kv.put("a", "2"), 300);
+    await awaitResult(clock, kv.put("a", "2"), 300);
   });
 
   test("a reply in another replica's name never counts, and closes the connection, encrypted or not", async () => {
@@ -73,7 +73,7 @@ describe("what ends an ordered request", () => {
     expect(await errorOf(clock, kv.get("a", { timeoutMs: 60_000 }))).toMatchObject({ code: "REFUSED" });
     turnAway([1, 2], null);
     await clock.advance(10_000);
-    await answerOf(clock, kv.put("a", "2"), 1_000);
+    await awaitResult(clock, kv.put("a", "2"), 1_000);
     expect(cluster.executed).toHaveLength(1);
   });
 
@@ -94,7 +94,7 @@ describe("what ends an ordered request", () => {
       expect(await errorOf(clock, kv.put("a", "1"), 200)).toMatchObject({ code: "NOT_PERMITTED" });
     }
     for (const replica of cluster.replicas) replica.closeCode = null;
-    await answerOf(clock, kv.put("a", "2"), 200);
+    await awaitResult(clock, kv.put("a", "2"), 200);
     // One replica alone may lie about the reason.
     refuse([0]);
     expect(await errorOf(clock, kv.get("a"), 200)).toMatchObject({ code: "REFUSED" });
@@ -112,7 +112,7 @@ describe("what ends an ordered request", () => {
     const error = await errorOf(clock, kv.put("a", "1", { deadlineMs: clock.wallMs() - 1 }));
     expect(error).toMatchObject({ code: "DEADLINE", detail: { outcome: "not-executed" } });
     expect(error).not.toBeInstanceOf(UnknownOutcomeError);
-    expect(await answerOf(clock, kv.get("a"))).toBeNull();
+    expect(await awaitResult(clock, kv.get("a"))).toBeNull();
     expect(cluster.executed).toHaveLength(0);
   });
 
@@ -121,7 +121,7 @@ describe("what ends an ordered request", () => {
     for (const replica of cluster.replicas) replica.behaviour = behaviours.says("SEQUENCE_CONFLICT");
     expect(await errorOf(clock, kv.put("a", "1"))).toMatchObject({ code: "SEQUENCE_CONFLICT" });
     for (const replica of cluster.replicas) replica.behaviour = null;
-    await answerOf(clock, kv.put("a", "2"), 500);
+    await awaitResult(clock, kv.put("a", "2"), 500);
     const sessions = cluster.replica(0).received.map(({ request }) => request.session);
     expect(sessions[1]).toBeGreaterThan(sessions[0] ?? 0);
   });
@@ -139,7 +139,7 @@ describe("what ends an ordered request", () => {
     const error = await errorOf(clock, Promise.all([kv.put("new", "1"), kv.delete("old")]));
     expect(error).toMatchObject({ code: "REFUSED", detail: { reason: "MEMORY_FULL" } });
     for (const replica of cluster.replicas) replica.behaviour = null;
-    await answerOf(clock, Promise.all([kv.put("new", "2"), kv.delete("old")]));
+    await awaitResult(clock, Promise.all([kv.put("new", "2"), kv.delete("old")]));
     expect(ordered(cluster).map(({ request }) => request.commands.length)).toEqual([2, 1, 1]);
   });
 
@@ -149,8 +149,8 @@ describe("what ends an ordered request", () => {
       const { clock, cluster, kv } = await connected();
       // It answers first, so its word is there before the quorum's.
       cluster.replica(0).behaviour = behaviours.says(status, utf8("NO"));
-      await answerOf(clock, kv.put("a", "1"));
-      await answerOf(clock, Promise.all([kv.put("a", "2"), kv.put("b", "2")]));
+      await awaitResult(clock, kv.put("a", "1"));
+      await awaitResult(clock, Promise.all([kv.put("a", "2"), kv.put("b", "2")]));
       const types = cluster.replica(1).received.map(({ envelope }) => envelope.authenticator.type);
       expect(types).toEqual(["vector", "vector"]);
     },
@@ -162,7 +162,7 @@ describe("what ends an ordered request", () => {
     const put = kv.put("a", "1", { timeoutMs: 60_000 });
     await clock.advance(2_000);
     for (const replica of cluster.replicas) replica.behaviour = null;
-    await answerOf(clock, put, 10_000);
+    await awaitResult(clock, put, 10_000);
     expect(cluster.executed).toHaveLength(1);
   });
 
@@ -172,7 +172,7 @@ describe("what ends an ordered request", () => {
       for (const replica of cluster.replicas) replica.behaviour = replica.id < count ? behaviours.says("BUSY") : null;
     };
     busy(1);
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     busy(4);
     const first = kv.put("a", "2", { timeoutMs: 60_000 });
     for (let round = 0; round < 40; round++) await clock.advance(500);
@@ -181,7 +181,7 @@ describe("what ends an ordered request", () => {
     await clock.settle();
     expect(requestsOf(cluster)).toHaveLength(before);
     busy(0);
-    await answerOf(clock, Promise.all([first, second]), 5_100);
+    await awaitResult(clock, Promise.all([first, second]), 5_100);
   });
 
   test("MUST_SIGN is obeyed on W: the same request again, signed, and all later ones", async () => {
@@ -195,8 +195,8 @@ describe("what ends an ordered request", () => {
         return signed.has(request.key) ? honest : mustSign();
       };
     }
-    await answerOf(clock, kv.put("a", "1"), 1_000);
-    await answerOf(clock, kv.put("a", "2"));
+    await awaitResult(clock, kv.put("a", "1"), 1_000);
+    await awaitResult(clock, kv.put("a", "2"));
     expect(cluster.faults).toEqual([]);
     const types = cluster.replica(0).received.map(({ envelope }) => envelope.authenticator.type);
     expect(types[0]).toBe("vector");
@@ -217,14 +217,14 @@ describe("what ends an ordered request", () => {
     await clock.settle();
     expect(arrived()).toBe(2);
     cluster.resume();
-    await answerOf(clock, put, 6_000);
+    await awaitResult(clock, put, 6_000);
     const types = cluster.replica(2).received.map(({ envelope }) => envelope.authenticator.type);
     expect(new Set(types)).toEqual(new Set(["vector"]));
   });
 
   test("signed: true signs from the first request on", async () => {
     const { clock, cluster, kv } = await connected({ signed: true });
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     expect(cluster.faults).toEqual([]);
     expect(cluster.replica(2).received[0]?.envelope.authenticator.type).toBe("signature");
   });
@@ -233,28 +233,28 @@ describe("what ends an ordered request", () => {
 describe("full results and digests", () => {
   test("a large result comes in full from one replica, from the others as its digest", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", LARGE));
-    expect((await answerOf(clock, kv.get("a")))?.value).toBe(LARGE);
-    expect((await answerOf(clock, kv.get("a", { ordered: true })))?.value).toBe(LARGE);
+    await awaitResult(clock, kv.put("a", LARGE));
+    expect((await awaitResult(clock, kv.get("a")))?.value).toBe(LARGE);
+    expect((await awaitResult(clock, kv.get("a", { ordered: true })))?.value).toBe(LARGE);
     expect(cluster.replica(0).received).toHaveLength(3);
   });
 
   test("a body that contradicts its digest is dropped, and everybody is asked", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", LARGE));
+    await awaitResult(clock, kv.put("a", LARGE));
     cluster.replica(0).behaviour = behaviours.wrongBody;
     for (let round = 0; round < 4; round++) {
-      expect((await answerOf(clock, kv.get("a", { ordered: true }), 300))?.value).toBe(LARGE);
+      expect((await awaitResult(clock, kv.get("a", { ordered: true }), 300))?.value).toBe(LARGE);
     }
     expect(cluster.replica(1).received.some(({ envelope }) => envelope.replier === EVERYBODY)).toBe(true);
   });
 
   test("a replica that withholds large results is asked once, then passed over for a while", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", LARGE));
+    await awaitResult(clock, kv.put("a", LARGE));
     cluster.replica(1).behaviour = behaviours.withholding;
     for (let round = 0; round < 12; round++) {
-      expect((await answerOf(clock, kv.get("a", { ordered: true }), 300))?.value).toBe(LARGE);
+      expect((await awaitResult(clock, kv.get("a", { ordered: true }), 300))?.value).toBe(LARGE);
     }
     const asked = ordered(cluster).filter(({ envelope }) => envelope.replier === 1);
     expect(asked.length).toBeLessThanOrEqual(1);
@@ -262,7 +262,7 @@ describe("full results and digests", () => {
 
   test("gone: a read is issued again under a new sequence", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", LARGE));
+    await awaitResult(clock, kv.put("a", LARGE));
     const first = new Set<string>();
     for (const replica of cluster.replicas) {
       replica.behaviour = (honest, request) => {
@@ -270,7 +270,7 @@ describe("full results and digests", () => {
         return first.has(request.key) ? { ...honest, body: "gone" } : honest;
       };
     }
-    expect((await answerOf(clock, kv.get("a", { ordered: true }), 1_000))?.value).toBe(LARGE);
+    expect((await awaitResult(clock, kv.get("a", { ordered: true }), 1_000))?.value).toBe(LARGE);
     const sequences = ordered(cluster).map(({ request }) => request.sequence);
     expect(sequences).toEqual([1, 2, 3]);
   });
@@ -286,7 +286,7 @@ describe("full results and digests", () => {
 
   test("gone from f replicas only does not end anything: the others' bytes are waited for", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", LARGE));
+    await awaitResult(clock, kv.put("a", LARGE));
     for (const replica of cluster.replicas) {
       replica.behaviour = replica.id === 0 ? behaviours.gone : behaviours.withholding;
     }
@@ -294,12 +294,12 @@ describe("full results and digests", () => {
     await clock.advance(3_000);
     expect(ordered(cluster).map(({ request }) => request.sequence)).toEqual([1, 2]);
     for (const replica of cluster.replicas) if (replica.id > 0) replica.behaviour = null;
-    expect((await answerOf(clock, read, 6_000))?.value).toBe(LARGE);
+    expect((await awaitResult(clock, read, 6_000))?.value).toBe(LARGE);
   });
 
   test("gone from one replica does not hide a small result", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(0).behaviour = behaviours.gone;
-    expect((await answerOf(clock, kv.put("a", "1"))).revision).toBe(1n);
+    expect((await awaitResult(clock, kv.put("a", "1"))).revision).toBe(1n);
   });
 });

@@ -4,7 +4,7 @@ import { QuorateError, type RequestId, UnknownOutcomeError } from "../../../../c
 import { SessionNumbers } from "../../../../client/requests/session-opening.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { behaviours, FakeClock, type FakeCluster } from "../fake-replicas.ts";
-import { answerOf, connected, errorOf } from "../fixture.ts";
+import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { ordered, requestsOf } from "../received.ts";
 
 describe("giving up", () => {
@@ -56,8 +56,8 @@ describe("giving up", () => {
     if (!(error instanceof UnknownOutcomeError)) throw error;
     const outcome = kv.outcome(error.requestId);
     cluster.resume();
-    expect((await answerOf(clock, kept)).version).toBe(1n);
-    expect(await answerOf(clock, outcome)).toMatchObject({ type: "replied", result: { type: "written" } });
+    expect((await awaitResult(clock, kept)).version).toBe(1n);
+    expect(await awaitResult(clock, outcome)).toMatchObject({ type: "replied", result: { type: "written" } });
     expect(requestsOf(cluster).every(({ request }) => request.kind === "ordered")).toBe(true);
   });
 });
@@ -65,18 +65,18 @@ describe("giving up", () => {
 describe("unknown outcomes", () => {
   test("ackedBelow never falls, and an unresolved sequence holds it back until RESOLVE", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     cluster.paused = true;
     const error = await errorOf(clock, kv.put("b", "1", { timeoutMs: 100 }), 200);
     if (!(error instanceof UnknownOutcomeError)) throw error;
     const third = kv.put("c", "1");
     await clock.settle();
     cluster.resume();
-    await answerOf(clock, third);
+    await awaitResult(clock, third);
     const acked = () => ordered(cluster).map(({ request }) => request.ackedBelow);
     expect(acked()).toEqual([1, 2, 2]);
-    expect(await answerOf(clock, kv.outcome(error.requestId))).toMatchObject({ type: "replied", status: "OK" });
-    await answerOf(clock, kv.put("d", "1"));
+    expect(await awaitResult(clock, kv.outcome(error.requestId))).toMatchObject({ type: "replied", status: "OK" });
+    await awaitResult(clock, kv.put("d", "1"));
     expect(acked().at(-1)).toBeGreaterThan(3);
     expect(acked()).toEqual([...acked()].sort((a, b) => a - b));
   });
@@ -92,9 +92,9 @@ describe("unknown outcomes", () => {
     if (!(error instanceof UnknownOutcomeError)) throw error;
     cluster.forgetWaiting();
     cluster.resume();
-    expect(await answerOf(clock, kv.outcome(error.requestId))).toEqual({ type: "cancelled" });
-    expect(await answerOf(clock, kv.get("a"))).toBeNull();
-    expect(await answerOf(clock, kv.outcome(error.requestId))).toEqual({ type: "cancelled" });
+    expect(await awaitResult(clock, kv.outcome(error.requestId))).toEqual({ type: "cancelled" });
+    expect(await awaitResult(clock, kv.get("a"))).toBeNull();
+    expect(await awaitResult(clock, kv.outcome(error.requestId))).toEqual({ type: "cancelled" });
   });
 
   test("a late quorum answers outcome() without asking", async () => {
@@ -105,7 +105,7 @@ describe("unknown outcomes", () => {
     cluster.resume();
     await clock.settle();
     const before = cluster.replica(0).received.length;
-    expect(await answerOf(clock, kv.outcome(error.requestId))).toMatchObject({
+    expect(await awaitResult(clock, kv.outcome(error.requestId))).toMatchObject({
       type: "replied",
       status: "OK",
       result: { type: "written", modRevision: 1 },
@@ -120,7 +120,7 @@ describe("unknown outcomes", () => {
       cluster.replica(id).behaviour = (honest, request) =>
         request.kind === "ordered" ? behaviours.says("REFUSED", utf8("STORAGE_FULL"))() : honest;
     }
-    expect(await answerOf(clock, kv.put("a", "1"))).toMatchObject({ revision: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ revision: 1n });
   });
 
   test("a refused write is known as not executed if the cluster can say so", async () => {
@@ -143,7 +143,7 @@ describe("unknown outcomes", () => {
     const { requestId } = ((await errorOf(clock, write, 1_100)) as QuorateError).detail as { requestId: RequestId };
     cluster.forgetWaiting();
     cluster.resume();
-    expect(await answerOf(clock, kv.outcome(requestId), 5_000)).toEqual({ type: "cancelled" });
+    expect(await awaitResult(clock, kv.outcome(requestId), 5_000)).toEqual({ type: "cancelled" });
   });
 
   test("outcome() that is refused can be asked again", async () => {
@@ -156,7 +156,7 @@ describe("unknown outcomes", () => {
     for (const replica of cluster.replicas) replica.behaviour = behaviours.says("REFUSED", utf8("CLIENTS_FULL"));
     expect(await errorOf(clock, kv.outcome(error.requestId))).toMatchObject({ code: "REFUSED" });
     for (const replica of cluster.replicas) replica.behaviour = null;
-    expect(await answerOf(clock, kv.outcome(error.requestId))).toEqual({ type: "cancelled" });
+    expect(await awaitResult(clock, kv.outcome(error.requestId))).toEqual({ type: "cancelled" });
   });
 
   test("outcome() itself times out, aborts and can be asked again", async () => {
@@ -170,7 +170,7 @@ describe("unknown outcomes", () => {
     const signal = AbortSignal.abort();
     expect(await errorOf(clock, kv.outcome(error.requestId, { signal }))).toMatchObject({ code: "ABORTED" });
     cluster.resume();
-    expect(await answerOf(clock, kv.outcome(error.requestId), 6_000)).toMatchObject({ type: "replied" });
+    expect(await awaitResult(clock, kv.outcome(error.requestId), 6_000)).toMatchObject({ type: "replied" });
   });
 
   test("unknown outcomes never fill the window: they are resolved unasked", async () => {
@@ -179,17 +179,17 @@ describe("unknown outcomes", () => {
     await errorOf(clock, kv.put("lost", "1", { timeoutMs: 100 }), 200);
     cluster.forgetWaiting();
     cluster.resume();
-    for (let at = 0; at < 1_500; at++) await answerOf(clock, kv.put("a", `${at}`));
+    for (let at = 0; at < 1_500; at++) await awaitResult(clock, kv.put("a", `${at}`));
     expect(new Set(cluster.replica(0).sessions).size).toBe(1);
     const resolves = requestsOf(cluster).filter(({ request }) => request.kind === "resolve");
     expect(resolves).toHaveLength(1);
-    expect((await answerOf(clock, kv.get("a")))?.value).toBe("1499");
+    expect((await awaitResult(clock, kv.get("a")))?.value).toBe("1499");
   });
 
   // The replicas lie about the session only: the write is executed, which is why its outcome is "unknown" and not "failed".
   test("SESSION_EXPIRED: a new session above a credible watermark; writes are unknown, reads issued again", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     const [old] = cluster.replica(0).sessions;
     if (old === undefined) throw new Error("no session");
     for (const replica of cluster.replicas) {
@@ -202,7 +202,7 @@ describe("unknown outcomes", () => {
     const error = await errorOf(clock, write, 500);
     expect(error).toBeInstanceOf(UnknownOutcomeError);
     expect(error).toMatchObject({ code: "UNKNOWN_OUTCOME", detail: { status: "SESSION_EXPIRED" } });
-    expect((await answerOf(clock, read, 500))?.value).toBe("2");
+    expect((await awaitResult(clock, read, 500))?.value).toBe("2");
     const now = cluster.replica(0).sessions.at(-1) ?? 0;
     expect(now).toBeGreaterThan(old + 1e9);
     expect(now).toBeLessThan(old + 2e9);
@@ -212,7 +212,7 @@ describe("unknown outcomes", () => {
     /** The second write of a session waits at the replicas. `say` is what they tell the client about it. */
     async function ending(say: (cluster: FakeCluster, clock: FakeClock) => unknown) {
       const { clock, cluster, kv } = await connected();
-      await answerOf(clock, kv.put("a", "1"));
+      await awaitResult(clock, kv.put("a", "1"));
       cluster.paused = true;
       const write = kv.put("a", "2", { timeoutMs: 20_000 }).then(
         () => "sent again",
@@ -222,7 +222,7 @@ describe("unknown outcomes", () => {
       await say(cluster, clock);
       cluster.forgetWaiting();
       cluster.resume();
-      return answerOf(clock, write, 2_000);
+      return awaitResult(clock, write, 2_000);
     }
 
     test.each([
@@ -249,7 +249,7 @@ describe("unknown outcomes", () => {
       for (const replica of cluster.replicas) cluster.advise(replica, "SESSION_EXPIRED");
       cluster.forgetWaiting();
       cluster.resume();
-      await expect(answerOf(clock, write, 2_000)).rejects.toBeInstanceOf(UnknownOutcomeError);
+      await expect(awaitResult(clock, write, 2_000)).rejects.toBeInstanceOf(UnknownOutcomeError);
     });
 
     test("is not cleared by a report on a connection that is younger than the write", async () => {
@@ -276,7 +276,7 @@ describe("unknown outcomes", () => {
     "%s leaves a sent write unknown; a read is issued again",
     async (status) => {
       const { clock, cluster, kv } = await connected();
-      await answerOf(clock, kv.put("a", "1"));
+      await awaitResult(clock, kv.put("a", "1"));
       const hit = new Set<string>();
       let armed = true;
       for (const replica of cluster.replicas) {
@@ -290,8 +290,8 @@ describe("unknown outcomes", () => {
       const read = kv.get("a", { ordered: true });
       await clock.settle();
       armed = false;
-      expect((await answerOf(clock, read, 6_000))?.value).toBe("1");
-      await answerOf(clock, kv.put("c", "1"), 1_000);
+      expect((await awaitResult(clock, read, 6_000))?.value).toBe("1");
+      await awaitResult(clock, kv.put("c", "1"), 1_000);
     },
   );
 });

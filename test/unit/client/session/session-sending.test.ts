@@ -3,13 +3,13 @@ import { describe, expect, test } from "vitest";
 import { ConflictError, UnknownOutcomeError } from "../../../../client/base/errors.ts";
 import { EVERYBODY } from "../../../../protocol/ordering/request.ts";
 import { behaviours } from "../fake-replicas.ts";
-import { answerOf, connected, errorOf } from "../fixture.ts";
+import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { ordered, requestsOf } from "../received.ts";
 
 describe("sending", () => {
   test("a request goes to every replica, with authenticators that all of them accept", async () => {
     const { clock, cluster, kv } = await connected();
-    expect(await answerOf(clock, kv.put("a", "1"))).toEqual({ revision: 1n, createRevision: 1n, version: 1n });
+    expect(await awaitResult(clock, kv.put("a", "1"))).toEqual({ revision: 1n, createRevision: 1n, version: 1n });
     for (const { received } of cluster.replicas) expect(received).toHaveLength(1);
     expect(cluster.faults).toEqual([]);
     expect(cluster.executed).toHaveLength(1);
@@ -20,7 +20,7 @@ describe("sending", () => {
     const writes = Array.from({ length: 50 }, (_, at) => kv.put(`k${at}`, "v"));
     const reads = Array.from({ length: 30 }, (_, at) => kv.get(`k${at}`));
     const orderedReads = Array.from({ length: 20 }, (_, at) => kv.get(`k${at}`, { ordered: true }));
-    const [written] = await answerOf(
+    const [written] = await awaitResult(
       clock,
       Promise.all([Promise.all(writes), Promise.all(reads), Promise.all(orderedReads)]),
     );
@@ -32,20 +32,20 @@ describe("sending", () => {
   test("a bundle is bounded by count and by bytes, and by one deadline", async () => {
     const { clock, cluster, kv } = await connected();
     const many = Array.from({ length: 2_500 }, (_, at) => kv.put(`k${at}`, ""));
-    await answerOf(clock, Promise.all(many));
+    await awaitResult(clock, Promise.all(many));
     expect(ordered(cluster).map(({ request }) => request.commands.length)).toEqual([1024, 1024, 452]);
     const large = (length: number) => Array.from({ length }, (_, at) => kv.put(`l${at}`, "x".repeat(400_000)));
     // The first large writes make the byte window grow.
-    await answerOf(clock, Promise.all(large(16)));
+    await awaitResult(clock, Promise.all(large(16)));
     const before = ordered(cluster).length;
-    await answerOf(clock, Promise.all(large(5)));
+    await awaitResult(clock, Promise.all(large(5)));
     expect(
       ordered(cluster)
         .slice(before)
         .map(({ request }) => request.commands.length),
     ).toEqual([2, 2, 1]);
     const deadlineMs = clock.wallMs() + 10_000;
-    await answerOf(
+    await awaitResult(
       clock,
       Promise.all([kv.put("a", ""), kv.put("b", "", { deadlineMs }), kv.put("c", "", { deadlineMs })]),
     );
@@ -69,19 +69,19 @@ describe("sending", () => {
     }
     expect(ordered(cluster)).toHaveLength(64);
     cluster.resume();
-    await answerOf(clock, Promise.all(puts));
+    await awaitResult(clock, Promise.all(puts));
     expect(ordered(cluster)).toHaveLength(65);
     expect(ordered(cluster).at(-1)?.request.commands).toHaveLength(36);
   });
 
   test("keys travel until a quorum executed a request, and with every resend", async () => {
     const { clock, cluster, kv } = await connected();
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     cluster.paused = true;
     const second = kv.put("a", "2");
     await clock.advance(300);
     cluster.resume();
-    await answerOf(clock, second);
+    await awaitResult(clock, second);
     const envelopes = cluster
       .replica(0)
       .received.map(({ envelope }) => [envelope.keys !== null, envelope.replier === EVERYBODY]);
@@ -98,7 +98,7 @@ describe("sending", () => {
     cluster.disconnect(cluster.replica(2));
     const repliers: number[] = [];
     for (let at = 0; at < 6; at++) {
-      await answerOf(clock, kv.put("a", ""));
+      await awaitResult(clock, kv.put("a", ""));
       repliers.push(cluster.replica(0).received.at(-1)?.envelope.replier ?? -1);
     }
     expect(new Set(repliers)).toEqual(new Set([0, 1, 3]));
@@ -115,7 +115,7 @@ describe("sending", () => {
     expect(error).toMatchObject({ code: "QUORUM_UNAVAILABLE", detail: { have: 2, need: 3, outcome: "not-sent" } });
     expect(cluster.replica(0).received).toHaveLength(0);
     for (const id of [1, 2]) cluster.replica(id).down = false;
-    await answerOf(clock, kv.put("a", "2", { timeoutMs: 20_000 }), 12_000);
+    await awaitResult(clock, kv.put("a", "2", { timeoutMs: 20_000 }), 12_000);
     expect(cluster.executed).toHaveLength(1);
   });
 });
@@ -140,7 +140,7 @@ describe("resending", () => {
     expect(Math.max(...pauses)).toBeLessThanOrEqual(6_300);
     expect(new Set(cluster.replica(0).received.map(({ request }) => request.digest)).size).toBe(1);
     cluster.resume();
-    await answerOf(clock, put);
+    await awaitResult(clock, put);
     expect(cluster.executed).toHaveLength(1);
   });
 
@@ -150,16 +150,16 @@ describe("resending", () => {
     const put = kv.put("a", "1");
     cluster.disconnect(cluster.replica(1));
     await clock.settle();
-    await answerOf(clock, put, 190);
+    await awaitResult(clock, put, 190);
     expect(cluster.replica(1).received.length).toBeGreaterThan(0);
   });
 
   test("late replies to a finished request are dropped", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(3).behaviour = behaviours.delayed(500);
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     cluster.replica(3).behaviour = (honest) => ({ ...honest, corruptMac: true, delayMs: 50 });
-    await answerOf(clock, kv.put("a", "2"));
+    await awaitResult(clock, kv.put("a", "2"));
     await clock.advance(1_000);
     expect(kv.replicas()[3]?.faults).toBe(0);
   });
@@ -175,8 +175,8 @@ describe("closing", () => {
     const closing = kv.close();
     expect(await errorOf(clock, sent)).toMatchObject({ code: "CLOSED", outcome: "unknown" });
     expect(await errorOf(clock, queued)).toMatchObject({ code: "CLOSED", detail: { outcome: "not-sent" } });
-    await answerOf(clock, closing);
-    await answerOf(clock, kv.close());
+    await awaitResult(clock, closing);
+    await awaitResult(clock, kv.close());
     expect(await errorOf(clock, kv.get("a"))).toMatchObject({ code: "CLOSED" });
     expect(cluster.openChannels).toBe(0);
     expect(clock.timers).toBe(0);
@@ -184,15 +184,15 @@ describe("closing", () => {
 
   test("an idle client has only the timer for its pings", async () => {
     const { clock, kv } = await connected();
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     await clock.advance(100);
     expect(clock.timers).toBe(1);
-    await answerOf(clock, kv[Symbol.asyncDispose]());
+    await awaitResult(clock, kv[Symbol.asyncDispose]());
   });
 
   test("ConflictError carries the current revision", async () => {
     const { clock, kv } = await connected();
-    await answerOf(clock, kv.put("a", "1"));
+    await awaitResult(clock, kv.put("a", "1"));
     const error = await errorOf(clock, kv.put("a", "2", { ifAbsent: true }));
     expect(error).toBeInstanceOf(ConflictError);
     expect(error).toMatchObject({ code: "CONFLICT", revision: 1n, detail: { revision: 1n } });

@@ -14,7 +14,7 @@ import {
 import { decodeRequest } from "../../../../protocol/ordering/request.ts";
 import { GatewayEncryption } from "../../../../server/network/gateway/gateway-encryption.ts";
 import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
-import { answerOf, errorOf, opened } from "../fixture.ts";
+import { awaitResult, errorOf, opened } from "../fixture.ts";
 
 /** Sits between a client and the replicas. `fromReplica` and `fromClient` see each frame, and return what is passed on. */
 class Observer implements Transport {
@@ -99,9 +99,9 @@ test.each([
   ["the first release", false],
 ])("with replicas of %s a client writes and reads; encrypted: %s", async (_release, encrypts) => {
   const { clock, cluster, observer, transport } = observed(encrypts);
-  const kv = await answerOf(clock, opened(cluster, clock, { transport }));
-  await answerOf(clock, kv.put("secret key", "secret value"), 500);
-  expect((await answerOf(clock, kv.get("secret key")))?.value).toBe("secret value");
+  const kv = await awaitResult(clock, opened(cluster, clock, { transport }));
+  await awaitResult(clock, kv.put("secret key", "secret value"), 500);
+  expect((await awaitResult(clock, kv.get("secret key")))?.value).toBe("secret value");
   expect(observer.seen.some((frame) => frame.includes("secret"))).toBe(!encrypts);
   expect(cluster.faults).toEqual([]);
   expect(kv.replicas().every(({ connected, faults }) => connected && faults === 0)).toBe(true);
@@ -142,11 +142,11 @@ test.each([
 
 test("a changed frame ends the connection, and the client connects again", async () => {
   const { clock, cluster, observer, transport } = observed();
-  const kv = await answerOf(clock, opened(cluster, clock, { transport }));
-  await answerOf(clock, kv.put("a", "1"), 500);
+  const kv = await awaitResult(clock, opened(cluster, clock, { transport }));
+  await awaitResult(clock, kv.put("a", "1"), 500);
   let changes = 1;
   observer.fromReplica = (frame) => (changes-- > 0 ? frame.map((byte, at) => (at === 30 ? byte ^ 1 : byte)) : frame);
-  expect((await answerOf(clock, kv.get("a"), 500))?.value).toBe("1");
+  expect((await awaitResult(clock, kv.get("a"), 500))?.value).toBe("1");
   await clock.advance(2_000);
   expect(kv.replicas().map(({ connected }) => connected)).toEqual([true, true, true, true]);
   expect(kv.replicas().reduce((sum, { faults }) => sum + faults, 0)).toBe(1);

@@ -4,7 +4,7 @@ import { Readable } from "node:stream";
 import { describe, expect, test } from "vitest";
 import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
 import { crypto, type FakeCluster, type FakeReplica } from "../fake-replicas.ts";
-import { answerOf, connected, connectedToStore, errorOf } from "../fixture.ts";
+import { awaitResult, connected, connectedToStore, errorOf } from "../fixture.ts";
 import { WatchedStore } from "./watched-store.ts";
 
 async function waiting(options: { signal?: AbortSignal; onQuorum?: (reached: boolean, why: string) => void } = {}) {
@@ -49,7 +49,7 @@ describe("a cluster that was replaced", () => {
   test("by older copies of its own disks ends a watch, which a mere restart does not", async () => {
     const { clock, cluster, kv, store, watch, next } = await waiting();
     for (const value of ["1", "2"]) store.write({ a: value });
-    await answerOf(clock, Promise.all([next, watch.next()]));
+    await awaitResult(clock, Promise.all([next, watch.next()]));
     const blind = watch.next();
     blind.catch(() => undefined);
     kv.watch({ fromRevision: 5_000n })
@@ -72,7 +72,7 @@ describe("a cluster that was replaced", () => {
     cluster.replica(1).closeCode = null;
     await clock.advance(6_000);
     store.write({ a: "1" });
-    expect(await answerOf(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
+    expect(await awaitResult(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
   });
 });
 
@@ -94,7 +94,7 @@ describe("the reader of a watch", () => {
     await clock.advance(2_000);
     expect([told.slice(1), late]).toEqual([["true "], [false, true]]);
     store.write({ a: "1" });
-    expect(await answerOf(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
+    expect(await awaitResult(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
   });
 
   test("learns that connected replicas cannot serve, but not from one of them", async () => {
@@ -127,7 +127,7 @@ describe("a waiting watch leaves nothing at the replicas after", () => {
   ])("%s", async (_, cancel) => {
     const { clock, store, watch, next } = await waiting();
     await cancel(watch);
-    expect(await answerOf(clock, next)).toEqual({ done: true, value: undefined });
+    expect(await awaitResult(clock, next)).toEqual({ done: true, value: undefined });
     expect(store.cursors).toEqual([]);
   });
 
@@ -135,7 +135,7 @@ describe("a waiting watch leaves nothing at the replicas after", () => {
     const stop = new AbortController();
     const { clock, store, watch, next } = await waiting({ signal: stop.signal });
     store.write({ a: "1" });
-    await answerOf(clock, next);
+    await awaitResult(clock, next);
     stop.abort();
     await clock.settle();
     expect(store.cursors).toEqual([]);
@@ -149,7 +149,7 @@ test("return() ends every iterator that waits for an absent cluster", async () =
   for (const items of [kv.watch(), kv.range(), kv.history("a"), kv.leases()]) {
     const next: Promise<unknown> = items.next();
     await clock.advance(100);
-    await answerOf<unknown>(clock, items.return());
+    await awaitResult<unknown>(clock, items.return());
     expect(await next).toEqual({ done: true, value: undefined });
   }
 });
@@ -159,6 +159,6 @@ test("many waits share one listener on their signal, which is removed after the 
   const { signal } = new AbortController();
   const calls = Promise.all(Array.from({ length: 50 }, (_, key) => kv.put(`${key}`, "", { signal })));
   expect(getEventListeners(signal, "abort")).toHaveLength(1);
-  await answerOf(clock, calls);
+  await awaitResult(clock, calls);
   expect(getEventListeners(signal, "abort")).toEqual([]);
 });

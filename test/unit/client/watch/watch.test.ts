@@ -6,7 +6,7 @@ import { CLOSE_CODES } from "../../../../protocol/gateway/client-frames.ts";
 import { decodeResults, encodeResults } from "../../../../protocol/store/commands.ts";
 import { decodeStoreResult, encodeStoreResult, type StoreResult } from "../../../../protocol/store/store-commands.ts";
 import { type Answer, type Behaviour, behaviours, crypto } from "../fake-replicas.ts";
-import { answerOf, connected, errorOf, type Fixture } from "../fixture.ts";
+import { awaitResult, connected, errorOf, type Fixture } from "../fixture.ts";
 import { WatchedStore } from "./watched-store.ts";
 
 async function watched(options: Parameters<typeof connected>[0] = {}): Promise<Fixture & { store: WatchedStore }> {
@@ -67,10 +67,10 @@ describe("what a watch tells", () => {
     const plain = kv.watch({ fromRevision: 1n });
     expectTypeOf(plain).toEqualTypeOf<AsyncGenerator<Put<string> | Deletion, void, undefined>>();
     const keys = kv.watch({ fromRevision: 1n, keysOnly: true, deletes: false, progress: true });
-    const progress = await answerOf(clock, keys.next());
+    const progress = await awaitResult(clock, keys.next());
     expectTypeOf(keys).toEqualTypeOf<AsyncGenerator<KeyPut | Progress, void, undefined>>();
     expect(progress.value).toEqual({ type: "progress", revision: 0n });
-    expect(Object.keys((await answerOf(clock, keys.next())).value ?? {})).not.toContain("value");
+    expect(Object.keys((await awaitResult(clock, keys.next())).value ?? {})).not.toContain("value");
     const previous = reader(kv.watch({ fromRevision: 1n, previous: true }));
     await clock.settle();
     expectTypeOf(previous.seen[0]?.previous?.value).toEqualTypeOf<string | undefined>();
@@ -143,7 +143,7 @@ describe("how a watch ends", () => {
     await clock.settle();
     expect(store.cursors).toHaveLength(4);
     store.write({ a: "1" });
-    await answerOf(clock, loop);
+    await awaitResult(clock, loop);
     await clock.advance(100);
     expect(store.cursors).toHaveLength(0);
     // That of the pings.
@@ -162,7 +162,7 @@ describe("how a watch ends", () => {
     expect(store.cursors).toHaveLength(4);
     const closing = kv.close();
     expect(await errorOf(clock, second.ended)).toMatchObject({ code: "CLOSED" });
-    await answerOf(clock, closing);
+    await awaitResult(clock, closing);
     expect(await errorOf(clock, kv.watch({ fromRevision: 1n }).next())).toMatchObject({ code: "CLOSED" });
   });
 
@@ -176,7 +176,7 @@ describe("how a watch ends", () => {
       message: expect.stringContaining("from revision 6 on"),
     });
     const changes = kv.watch({ fromRevision: 6n });
-    expect((await answerOf(clock, changes.next())).value).toMatchObject({ revision: 6n });
+    expect((await awaitResult(clock, changes.next())).value).toMatchObject({ revision: 6n });
   });
 
   test("COMPACTED also if no quorum can name the oldest revision", async () => {
@@ -245,7 +245,7 @@ describe("how a watch ends", () => {
     await clock.advance(2_000);
     const last = () => cluster.replica(0).received.at(-1);
     expect([last()?.request.kind, last()?.envelope.authenticator.type]).toEqual(["unordered", "signature"]);
-    await answerOf(clock, kv.put("a", "1"), 1_000);
+    await awaitResult(clock, kv.put("a", "1"), 1_000);
     expect([last()?.request.kind, last()?.envelope.authenticator.type]).toEqual(["ordered", "vector"]);
   });
 
@@ -402,12 +402,12 @@ describe("a slow reader", () => {
     const changes = kv.watch({ fromRevision: 1n });
     for (let revision = 1; revision <= 12; revision++) store.write({ a: `${revision}${value}` });
     store.cut = (_, after) => after + 1;
-    const first = await answerOf(clock, changes.next());
+    const first = await awaitResult(clock, changes.next());
     expect(first.value?.revision).toBe(1n);
     await clock.settle();
     expect(store.cursors).toHaveLength(0);
     for (let revision = 2; revision <= 12; revision++) {
-      expect((await answerOf(clock, changes.next(), 1_000)).value?.revision).toBe(BigInt(revision));
+      expect((await awaitResult(clock, changes.next(), 1_000)).value?.revision).toBe(BigInt(revision));
     }
   });
 
@@ -417,7 +417,7 @@ describe("a slow reader", () => {
     const changes = kv.watch({ fromRevision: 1n });
     store.cut = (_, after) => after + 1;
     for (let revision = 1; revision <= 12; revision++) store.write({ a: `${revision}${value}` });
-    await answerOf(clock, changes.next());
+    await awaitResult(clock, changes.next());
     await clock.settle();
     store.compacted = 11;
     const rest = reader(changes);

@@ -176,7 +176,7 @@ describe("requests that are parked", () => {
   ])("at %s, %i a second: honest clients are served, and hear no BUSY after 3 s", (_where, perSecond, targets) => {
     const { unanswered, busyLater, slowestMs } = run({
       seconds: 12,
-      calmAtLast: 0,
+      quietAtLast: 0,
       everyMs: 10,
       burst: perSecond / 100,
       targets,

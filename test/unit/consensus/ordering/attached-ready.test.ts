@@ -8,7 +8,7 @@ import { decodeRequest, encodeRequest, type Request } from "../../../../protocol
 import { CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { CLIENT, CLUSTER } from "../../../simulation/core-replica.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_5, LEVEL_6 } from "../../../support/levels.ts";
 import { request } from "../../service/fixtures.ts";
 import { benchAt, statement } from "../../service/upgrade-fixture.ts";
 
@@ -22,10 +22,10 @@ function join(): Request {
 }
 
 test.each([
-  { level: SPEED_LEVEL, attaches: false, invalid: false },
-  { level: SPEED_LEVEL, attaches: true, invalid: true },
-  { level: HARDENING_LEVEL, attaches: false, invalid: true },
-  { level: HARDENING_LEVEL, attaches: true, invalid: false },
+  { level: LEVEL_5, attaches: false, invalid: false },
+  { level: LEVEL_5, attaches: true, invalid: true },
+  { level: LEVEL_6, attaches: false, invalid: true },
+  { level: LEVEL_6, attaches: true, invalid: false },
 ])("at level $level, QBT5: $attaches, the proposal is invalid: $invalid", ({ level, attaches, invalid }) => {
   const cluster = new CoreCluster({ n: 4, seed: 1, level });
   const timestampMs = Math.floor(cluster.nowUs / 1000);
@@ -35,7 +35,7 @@ test.each([
   expect(cluster.suspicions).toEqual(invalid ? [{ at: 1, reason: "PROPOSE_LEVEL" }] : []);
 });
 
-test.each([SPEED_LEVEL, HARDENING_LEVEL])("a correct leader at level %i proposes a valid batch", (level) => {
+test.each([LEVEL_5, LEVEL_6])("a correct leader at level %i proposes a valid batch", (level) => {
   const cluster = new CoreCluster({ n: 4, seed: 1, level });
   for (const each of cluster.replicas) {
     cluster.input(each, { type: "request", request: join(), envelope: ENVELOPE, replier: 0 });
@@ -44,12 +44,9 @@ test.each([SPEED_LEVEL, HARDENING_LEVEL])("a correct leader at level %i proposes
   expect(cluster.suspicions).toEqual([]);
   const journaled = [...(cluster.replicas[1] as SimulatedReplica).disk.instances.values()];
   const marks = journaled.map(({ batch }) => decodeBatch(fastCrypto, batch).attaches ?? false);
-  expect(marks).toEqual([level === HARDENING_LEVEL]);
+  expect(marks).toEqual([level === LEVEL_6]);
 });
 
-test.each([SPEED_LEVEL, HARDENING_LEVEL])(
-  "only from level 6 on does a gateway take the statement (level %i)",
-  (level) => {
-    expect(benchAt(level).executor.takes(request({ kind: "administer", commands }))).toBe(level === HARDENING_LEVEL);
-  },
-);
+test.each([LEVEL_5, LEVEL_6])("only from level 6 on does a gateway take the statement (level %i)", (level) => {
+  expect(benchAt(level).executor.takes(request({ kind: "administer", commands }))).toBe(level === LEVEL_6);
+});

@@ -19,13 +19,13 @@ import {
   type SimulatedReplica,
 } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
-import { HARDENING_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_6 } from "../../../support/levels.ts";
 
 /** Instance 1 is decided, and the leader has proposed 2. The checker throws if a replica makes two proposals for one instance. */
 function running(options: Partial<ClusterOptions> = {}) {
   const said: { from: number; message: Message }[] = [];
   const cluster = new CoreCluster({
-    ...{ n: 4, seed: 1, far: true, level: HARDENING_LEVEL, recoversVotes: true },
+    ...{ n: 4, seed: 1, far: true, level: LEVEL_6, recoversVotes: true },
     observers: [new VotesChecker(fastCrypto)],
     tap: (from, effect) => effect.type === "broadcast" && said.push({ from, message: effect.message }),
     ...options,
@@ -103,7 +103,7 @@ test("it is the only proposal of its instance, and none runs further ahead", () 
 
 test.each<[string, Partial<ClusterOptions>]>([
   ["between near members", { far: false }],
-  ["below level 6", { level: HARDENING_LEVEL - 1 }],
+  ["below level 6", { level: LEVEL_6 - 1 }],
   ["in crash mode", { mode: "cft", n: 3 }],
 ])("there is none %s", (_, options) => {
   const { flow, sent } = running(options);
@@ -118,7 +118,7 @@ test.each([
   ["an UPGRADE", { next: null, batch: { upgrade: 7 } }, 0, false],
   ["a batch of a leader in turn", { next: null, batch: {} }, 5, false],
 ])("what may follow %s", (_, candidate, rotation, may) => {
-  const context = { self: 0, view: { mode: "bft", rotation }, level: () => HARDENING_LEVEL };
+  const context = { self: 0, view: { mode: "bft", rotation }, level: () => LEVEL_6 };
   const unused = null as never;
   const start = { lastDecided: {} } as never;
   const permission = new Permission(context as never, unused, { leader: 0 } as never, unused, unused, start);
@@ -191,7 +191,7 @@ test("a new link gets it again", () => {
   flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
   for (const id of [1, 2, 3]) {
     cluster.cut(0, id);
-    cluster.mend(0, id);
+    cluster.reconnect(0, id);
   }
   cluster.settle(10);
   expect([cluster.heights(), cluster.installed]).toEqual([[3, 3, 3, 3], []]);

@@ -10,7 +10,7 @@ import {
 import { ElapsedTime } from "../../../../server/consensus/ordering/elapsed-time.ts";
 import { type ClusterOptions, CoreCluster, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_5, LEVEL_6 } from "../../../support/levels.ts";
 import { put, request } from "../../service/fixtures.ts";
 
 const HOUR_MS = 3_600_000;
@@ -26,7 +26,7 @@ class Timed {
     this.cluster = new CoreCluster({
       n: 4,
       seed: 1,
-      level: HARDENING_LEVEL,
+      level: LEVEL_6,
       wakeMs: (timestampMs) => timestampMs + 1_000,
       tap: (_, effect) => {
         if (effect.type !== "decide" || effect.decision.instance <= this.#last.instance) return;
@@ -173,7 +173,7 @@ describe("beside a lying leader", () => {
   });
 
   it("a batch that states its elapsed time is invalid below level 6", () => {
-    const timed = new Timed({ level: SPEED_LEVEL });
+    const timed = new Timed({ level: LEVEL_5 });
     expect(timed.cluster.suspicions).toEqual([]);
     timed.core(0).elapsedTime.next = () => 0;
     timed.pass(2);
@@ -185,7 +185,7 @@ describe("one replica", () => {
   const batchOf = (elapsedMs: number): Batch => ({ instance: 1, timestampMs: 0, requests: [], elapsedMs });
   function follower() {
     const options = { requestTimeoutMs: 1_000, statusIntervalMs: 250 };
-    const context = { nowUs: 0, options, level: () => HARDENING_LEVEL, wakeMs: () => 0, executedMs: () => 0 };
+    const context = { nowUs: 0, options, level: () => LEVEL_6, wakeMs: () => 0, executedMs: () => 0 };
     const time = new ElapsedTime(context as unknown as ConstructorParameters<typeof ElapsedTime>[0]);
     time.look(true);
     return { context, time };

@@ -10,7 +10,7 @@ import { Batching } from "../../../../server/consensus/ordering/batching.ts";
 import { RequestQueue } from "../../../../server/consensus/queue/request-queue.ts";
 import { type ClusterOptions, CoreCluster, ENVELOPE, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 import { ADMINISTRATOR, upgradeTo } from "../../../simulation/upgrades.ts";
-import { SPEED_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_5 } from "../../../support/levels.ts";
 import { Reconfigured } from "../../protocol/view-fixture.ts";
 import { batchingContext } from "../queue/queue-model.ts";
 
@@ -169,8 +169,8 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
   });
 
   test.each([
-    { level: SPEED_LEVEL - 1, outlined: false },
-    { level: SPEED_LEVEL, outlined: true },
+    { level: LEVEL_5 - 1, outlined: false },
+    { level: LEVEL_5, outlined: true },
   ])(
     "9.9: at level $level, batches begin with QBT3: $outlined; also after a change of the leader",
     ({ level, outlined }) => {
@@ -187,9 +187,9 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
   );
 
   test.each([
-    { level: SPEED_LEVEL - 1, outlined: true, suspicions: [{ at: 1, reason: "PROPOSE_LEVEL" }] },
-    { level: SPEED_LEVEL, outlined: true, suspicions: [] },
-    { level: SPEED_LEVEL, outlined: false, suspicions: [] },
+    { level: LEVEL_5 - 1, outlined: true, suspicions: [{ at: 1, reason: "PROPOSE_LEVEL" }] },
+    { level: LEVEL_5, outlined: true, suspicions: [] },
+    { level: LEVEL_5, outlined: false, suspicions: [] },
   ])("9.9: only QBT3 below level 5 is invalid (level $level, QBT3: $outlined)", ({ level, outlined, suspicions }) => {
     const cluster = clusterOf({ mode, n, level });
     const batch = encodeBatch({ instance: 1, timestampMs: Math.floor(cluster.nowUs / 1000), requests: [], outlined });
@@ -246,7 +246,7 @@ test("9.9: at level 5, a leader proposes a RECONFIGURE in a batch that begins wi
     0,
   );
   const batching = new Batching(queue, batchingContext({ batchRequestsMax: 10, batchBytesMax: 10_000 }));
-  const { batch, requests } = batching.take({ instance: 1, timestampMs: 1 }, 0, SPEED_LEVEL);
+  const { batch, requests } = batching.take({ instance: 1, timestampMs: 1 }, 0, LEVEL_5);
   expect(requests).toHaveLength(1);
   expect(latin1(batch.subarray(0, 4))).toBe("QBT1");
 });

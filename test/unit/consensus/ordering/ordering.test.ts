@@ -292,7 +292,7 @@ describe("normal operation (section 4)", () => {
         cluster.settle(1);
       }
       expect(cluster.heights()[3]).toBe(0);
-      for (const id of [0, 1, 2]) cluster.mend(3, id);
+      for (const id of [0, 1, 2]) cluster.reconnect(3, id);
       cluster.settle(60);
       expect(new Set(cluster.heights()).size).toBe(1);
       cluster.crash(2);
@@ -318,7 +318,7 @@ describe("normal operation (section 4)", () => {
       cluster.request();
       cluster.settle(1);
     }
-    for (const id of [0, 1, 2]) cluster.mend(3, id);
+    for (const id of [0, 1, 2]) cluster.reconnect(3, id);
     cluster.settle(150);
     expect(new Set(cluster.heights()).size).toBe(1);
   });
@@ -366,7 +366,7 @@ describe("normal operation (section 4)", () => {
         cluster.request();
         cluster.settle(1);
       }
-      for (const id of [0, 1, 2]) cluster.mend(3, id);
+      for (const id of [0, 1, 2]) cluster.reconnect(3, id);
       try {
         cluster.settle(30);
       } catch {

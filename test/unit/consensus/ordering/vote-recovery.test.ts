@@ -47,7 +47,7 @@ type CoreClusterLiar = NonNullable<ConstructorParameters<typeof CoreCluster>[0][
 
 function reconnect(cluster: CoreCluster, a: number, b: number): void {
   cluster.cut(a, b);
-  cluster.mend(a, b);
+  cluster.reconnect(a, b);
 }
 
 /** It is up again at once, with an empty one. */
@@ -67,7 +67,7 @@ describe("section 4: what a replica may have forgotten", () => {
     for (const id of [0, 1]) cluster.cut(2, id);
     cluster.settle(6);
     expect(cluster.replicas.map(({ core }) => core.state.heard)).toEqual([false, false, false, false]);
-    for (const id of [0, 1]) cluster.mend(2, id);
+    for (const id of [0, 1]) cluster.reconnect(2, id);
     cluster.settle(10);
     expect(cluster.replicas.map(({ core }) => core.state.heard)).toEqual([true, true, true, false]);
     run(cluster, 1);
@@ -239,7 +239,7 @@ describe("section 4: what a replica may have forgotten", () => {
     cluster.crash(3);
     cluster.restart(3);
     for (const id of OTHERS) cluster.cut(3, id);
-    for (const id of OTHERS) cluster.mend(3, id);
+    for (const id of OTHERS) cluster.reconnect(3, id);
     cluster.settle(2);
     expect(replica(cluster, 3).core.state.forgotten).toBe(true);
     expect(replica(cluster, 3).disk.forgotten).not.toBeNull();

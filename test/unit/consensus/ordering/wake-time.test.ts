@@ -25,7 +25,7 @@ function pass(cluster: CoreCluster, seconds: number, at = 0): number {
   return (cluster.heights()[at] as number) - before;
 }
 
-function calm(cluster: CoreCluster): void {
+function expectNoLeaderChange(cluster: CoreCluster): void {
   expect(cluster.suspicions).toEqual([]);
   expect(cluster.installed).toEqual([]);
   expect(new Set(cluster.heights()).size).toBe(1);
@@ -37,13 +37,13 @@ describe("an idle cluster", () => {
     const passed = pass(cluster, 60);
     expect(passed).toBeGreaterThan(50);
     expect(passed).toBeLessThanOrEqual(61);
-    calm(cluster);
+    expectNoLeaderChange(cluster);
   });
 
   it("orders nothing when the service wants nothing", () => {
     const cluster = clusterOf({ wakeMs: () => null });
     expect(pass(cluster, 60)).toBe(0);
-    calm(cluster);
+    expectNoLeaderChange(cluster);
   });
 
   it("orders one batch after the other while the service wants each at once, and stops with the last", () => {
@@ -56,7 +56,7 @@ describe("an idle cluster", () => {
     });
     expect(pass(cluster, 5)).toBeGreaterThanOrEqual(10);
     expect(pass(cluster, 60)).toBe(0);
-    calm(cluster);
+    expectNoLeaderChange(cluster);
   });
 
   it("waits for minutes if that is when the next batch is wanted, and judges the leader then", () => {
@@ -68,7 +68,7 @@ describe("an idle cluster", () => {
     pass(cluster, 1);
     expect(pass(cluster, 195)).toBe(0);
     expect(pass(cluster, 10)).toBe(1);
-    calm(cluster);
+    expectNoLeaderChange(cluster);
     silent = true;
     pass(cluster, 190);
     expect(cluster.suspicions).toEqual([]);
@@ -129,7 +129,7 @@ describe("a leader that never wakes", () => {
   it("loses its turn where leaders take turns", () => {
     const cluster = clusterOf({ rotation: 3 });
     expect(pass(cluster, 30)).toBeGreaterThan(25);
-    calm(cluster);
+    expectNoLeaderChange(cluster);
     const asleep = leaderOf(cluster.view, 0, 1);
     const other = clusterOf({ rotation: 3, liar: sleeping([asleep]) });
     expect(pass(other, 60, (asleep + 1) % 4)).toBeGreaterThan(25);
@@ -145,12 +145,12 @@ describe("a correct leader is not blamed", () => {
       for (const each of cluster.replicas) each.skewMs += jumpMs;
       const passed = pass(cluster, 30);
       expect(passed, `all by ${jumpMs}`).toBeGreaterThan(12);
-      calm(cluster);
+      expectNoLeaderChange(cluster);
       replica(cluster, 0).skewMs += 2_000;
       expect(pass(cluster, 30), `the leader by another two seconds, after ${jumpMs}`).toBeGreaterThan(12);
       replica(cluster, 0).skewMs -= 4_000;
       expect(pass(cluster, 30), `the leader back, after ${jumpMs}`).toBeGreaterThan(12);
-      calm(cluster);
+      expectNoLeaderChange(cluster);
     }
   });
 
@@ -163,7 +163,7 @@ describe("a correct leader is not blamed", () => {
     wantedMs = replica(cluster, 0).executedAt.timestampMs + 5_000;
     expect(pass(cluster, 14)).toBeGreaterThanOrEqual(5);
     expect(replica(cluster, 0).executedAt.timestampMs).toBeGreaterThanOrEqual(wantedMs);
-    calm(cluster);
+    expectNoLeaderChange(cluster);
   });
 
   it("by a replica that was stopped or cut off for a minute, when it comes back", () => {
@@ -180,13 +180,13 @@ describe("a correct leader is not blamed", () => {
       pass(cluster, 5);
       for (let id = 0; id < n - 1; id++) cluster.cut(id, n - 1);
       pass(cluster, 60);
-      for (let id = 0; id < n - 1; id++) cluster.mend(id, n - 1);
+      for (let id = 0; id < n - 1; id++) cluster.reconnect(id, n - 1);
       pass(cluster, 10);
       // The missed batches use up its credit of elapsed time, so it briefly holds back its vote. It sends no STOP.
       for (const held of cluster.suspicions.splice(0)) expect(held).toEqual({ at: n - 1, reason: "HELD_DRIFT" });
       expect(last.core.state.wantedRegency).toBe(0);
       pass(cluster, 10);
-      calm(cluster);
+      expectNoLeaderChange(cluster);
     }
   });
 
@@ -244,7 +244,7 @@ describe("a cluster with a charter", () => {
     pass(cluster, 120);
     for (const id of [1, 2, 3]) cluster.restart(id);
     expect(pass(cluster, 30)).toBe(1);
-    calm(cluster);
+    expectNoLeaderChange(cluster);
   });
 
   it("does not wait for its first leader", () => {

@@ -211,10 +211,10 @@ describe("rooms of the request queue (section 8)", () => {
     expect(late.map(({ request }) => request.sequence)).toEqual([1]);
     expect(queue.find(second.key)).toBeUndefined();
     expect(queue.pending).toBe(1);
-    const calm = new RequestQueue();
-    fill(calm, 1, 100, 10);
-    fill(calm, 2, 2, 10);
-    const forwarded = calm.overdue(10_000_000, 1_000_000, 256).map(({ request }) => request.client);
+    const lightlyLoaded = new RequestQueue();
+    fill(lightlyLoaded, 1, 100, 10);
+    fill(lightlyLoaded, 2, 2, 10);
+    const forwarded = lightlyLoaded.overdue(10_000_000, 1_000_000, 256).map(({ request }) => request.client);
     expect(forwarded.filter((client) => client === clientOf(1)).length, "of one client at once").toBe(64);
     expect(forwarded.filter((client) => client === clientOf(2)).length).toBe(2);
   });

@@ -12,7 +12,7 @@ import { noteKey, type ReceiptParts, receiptText, type SignedNote } from "../../
 import { isRefusal } from "../../../../protocol/proofs/refusal.ts";
 import type { Trust } from "../../../../protocol/proofs/verify.ts";
 import { rangeOfKey } from "../../../../protocol/store/key-ranges.ts";
-import { HARDENING_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_6 } from "../../../support/levels.ts";
 import { addressOf, crypto, Reconfigured } from "../view-fixture.ts";
 
 export const WRITER: Digest = crypto.sha256(utf8("a writer"));
@@ -114,10 +114,10 @@ export function charteredNotary(): { notary: Notary; charter: Charter; clients: 
   const clients = world.administrators.map(() => newIdentity(crypto));
   const parties = ["alice", "bob", "carol", "dave"].map((name, id) => {
     const keys = { replica: world.identities.get(id), admin: world.administrators[id], client: clients[id] };
-    const party = { name, level: HARDENING_LEVEL, address: addressOf(id) };
+    const party = { name, level: LEVEL_6, address: addressOf(id) };
     return signPartyFile(crypto, party, keys as Record<keyof typeof keys, Identity>);
   });
-  const settings = { level: HARDENING_LEVEL, mode: "bft", f: 1, threshold: 3, faultModel: "plain" } as const;
+  const settings = { level: LEVEL_6, mode: "bft", f: 1, threshold: 3, faultModel: "plain" } as const;
   const rights = { signedRequests: false, maxClients: 100, clients: "own" } as const;
   const charter: Charter = { format: 1, settings: { ...settings, ...rights }, parties };
   return { notary: new Notary({ world, file: charteredClusterFile(crypto, charter) }), charter, clients };

@@ -67,7 +67,7 @@ class Replica {
           queue: {
             room: () => true,
             askedAgain: () => false,
-            askedHere: () => false,
+            receivedDirectly: () => false,
             find: () => undefined,
             capacity: 0,
             eligibleOf: () => 0,

@@ -11,7 +11,7 @@ import {
   type StoreCommand,
 } from "../../../../protocol/store/store-commands.ts";
 import type { Random } from "../../../simulation/random.ts";
-import { STORE_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_2 } from "../../../support/levels.ts";
 
 type Type = Exclude<
   StoreCommand["type"],
@@ -60,7 +60,7 @@ export class Commands {
   /** The bytes of a random command. At low levels, some commands are of a later level; at every level, some bytes are no command. */
   next(level: number): Uint8Array {
     const random = this.#random;
-    const ofStore = random.chance(level >= STORE_LEVEL ? 0.75 : 0.1);
+    const ofStore = random.chance(level >= LEVEL_2 ? 0.75 : 0.1);
     const bytes = encodeStoreCommand(this.#command(random.pick(ofStore ? STORE_TYPES : FIRST_TYPES), 1));
     if (random.chance(0.98)) return bytes;
     return random.chance(0.5) ? bytes.subarray(0, random.below(bytes.length)) : utf8("no command");

@@ -1,7 +1,7 @@
 /** Requests that go beyond the limits of the store (docs/internals/store.md, "Transactions"), for the recordings (script.ts). */
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { ETCD_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_4 } from "../../../support/levels.ts";
 import { compare, count, deleteRange, get, getAt, put, range, rangeAt, set, txn } from "../store/fixture.ts";
 
 const LARGE = ["b/1", "b/2", "b/3"];
@@ -124,6 +124,6 @@ const ETCD_CASES: typeof CASES = [
 
 /** The commands of each request of case number `at`, for a cluster at this level. After the last case, the first one follows. */
 export function beyondLimits(at: number, level: number): readonly (readonly Uint8Array[])[] {
-  const cases = level >= ETCD_LEVEL ? [...CASES, ...ETCD_CASES] : CASES;
+  const cases = level >= LEVEL_4 ? [...CASES, ...ETCD_CASES] : CASES;
   return (cases[at % cases.length]?.() ?? []).map((commands) => commands.map(encodeStoreCommand));
 }

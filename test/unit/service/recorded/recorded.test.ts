@@ -1,15 +1,7 @@
 /** Each release executes old levels like the release that brought them (protocol section 9). */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
-import {
-  ENCRYPTION_LEVEL,
-  ETCD_LEVEL,
-  HARDENING_LEVEL,
-  ISOLATION_LEVEL,
-  REPAIRS_LEVEL,
-  SPEED_LEVEL,
-  STORE_LEVEL,
-} from "../../../support/levels.ts";
+import { LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7 } from "../../../support/levels.ts";
 import { firstView, Machine, type Recording } from "./execution.ts";
 import { linesOf } from "./recording.ts";
 import { Run } from "./script.ts";
@@ -31,15 +23,7 @@ test("9.1: at level 0 recorded batches have the results and the state that relea
 
 test("there are recordings of levels 1 to 7", () => {
   expect(recordings.map(({ level }) => level)).toEqual(
-    expect.arrayContaining([
-      REPAIRS_LEVEL,
-      STORE_LEVEL,
-      ENCRYPTION_LEVEL,
-      ETCD_LEVEL,
-      SPEED_LEVEL,
-      HARDENING_LEVEL,
-      ISOLATION_LEVEL,
-    ]),
+    expect.arrayContaining([LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7]),
   );
 });
 

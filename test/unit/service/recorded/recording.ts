@@ -1,9 +1,9 @@
 /** The text of a recording: for each seed a line `seed N`, and then the lines of its batches (script.ts). */
-import { ISOLATION_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_7 } from "../../../support/levels.ts";
 import { Run } from "./script.ts";
 
 const SEEDS = 7;
-const batchesAt = (level: number) => (level < ISOLATION_LEVEL ? 60 : 90);
+const batchesAt = (level: number) => (level < LEVEL_7 ? 60 : 90);
 
 export function recorded(level: number): string {
   const runs = Array.from({ length: SEEDS }, (_, at) => {

@@ -14,7 +14,7 @@ import { decodeResults } from "../../../../protocol/store/commands.ts";
 import { decodeStoreResult, encodeStoreCommand, type StoreResult } from "../../../../protocol/store/store-commands.ts";
 import type { OrderedReply } from "../../../../server/service/executor.ts";
 import { type Random, seeded } from "../../../simulation/random.ts";
-import { ISOLATION_LEVEL, STORE_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_2, LEVEL_7 } from "../../../support/levels.ts";
 import { ALICE, BOB, CAROL, get, request, resolve } from "../fixtures.ts";
 import { Commands, type Known } from "./commands.ts";
 import { crowd } from "./crowds.ts";
@@ -131,7 +131,7 @@ export class Run implements Known {
 
   #requests(level: number): readonly Request[] {
     const random = this.#random;
-    if (level >= ISOLATION_LEVEL && (this.#partyBatches < 2 || random.chance(0.6))) return this.#ofParties();
+    if (level >= LEVEL_7 && (this.#partyBatches < 2 || random.chance(0.6))) return this.#ofParties();
     if (this.#ticks > 0) {
       this.#ticks -= 1;
       if (this.#crowds % 2 === 1 && random.chance(0.5)) return this.#from(ALICE, beyondLimits(this.#beyond++, level));
@@ -140,7 +140,7 @@ export class Run implements Known {
     const { machine } = this;
     const at = { instance: machine.instance + 1, nowMs: this.#nowMs };
     if (random.chance(0.15)) return [this.#administer(this.#statements.reconfigure(machine.view, at))];
-    if (level >= STORE_LEVEL && machine.instance % BATCHES_PER_CROWD === 0) {
+    if (level >= LEVEL_2 && machine.instance % BATCHES_PER_CROWD === 0) {
       this.#ticks = TICKS;
       this.#crowds += 1;
       return this.#from(ALICE, crowd(this.#crowds));

@@ -17,7 +17,7 @@ import { encodeGrant, encodeListing, encodeRevocation } from "../../../../protoc
 import { encodeClientEncryption, encodeClientLimit, encodeRetention } from "../../../../protocol/ordering/settings.ts";
 import type { View } from "../../../../protocol/ordering/view.ts";
 import type { Random } from "../../../simulation/random.ts";
-import { ENCRYPTION_LEVEL, HARDENING_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_3, LEVEL_6 } from "../../../support/levels.ts";
 import { CLUSTER, GENESIS } from "../fixtures.ts";
 import { ADMINISTRATOR, identityOf } from "./identities.ts";
 import { changesOf } from "./view-changes.ts";
@@ -71,9 +71,7 @@ export class Statements {
   /** A statement as the command of a request. Some are old, late, signed by a stranger, changed, or of a type of a later level. */
   next(at: { readonly level: number; readonly nowMs: number }): Uint8Array {
     const random = this.#random;
-    const type = random.pick(
-      at.level >= HARDENING_LEVEL ? TYPES_OF_LEVEL_6 : at.level >= ENCRYPTION_LEVEL ? TYPES_OF_LEVEL_3 : TYPES,
-    );
+    const type = random.pick(at.level >= LEVEL_6 ? TYPES_OF_LEVEL_6 : at.level >= LEVEL_3 ? TYPES_OF_LEVEL_3 : TYPES);
     if (random.chance(0.08)) return this.#last;
     const body = random.chance(0.04) ? utf8("no body") : this.#body(type, at);
     const signed = this.#signed(type, body, at.nowMs);

@@ -1,6 +1,6 @@
 import { expect, test } from "vitest";
 import { NO_COMMAND } from "../../../../protocol/store/commands.ts";
-import { BOUNDS_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_8 } from "../../../support/levels.ts";
 import { put } from "./fixture.ts";
 import { Raised } from "./raised.ts";
 
@@ -8,7 +8,7 @@ const MARK = { type: "compactionMark" } as const;
 const compact = (mark: number) => ({ type: "markCompaction", mark, revision: mark - 1 }) as const;
 
 test("the compaction mark only rises, stays within the revisions, and survives a restart", () => {
-  const replica = new Raised(BOUNDS_LEVEL);
+  const replica = new Raised(LEVEL_8);
   replica.run(put("a", ""), put("a", ""), put("a", ""));
   expect(replica.run(MARK, compact(2), compact(2), compact(4))).toMatchObject([
     { revision: 3, mark: null },
@@ -22,6 +22,6 @@ test("the compaction mark only rises, stays within the revisions, and survives a
 });
 
 test("the commands of the compaction mark are unknown below level 8", () => {
-  const replica = new Raised(BOUNDS_LEVEL - 1);
+  const replica = new Raised(LEVEL_8 - 1);
   expect(replica.run(MARK, compact(1))).toEqual([NO_COMMAND, NO_COMMAND]);
 });

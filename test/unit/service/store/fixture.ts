@@ -14,7 +14,7 @@ import type { ExecutionContext } from "../../../../server/service/contract.ts";
 import type { Scan, Version } from "../../../../server/service/store/contract.ts";
 import { type KeyCommand, KeyCommands, type LeaseRights } from "../../../../server/service/store/key-commands.ts";
 import { WorkMeter } from "../../../../server/service/store/work.ts";
-import { STORE_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_2 } from "../../../support/levels.ts";
 import { ModelStore } from "./model-store.ts";
 
 export type Plain = Readonly<Record<string, unknown>>;
@@ -47,7 +47,7 @@ export class Bench {
   #instance = 0;
   readonly #meter: WorkMeter;
 
-  constructor(store = new ModelStore(), level: number = STORE_LEVEL) {
+  constructor(store = new ModelStore(), level: number = LEVEL_2) {
     this.store = store;
     this.#meter = new WorkMeter(() => level);
     this.commands = new KeyCommands({ store, history: store, leases: this.leases, level: () => level });

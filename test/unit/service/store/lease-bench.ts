@@ -14,7 +14,7 @@ import type { Scan, Store, StoreWrite, Version } from "../../../../server/servic
 import { LeasedStore } from "../../../../server/service/store/leased-store.ts";
 import { type LeaseAccess, type LeaseLimits, Leases } from "../../../../server/service/store/leases.ts";
 import { WorkMeter } from "../../../../server/service/store/work.ts";
-import { STORE_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_2 } from "../../../support/levels.ts";
 import { ALICE, byteOrder } from "../fixtures.ts";
 
 /** As in a cluster without parties. */
@@ -96,19 +96,19 @@ export class LeaseBench {
   allRights = false;
   replyFull = false;
   readonly #limits: LeaseLimits | undefined;
-  readonly #meter = new WorkMeter(() => STORE_LEVEL);
+  readonly #meter = new WorkMeter(() => LEVEL_2);
 
   constructor(options: LeaseBenchOptions = {}) {
     this.base = options.base ?? new NewestStore();
     this.#limits = options.limits;
     this.store = new LeasedStore(this.base);
-    this.leases = new Leases(this.state, this.store, () => STORE_LEVEL, { limits: this.#limits, access: BY_RIGHTS });
+    this.leases = new Leases(this.state, this.store, () => LEVEL_2, { limits: this.#limits, access: BY_RIGHTS });
   }
 
   /** Everything in memory is lost, and loaded again. */
   restart(): void {
     this.store = new LeasedStore(this.base);
-    this.leases = new Leases(this.state, this.store, () => STORE_LEVEL, { limits: this.#limits, access: BY_RIGHTS });
+    this.leases = new Leases(this.state, this.store, () => LEVEL_2, { limits: this.#limits, access: BY_RIGHTS });
     for (const name of this.names()) this.leases.load(name, Buffer.from(this.state.get(name) as Uint8Array));
     this.leases.loaded();
   }
@@ -141,7 +141,7 @@ export class LeaseBench {
   run(command: LeaseCommand, client: Digest = ALICE): StoreResult {
     const { allRights, replyFull, nowMs: timestampMs } = this;
     const context = { instance: 1, timestampMs, client, allRights, replyFull };
-    const parts = { leases: this.leases, meter: this.#meter, level: (): number => STORE_LEVEL } as Parts;
+    const parts = { leases: this.leases, meter: this.#meter, level: (): number => LEVEL_2 } as Parts;
     return decodeStoreResult(encodeStoreResult(rowOf(command).execute(parts, command, context) as StoreResult));
   }
 

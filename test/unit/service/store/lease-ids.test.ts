@@ -12,7 +12,7 @@ import {
 } from "../../../../protocol/store/store-commands.ts";
 import { KvService } from "../../../../server/service/kv-service.ts";
 import { newestEntries } from "../../../../server/snapshot/newest-entries.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_5, LEVEL_6 } from "../../../support/levels.ts";
 import { ALICE, Bench, BOB, byteOrder, CLUSTER, request, type StoredMap } from "../fixtures.ts";
 
 const CHOSEN = fromHex("00000000000000ff");
@@ -74,7 +74,7 @@ class Cluster extends Bench {
   }
 
   raise(): void {
-    this.store.set(LEVEL_ENTRY, levelValue(HARDENING_LEVEL));
+    this.store.set(LEVEL_ENTRY, levelValue(LEVEL_6));
     this.restart();
   }
 
@@ -95,7 +95,7 @@ async function restored(snapshot: StoredMap, name: string): Promise<Cluster> {
     },
   };
   const store: StoredMap = new Map();
-  for await (const [key, value] of newestEntries(state, { level: HARDENING_LEVEL, revisionOffset: 100 })) {
+  for await (const [key, value] of newestEntries(state, { level: LEVEL_6, revisionOffset: 100 })) {
     store.set(key, value);
   }
   expect([...store.keys()]).toEqual([...store.keys()].sort(byteOrder));
@@ -104,7 +104,7 @@ async function restored(snapshot: StoredMap, name: string): Promise<Cluster> {
 
 describe("an id that the replicas chose", () => {
   test("is never granted again, also after a restart", () => {
-    const cluster = clusterAt(HARDENING_LEVEL);
+    const cluster = clusterAt(LEVEL_6);
     const id = cluster.ended();
     cluster.restart();
     expect(cluster.choose(BOB, id)).toMatchObject(TAKEN);
@@ -113,7 +113,7 @@ describe("an id that the replicas chose", () => {
   });
 
   test("below level 6 is not granted again after the raise, and a lease with such an id goes on", () => {
-    const cluster = clusterAt(SPEED_LEVEL);
+    const cluster = clusterAt(LEVEL_5);
     const [ended, living] = [cluster.ended(), cluster.grant()];
     cluster.raise();
     expect(cluster.choose(BOB, ended)).toMatchObject(TAKEN);
@@ -122,7 +122,7 @@ describe("an id that the replicas chose", () => {
   });
 
   test("is not granted in a cluster from a snapshot, whether it is older or younger than the snapshot", async () => {
-    const cluster = clusterAt(SPEED_LEVEL);
+    const cluster = clusterAt(LEVEL_5);
     const ids = [cluster.ended()];
     cluster.run(ALICE, put("kept", new Uint8Array(0)));
     cluster.raise();
@@ -140,7 +140,7 @@ describe("an id that the replicas chose", () => {
   });
 
   test("is for all clients with all rights", () => {
-    const cluster = clusterAt(HARDENING_LEVEL);
+    const cluster = clusterAt(LEVEL_6);
     const id = cluster.grant();
     expect(cluster.run(BOB, put("a", id)).type).toBe("written");
     expect(cluster.run(BOB, { type: "revokeLease", id })).toMatchObject({ deleted: 1 });
@@ -151,7 +151,7 @@ describe("an id that a client chose", () => {
   test.each([[null], [["a/"]]])(
     "may be chosen again, and its former owner does not reach the new lease (%j)",
     (reads) => {
-      const cluster = clusterAt(HARDENING_LEVEL, reads);
+      const cluster = clusterAt(LEVEL_6, reads);
       for (const [former, owner] of [
         [ALICE, BOB],
         [BOB, ALICE],
@@ -170,11 +170,11 @@ describe("an id that a client chose", () => {
   );
 
   test.each(["0000000000000001", "7fffffffffffffff", "8000000000000000", "ffffffffffffffff"])("may be %s", (id) => {
-    expect(clusterAt(HARDENING_LEVEL).choose(ALICE, fromHex(id)).type).toBe("leaseGranted");
+    expect(clusterAt(LEVEL_6).choose(ALICE, fromHex(id)).type).toBe("leaseGranted");
   });
 
   test("is revoked by a client with all rights that names the owner", () => {
-    const cluster = clusterAt(HARDENING_LEVEL, ["a/"]);
+    const cluster = clusterAt(LEVEL_6, ["a/"]);
     const revoke = (client: Digest, owner: Digest) =>
       cluster.run(client, { type: "revokeLeaseOf", id: CHOSEN, owner: bytesOf(owner) });
     cluster.choose(BOB, CHOSEN);
@@ -186,7 +186,7 @@ describe("an id that a client chose", () => {
 });
 
 test("below level 6, the command that names the owner is none, also in a transaction", () => {
-  const cluster = clusterAt(SPEED_LEVEL);
+  const cluster = clusterAt(LEVEL_5);
   const command = { type: "revokeLeaseOf", id: cluster.grant(), owner: bytesOf(ALICE) } as const;
   expect(cluster.run(ALICE, command)).toEqual(NO_COMMAND);
   expect(cluster.run(ALICE, txnOf(encodeStoreCommand(command)))).toEqual(
@@ -195,7 +195,7 @@ test("below level 6, the command that names the owner is none, also in a transac
 });
 
 test("the owner of a lease is shown only the keys that it may read", () => {
-  const cluster = clusterAt(HARDENING_LEVEL, ["b/"]);
+  const cluster = clusterAt(LEVEL_6, ["b/"]);
   const id = cluster.grant(BOB);
   for (const key of ["a/secret", "b/1", "c/secret"]) cluster.run(ALICE, put(key, id));
   const keysFor = (client: Digest) => {

@@ -22,7 +22,7 @@ import { SINCE_ENTRY } from "../../../../server/service/state.ts";
 import type { StoreHistory } from "../../../../server/service/store/contract.ts";
 import { readChange, readStamp, writeChange, writeStamp } from "../../../../server/service/store/entries.ts";
 import { newestEntries } from "../../../../server/snapshot/newest-entries.ts";
-import { HARDENING_LEVEL, SPEED_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_5, LEVEL_6 } from "../../../support/levels.ts";
 import { clientNamed, Reader, WatchedStore, watchOf } from "../../requests/watches/watching.ts";
 import { ALICE, Bench, BOB, byteOrder, dump, request, type StoredMap } from "../fixtures.ts";
 import { Governed, naming } from "../record-fixture.ts";
@@ -130,7 +130,7 @@ class Cluster extends Bench {
 
 describe("a change", () => {
   test("of each kind has the stamp of its request, also after a restart", () => {
-    const cluster = Cluster.at(HARDENING_LEVEL);
+    const cluster = Cluster.at(LEVEL_6);
     cluster.batch([cluster.requestOf(ALICE, put("a", "1")), cluster.requestOf(BOB, put("a", "2"))], START_MS + 1);
     cluster.run(2, BOB, remove("a"));
     cluster.run(3, ALICE, txn([], [put("b", "1"), put("a", "3")]));
@@ -146,7 +146,7 @@ describe("a change", () => {
   });
 
   test("by the end of a lease has no writer, and by its revocation the client that revoked it", () => {
-    const cluster = Cluster.at(HARDENING_LEVEL);
+    const cluster = Cluster.at(LEVEL_6);
     const [ends, revoked] = [cluster.grant(0), cluster.grant(0)];
     cluster.run(1, ALICE, txn([], [leased("ends", ends), leased("revoked", revoked)]));
     cluster.run(2, BOB, { type: "revokeLease", id: revoked });
@@ -156,7 +156,7 @@ describe("a change", () => {
   });
 
   test("keeps its stamp when the rest of its transaction is removed", () => {
-    const cluster = Cluster.at(HARDENING_LEVEL);
+    const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, txn([], [put("a", "1"), put("b", "1")]));
     cluster.run(2, BOB, put("a", "2"));
     cluster.batch([], START_MS + HOURS_2);
@@ -166,7 +166,7 @@ describe("a change", () => {
   });
 
   test("has its stamp before the value, counted in the size of the store", () => {
-    const [before, stamps] = [Cluster.at(SPEED_LEVEL), Cluster.at(HARDENING_LEVEL)] as const;
+    const [before, stamps] = [Cluster.at(LEVEL_5), Cluster.at(LEVEL_6)] as const;
     for (const cluster of [before, stamps]) cluster.run(0, ALICE, put("a", "1"));
     expect(stamps.history.kept?.bytes).toBe((before.history.kept?.bytes ?? 0) + STAMP_BYTES);
     stamps.run(1, BOB, remove("a"));
@@ -194,31 +194,30 @@ describe("a change", () => {
 
 describe("below level 6", () => {
   test("nothing is stamped, and the commands are none", () => {
-    const cluster = Cluster.at(SPEED_LEVEL);
+    const cluster = Cluster.at(LEVEL_5);
     cluster.run(1, ALICE, put("old", "1"));
     const commands: StoreCommand[] = [{ type: "now" }, stamped(getAt("old")), { type: "name", client: bytesOf(BOB) }];
     for (const command of commands) expect(cluster.run(2, ALICE, command)).toEqual(NO_COMMAND);
-    cluster.setLevel(HARDENING_LEVEL);
+    cluster.setLevel(LEVEL_6);
     expect(cluster.store.has(SINCE_ENTRY)).toBe(false);
     cluster.run(3, BOB, put("old", "2"));
     expect(cluster.stamps(versions("old"))).toEqual(["bob 3", "none"]);
   });
 
   test("a state with stamps is damaged", async () => {
-    const cluster = Cluster.at(HARDENING_LEVEL);
+    const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, put("a", "1"));
-    const refounded = await cluster.refounded(HARDENING_LEVEL);
-    for (const each of [cluster, refounded])
-      expect(() => each.setLevel(SPEED_LEVEL)).toThrow("contains an invalid entry");
+    const refounded = await cluster.refounded(LEVEL_6);
+    for (const each of [cluster, refounded]) expect(() => each.setLevel(LEVEL_5)).toThrow("contains an invalid entry");
   });
 });
 
 describe("the time of a revision", () => {
   test("is that of the first batch at level 6 for the revision that this batch finds", () => {
-    const cluster = Cluster.at(SPEED_LEVEL);
+    const cluster = Cluster.at(LEVEL_5);
     cluster.run(1, ALICE, put("a", "1"));
     cluster.run(2, ALICE, put("a", "2"));
-    cluster.setLevel(HARDENING_LEVEL);
+    cluster.setLevel(LEVEL_6);
     expect(cluster.ask({ type: "now" })).toBeNull();
     expect(cluster.run(7, BOB, { type: "now" })).toEqual({ type: "now", revision: 2, timeMs: START_MS + 7 });
     cluster.restart();
@@ -227,7 +226,7 @@ describe("the time of a revision", () => {
   });
 
   test("stays known for the newest one when its change is removed, and for the oldest one", () => {
-    const cluster = Cluster.at(HARDENING_LEVEL);
+    const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, put("a", "1"));
     cluster.run(2, ALICE, remove("a"));
     cluster.batch([], START_MS + HOURS_2);
@@ -239,7 +238,7 @@ describe("the time of a revision", () => {
   });
 
   test("is that of the batch for a raised one", () => {
-    const cluster = Cluster.at(HARDENING_LEVEL);
+    const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, put("a", "1"));
     cluster.run(5, ALICE, { type: "raiseRevision", revision: 100 });
     cluster.run(6, ALICE, { type: "raiseRevision", revision: 100 });
@@ -248,7 +247,7 @@ describe("the time of a revision", () => {
   });
 
   test("cannot be lost unnoticed", () => {
-    const cluster = Cluster.at(HARDENING_LEVEL);
+    const cluster = Cluster.at(LEVEL_6);
     cluster.batch([], START_MS);
     cluster.restart();
     cluster.store.delete(SINCE_ENTRY);
@@ -258,15 +257,15 @@ describe("the time of a revision", () => {
 
 describe("founding from a snapshot", () => {
   test("keeps stamps, also a second time, and dates the new revision", async () => {
-    const old = Cluster.at(SPEED_LEVEL);
+    const old = Cluster.at(LEVEL_5);
     old.run(1, ALICE, put("a", "1"));
-    old.setLevel(HARDENING_LEVEL);
+    old.setLevel(LEVEL_6);
     old.run(2, BOB, put("b", "2"));
-    const second = await old.refounded(HARDENING_LEVEL);
+    const second = await old.refounded(LEVEL_6);
     second.batch([], START_MS + 3);
     expect(second.timeOf(2 ** 32 + 2)).toBe(3);
     second.run(4, ALICE, put("c", "3"));
-    const third = await second.refounded(HARDENING_LEVEL);
+    const third = await second.refounded(LEVEL_6);
     expect(third.stamps(rangeAt("", "z"))).toEqual(["none", "bob 2", "alice 4"]);
     third.run(5, BOB, put("c", "4"));
     third.restart();
@@ -277,9 +276,9 @@ describe("founding from a snapshot", () => {
   });
 
   test("drops them for a charter below level 6, which could not load them", async () => {
-    const old = Cluster.at(HARDENING_LEVEL);
+    const old = Cluster.at(LEVEL_6);
     old.run(1, ALICE, put("a", "1"));
-    expect((await old.refounded(HARDENING_LEVEL, SPEED_LEVEL)).ask(getAt("a"))).toMatchObject({
+    expect((await old.refounded(LEVEL_6, LEVEL_5)).ask(getAt("a"))).toMatchObject({
       entry: { version: 1 },
     });
   });
@@ -287,17 +286,17 @@ describe("founding from a snapshot", () => {
 
 describe("a stamped read", () => {
   test("needs the rights of its command, and waits for its revision", () => {
-    const { accessRules } = new KvService(new Map(), () => HARDENING_LEVEL);
+    const { accessRules } = new KvService(new Map(), () => LEVEL_6);
     const access = accessRules.access(encodeStoreCommand(stamped(rangeAt("a", "b"))));
     expect(access).toEqual({ reads: [{ from: "a", to: "b" }], writes: [] });
-    const cluster = Cluster.at(HARDENING_LEVEL);
+    const cluster = Cluster.at(LEVEL_6);
     expect(cluster.ask(stamped(getAt("a", 9)))).toBeNull();
     expect(cluster.run(1, BOB, stamped(getAt("a", 9)))).toMatchObject({ code: "FUTURE_REVISION" });
     expect(cluster.run(1, BOB, stamped(watchOf()))).toEqual(NO_COMMAND);
   });
 
   test("counts stamps, and the values that it reads for them, in the size of a page", () => {
-    const cluster = Cluster.at(HARDENING_LEVEL);
+    const cluster = Cluster.at(LEVEL_6);
     const small = Array.from({ length: 7_000 }, (_, at) => put(`k${1_000 + at}`, ""));
     for (let at = 0; at < small.length; at += 1_000) cluster.run(1, ALICE, txn([], small.slice(at, at + 1_000)));
     for (const key of "abcde") cluster.run(2, ALICE, put(`v${key}`, "x".repeat(1024 * 1024)));
@@ -308,7 +307,7 @@ describe("a stamped read", () => {
 
 describe("a stamped watch", () => {
   test("gets the stamp with the first change of each revision that it wants, and shares no report with a plain one", () => {
-    const cluster = Cluster.at(HARDENING_LEVEL);
+    const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, txn([], [put("a", "1"), put("b", "1"), put("c", "1")]));
     cluster.run(2, BOB, remove("b"));
     const bench = new WatchedStore();
@@ -324,7 +323,7 @@ describe("a stamped watch", () => {
       "c none",
       "b bob 2",
     ]);
-    bench.level = SPEED_LEVEL;
+    bench.level = LEVEL_5;
     expect(bench.receive(reader, stamped(watch))).toBeNull();
   });
 
@@ -362,7 +361,7 @@ test("a listener is told of the stored changes, and then of the new ones", () =>
       },
     });
   cluster.run(1, ALICE, put("a", "1"));
-  cluster.setLevel(HARDENING_LEVEL);
+  cluster.setLevel(LEVEL_6);
   for (const command of [put("b", "2"), put("other", ""), remove("a")]) cluster.run(2, BOB, command);
   cluster.write();
   const started = listening();
@@ -374,7 +373,7 @@ test("a listener is told of the stored changes, and then of the new ones", () =>
 });
 
 test("the name of a client is the present one, also when the old one was cached", () => {
-  const bench = new Governed({ level: HARDENING_LEVEL, names: [{ key: bytesOf(BOB), name: "bob/old" }] });
+  const bench = new Governed({ level: LEVEL_6, names: [{ key: bytesOf(BOB), name: "bob/old" }] });
   const commands = [encodeStoreCommand({ type: "name", client: bytesOf(BOB) })];
   const name = () => resultIn(bench.executor.query(request({ commands }))?.result);
   expect(name()).toEqual({ type: "name", name: "bob/old" });

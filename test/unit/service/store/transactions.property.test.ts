@@ -14,7 +14,7 @@ import {
 } from "../../../../protocol/store/store-commands.ts";
 import { accessOf } from "../../../../server/service/store/commands.ts";
 import type { KeyCommand } from "../../../../server/service/store/key-commands.ts";
-import { ETCD_LEVEL, STORE_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_2, LEVEL_4 } from "../../../support/levels.ts";
 import { searched } from "../../../support/soak.ts";
 import { Bench, lease, type Plain, set, txn } from "./fixture.ts";
 import { Interpreter, type Leaf, type Tree } from "./interpreter.ts";
@@ -95,7 +95,7 @@ function judged(result: Plain): unknown {
   return { ...result, results: (result.results as Plain[]).map(judged) };
 }
 
-const LEVELS = [STORE_LEVEL, ETCD_LEVEL];
+const LEVELS = [LEVEL_2, LEVEL_4];
 
 test.each(LEVELS)(
   "level %i: transactions do what a direct interpretation does, and a refused one changes nothing",
@@ -148,7 +148,7 @@ test("no bytes make execution fail, and a refusal changes nothing", () => {
       const bench = new Bench();
       for (const first of FIRST) bench.execute(first);
       const { revision: before } = bench.store;
-      const isSound = accessOf(command, STORE_LEVEL) !== null;
+      const isSound = accessOf(command, LEVEL_2) !== null;
       bench.commands.grows(command, "memory");
       bench.query(command);
       expect(bench.store.revision).toBe(before);

@@ -2,7 +2,7 @@
 import { describe, expect, test } from "vitest";
 import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { isOperation, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
-import { ETCD_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_4 } from "../../../support/levels.ts";
 import {
   Bench,
   compare,
@@ -275,7 +275,7 @@ describe("a value or lease that is kept", () => {
 });
 
 describe("from level 4 on, as in etcd", () => {
-  const etcdBench = (): Bench => new Bench(new ModelStore(), ETCD_LEVEL);
+  const etcdBench = (): Bench => new Bench(new ModelStore(), LEVEL_4);
   const inner = (...steps: StoreCommand[]) => txn([], steps);
   const DUPLICATE = refusedAs("DUPLICATE_KEY");
 
@@ -327,8 +327,8 @@ describe("from level 4 on, as in etcd", () => {
         bench.execute(txn([{ ...compare(key, "lease", relation, ""), bytes }], [])).succeeded;
     };
     for (const [level, isSigned] of [
-      [ETCD_LEVEL, true],
-      [ETCD_LEVEL - 1, false],
+      [LEVEL_4, true],
+      [LEVEL_4 - 1, false],
     ] as const) {
       const holds = holdsAt(level);
       expect([holds("a", "<", positive), holds("a", "<", EMPTY)]).toEqual([isSigned, isSigned]);

@@ -400,7 +400,7 @@ describe("a disk", () => {
     const staged = await storage.stage();
     expect((await codeOf(staged.add([chunk(1)]))).code).toBe("STORAGE_FULL");
     await storage.close();
-    disk.mend();
+    disk.repair();
     storage = await disk.open({ founding: FOUNDING });
     expect(storage.repairs).toEqual([]);
     expect(storage.journal.summary).toMatchObject({ first: 1, last: 2 });

@@ -9,7 +9,7 @@ import type { InstanceRecord, Storage } from "../../../../storage/base/contract.
 import { openStorage, prepareDirectory } from "../../../../storage/directory/on-disk.ts";
 import { FILED_BATCH_BYTES_MIN } from "../../../../storage/journal/journal.ts";
 import { entryKey, FILED_ENTRY_BYTES_MIN, seal, sealedWithCrc, unseal } from "../../../../storage/state/records.ts";
-import { SPEED_LEVEL } from "../../../support/levels.ts";
+import { LEVEL_5 } from "../../../support/levels.ts";
 import { CLUSTER_ID, temporary } from "../directories.ts";
 import { appendAll, at, codeOf, FOUNDING, following, plain } from "../history.ts";
 import { upgradeAfter } from "../upgrades.ts";
@@ -63,8 +63,8 @@ describe("large values", () => {
   });
 
   it.each([
-    [SPEED_LEVEL - 1, 0],
-    [SPEED_LEVEL, 1],
+    [LEVEL_5 - 1, 0],
+    [LEVEL_5, 1],
   ])("9.6: at level %i, each store has %i value files", async (level, files) => {
     await fillAt(level);
     expect([(await filesOf("journal")).length, (await filesOf("state")).length]).toEqual([files, files]);
@@ -79,7 +79,7 @@ describe("large values", () => {
   });
 
   it("count for the size of the log, and truncation deletes their file", async () => {
-    await fillAt(SPEED_LEVEL);
+    await fillAt(LEVEL_5);
     const before = storage.journal.logBytes;
     storage = await open();
     expect(storage.journal.logBytes).toBe(before);
@@ -96,7 +96,7 @@ describe("large values", () => {
     ["state", "missing", rm],
     ["state", "too short", (file: string) => truncate(file, 100)],
   ] as const)("the %s is set aside at the start if its file is harmed: %s", async (store, reason, harm) => {
-    await fillAt(SPEED_LEVEL);
+    await fillAt(LEVEL_5);
     await harm(join(directory, store, "000001.values"));
     storage = await open();
     expect(storage.repairs).toEqual([{ store, reason: expect.stringContaining(reason), setAside: `aside/${store}-1` }]);
@@ -104,7 +104,7 @@ describe("large values", () => {
   });
 
   it("a wrong bit in a file of the state is damage at the read", async () => {
-    await fillAt(SPEED_LEVEL);
+    await fillAt(LEVEL_5);
     await flip(join(directory, "state", "000001.values"));
     storage = await open();
     const damage = await codeOf((async () => storage.state.get("large"))());
@@ -112,7 +112,7 @@ describe("large values", () => {
   });
 
   it("a store of which only value files are left is set aside with them", async () => {
-    await fillAt(SPEED_LEVEL);
+    await fillAt(LEVEL_5);
     const state = join(directory, "state");
     for (const name of await readdir(state)) if (!name.endsWith(".values")) await rm(join(state, name));
     storage = await open();

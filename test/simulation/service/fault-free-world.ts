@@ -25,7 +25,7 @@ const NO_WORK = {
   timeoutMs: 0,
 };
 
-export class CalmWorld extends World {
+export class FaultFreeWorld extends World {
   readonly #numbers = new SessionNumbers();
 
   constructor(options: Partial<WorldOptions>) {
