@@ -1,4 +1,4 @@
-/** The checkers that replay the decided log by the production executor, and all checkers together. */
+/** The checkers that replay the decided log with the production executor, and all checkers combined. */
 import { describe, expect, test } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -31,8 +31,8 @@ function resultsIn(log: readonly LogEntry[], wanted: Request): Uint8Array[] {
   return only(found);
 }
 
-describe("replay", () => {
-  test("instances come once and in their turn, whoever reports them and when", () => {
+describe("log replay for the checkers", () => {
+  test("replays each instance once and in order, despite duplicate and out-of-order reports", () => {
     const log = logOf([[request({ sequence: 1 })], [request({ sequence: 2 })], [request({ sequence: 3 })]]);
     const replay = new Replay(OPTIONS);
     const seen: number[] = [];
@@ -42,23 +42,23 @@ describe("replay", () => {
     expect(replay.service.revision).toBe(3);
   });
 
-  test("survives its own groups", () => {
+  test("keeps its state across 200 instances, which span several write groups", () => {
     const batches = Array.from({ length: 200 }, (_, at) => [request({ sequence: at + 1, ackedBelow: at })]);
     const last = request({ sequence: 201, commands: [get("key")] });
     const result = only(resultsIn(logOf([...batches, [last]]), last));
     expect(Buffer.from(result).toString("latin1")).toContain("200");
   });
 
-  test("time must be known", () => {
+  test("throws if a decided batch has no timestamp", () => {
     const { instance, digest, requests } = entryAt(logOf([[request()]]), 1);
     expect(() => new Replay(OPTIONS).decided({ instance, digest, requests })).toThrow("time");
   });
 });
 
-describe("exactly once", () => {
+describe("exactly-once checker", () => {
   const one = request({ sequence: 1, commands: [put("a"), put("b")] });
 
-  /** What replaying each of these logs by an executor of its own tells; the same checker listens to all of them. */
+  /** Replays each log with a fresh executor and one shared checker; returns the violated rule. */
   function judge(...logs: readonly (readonly (readonly Request[])[])[]): string | null {
     const checker = new ExactlyOnceChecker();
     return ruleBroken(() => {
@@ -70,21 +70,21 @@ describe("exactly once", () => {
     });
   }
 
-  test("decided twice, executed once", () => {
+  test("accepts a request that is decided twice but executed once", () => {
     expect(judge([[one], [request({ sequence: 2 })], [one]])).toBeNull();
   });
 
-  test("another payload under the same sequence executes nothing", () => {
+  test("accepts a different payload under a used sequence number, which is not executed", () => {
     expect(judge([[one], [request({ sequence: 1, commands: [put("c")] })]])).toBeNull();
   });
 
-  test("a client table that forgets lets a request take effect twice", () => {
-    // A second executor knows nothing of what the first one's client table remembered.
+  test("detects a request that is executed twice after the client table is lost", () => {
+    // The second executor starts with an empty client table.
     expect(judge([[one]], [[one]])).toBe("exactly-once");
     expect(judge([[one]], [[request({ sequence: 2 })]])).toBeNull();
   });
 
-  test("a cancelled request takes no effect, and RESOLVE tells the truth", () => {
+  test("detects a cancelled request that is executed, and a RESOLVE that misreports an executed one", () => {
     const late = request({ sequence: 7 });
     expect(judge([[resolve({ sequence: 7 })], [late]])).toBeNull();
     expect(judge([[late], [resolve({ sequence: 7 })], [resolve({ sequence: 9 })]])).toBeNull();
@@ -92,7 +92,7 @@ describe("exactly once", () => {
     expect(judge([[late]], [[resolve({ sequence: 7 })]])).toBe("exactly-once");
   });
 
-  test("a reply that was never executed, or differs from the execution's", () => {
+  test("detects a cached reply that has no execution or differs from the original reply", () => {
     const heard: ReplayedRequest[] = [];
     const replay = new Replay(OPTIONS);
     replay.listen({ replayed: (event) => void heard.push(event) });
@@ -100,18 +100,18 @@ describe("exactly once", () => {
     const first = only(heard);
     const again = { ...first, instance: 2, commands: [] };
     const other = { ...again, reply: { ...again.reply, resultDigest: digestOf(1) } };
-    const told = (...events: readonly ReplayedRequest[]): string | null => {
+    const check = (...events: readonly ReplayedRequest[]): string | null => {
       const checker = new ExactlyOnceChecker();
       return ruleBroken(() => {
         for (const event of events) checker.replayed(event);
       });
     };
-    expect(told(first, again)).toBeNull();
-    expect(told(again)).toBe("exactly-once");
-    expect(told(first, other)).toBe("exactly-once");
+    expect(check(first, again)).toBeNull();
+    expect(check(again)).toBe("exactly-once");
+    expect(check(first, other)).toBe("exactly-once");
   });
 
-  test("each replica executes instance after instance, again only after a start", () => {
+  test("detects a replica that skips an instance, or repeats one without a restart", () => {
     const checker = new ExactlyOnceChecker();
     for (const instance of [1, 2, 3]) checker.executed({ replica: 0, instance });
     expect(ruleBroken(() => checker.executed({ replica: 0, instance: 3 }))).toBe("exactly-once");
@@ -122,7 +122,7 @@ describe("exactly once", () => {
   });
 });
 
-describe("durability", () => {
+describe("durability checker", () => {
   const write = request({ sequence: 1, commands: [put("a", "1")] });
   const read = request({ sequence: 2, commands: [get("a")] });
   const log = logOf([[write], [read]]);
@@ -137,7 +137,7 @@ describe("durability", () => {
     return checker;
   }
 
-  test("an acknowledged write is in the log, executed by Q-f correct replicas", () => {
+  test("requires an acknowledged write to be executed by a quorum minus f correct replicas", () => {
     const checker = started();
     const acknowledge = (): void => checker.acknowledged({ client: ALICE, command, result });
     checker.executed({ replica: 0, instance: 1 });
@@ -147,7 +147,7 @@ describe("durability", () => {
     expect(ruleBroken(() => checker.ended())).toBeNull();
   });
 
-  test("a revision that the log does not have, or gives to another write, command or client", () => {
+  test("detects an acknowledgement whose revision, command or client does not match the log", () => {
     const checker = started();
     for (const replica of [0, 1, 2]) checker.executed({ replica, instance: 2 });
     const other = request({ sequence: 3, commands: [put("a", "2")] });
@@ -159,13 +159,13 @@ describe("durability", () => {
     expect(ruleBroken(() => checker.acknowledged({ client: ALICE, command, result }))).toBeNull();
   });
 
-  test("reads are acknowledged without a trace", () => {
+  test("accepts an acknowledged read that no replica is known to have executed", () => {
     const found = only(resultsIn(log, read));
     const event = { client: ALICE, command: only(read.commands), result: found };
     expect(ruleBroken(() => started().acknowledged(event))).toBeNull();
   });
 
-  test("a replica comes back with all it had executed", () => {
+  test("detects a replica that restarts without an instance that it had executed", () => {
     const checker = started();
     checker.executed({ replica: 0, instance: 2 });
     expect(ruleBroken(() => checker.restarted({ replica: 0, newestInstance: 2 }))).toBeNull();
@@ -176,7 +176,7 @@ describe("durability", () => {
   });
 });
 
-describe("all checkers", () => {
+describe("combined checkers", () => {
   const write = request({ sequence: 1, commands: [put("a", "1")] });
   const log = logOf([[write]]);
   const entry = entryAt(log, 1);
@@ -213,11 +213,11 @@ describe("all checkers", () => {
     });
   }
 
-  test("a good run", () => {
+  test("accept a correct run", () => {
     expect(run()).toBeNull();
   });
 
-  test("hear every event", () => {
+  test("forward each kind of event to the checker that detects its violation", () => {
     const { instance, digest } = entry;
     const wrong = digestOf(9) as Digest;
     expect(run(() => undefined, false)).toBe("validity");

@@ -1,4 +1,4 @@
-/** A log as a cluster would decide it: chained digests, batches, and the events that checkers are told. */
+/** A log as a cluster would decide it: chained digests, batches, and the events for the checkers. */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { fromHex } from "../../../protocol/base/bytes.ts";
@@ -64,7 +64,7 @@ export function digestOf(byte: number): Digest {
   return nodeCrypto.sha256(fromHex(byte.toString(16).padStart(2, "0")));
 }
 
-/** The rule that a step breaks, "stall", or null when nobody objects. */
+/** The rule that a step breaks, "stall", or null if it breaks none. */
 export function ruleBroken(step: () => void): string | null {
   try {
     step();

@@ -1,4 +1,4 @@
-/** Legal histories of a simulated linearizable store under random delays, and illegal ones made from them by one change. */
+/** Legal histories of a simulated linearizable store under random delays, and mutations that make them illegal. */
 import type { HistoryRecord, KvAnswer, KvOperation } from "../../simulation/checkers/history.ts";
 import type { Random } from "../../simulation/random.ts";
 
@@ -55,7 +55,7 @@ export interface GeneratedRecord {
   readonly effectUs: number | null;
 }
 
-/** Each process calls again and again; every call takes effect somewhere between its ends; some outcomes get lost. */
+/** Each process makes calls in a loop; a call takes effect between its invocation and return; some outcomes are lost. */
 export function generateHistory(random: Random, options: GeneratorOptions = {}): GeneratedRecord[] {
   const { processes = 4, keys = 3, operations = 60, lossless = false } = options;
   const store = new PlainStore();
@@ -119,7 +119,7 @@ function answering(record: HistoryRecord, answer: KvAnswer): HistoryRecord {
   return { ...record, outcome: { type: "ok", answer } };
 }
 
-/** Mutations of one key that surely happened, in the order of their effects. */
+/** The acknowledged writes and deletes of one key, in the order of their effects. */
 function writesOf(history: readonly GeneratedRecord[], key: string): GeneratedRecord[] {
   const writes = history.filter(
     (one) => one.record.key === key && (answered(one, "written") || answered(one, "deleted")),
@@ -127,7 +127,7 @@ function writesOf(history: readonly GeneratedRecord[], key: string): GeneratedRe
   return writes.sort((a, b) => (a.effectUs ?? 0) - (b.effectUs ?? 0));
 }
 
-function answerOf<T extends KvAnswer["type"]>({ record }: GeneratedRecord, type: T): AnswerOf<T> {
+function typedAnswer<T extends KvAnswer["type"]>({ record }: GeneratedRecord, type: T): AnswerOf<T> {
   const { outcome } = record;
   if (outcome.type !== "ok" || outcome.answer.type !== type) throw new Error(`the answer is not ${type}`);
   return outcome.answer as AnswerOf<T>;
@@ -142,7 +142,7 @@ export type Change = (history: readonly GeneratedRecord[], random: Random) => re
 
 /** What a read answers when it sees this write and nothing newer. */
 function seen(write: GeneratedRecord): KvAnswer {
-  const { modRevision, version, createRevision } = answerOf(write, "written");
+  const { modRevision, version, createRevision } = typedAnswer(write, "written");
   return { type: "found", value: writtenValue(write.record), modRevision, version, createRevision };
 }
 
@@ -166,7 +166,7 @@ function overwritten(history: readonly GeneratedRecord[], write: GeneratedRecord
   );
 }
 
-/** A read answers a value that was overwritten, or deleted, before it was called. */
+/** A read returns a value that was overwritten, or deleted, before it was called. */
 const staleRead: Change = (history, random) => {
   const pairs = reads(history).flatMap((read) =>
     writesOf(history, read.record.key)
@@ -177,7 +177,7 @@ const staleRead: Change = (history, random) => {
   return pair && replaced(history, pair[0], answering(pair[0].record, seen(pair[1])));
 };
 
-/** A deleted key is found again, with its old value, and nobody wrote it since. */
+/** A read returns the old value of a deleted key. */
 const resurrectedDelete: Change = (history, random) => {
   const pairs = reads(history).flatMap((read) => {
     const writes = writesOf(history, read.record.key);
@@ -191,7 +191,7 @@ const resurrectedDelete: Change = (history, random) => {
   return pair && replaced(history, pair[0], answering(pair[0].record, seen(pair[1])));
 };
 
-/** A read answers the value of a call that certainly was never executed. */
+/** A read returns the value of a write that was never executed. */
 const abortedRead: Change = (history, random) => {
   const pairs = reads(history)
     .filter((read) => answered(read, "found"))
@@ -206,7 +206,7 @@ const abortedRead: Change = (history, random) => {
   const pair = pickOrNull(random, pairs);
   if (!pair) return null;
   const [read, failed] = pair;
-  const answer: KvAnswer = { ...answerOf(read, "found"), value: writtenValue(failed.record) };
+  const answer: KvAnswer = { ...typedAnswer(read, "found"), value: writtenValue(failed.record) };
   return replaced(history, read, answering(read.record, answer));
 };
 
@@ -226,7 +226,7 @@ const doubleSwap: Change = (history, random) => {
   const [winner, loser] = pair;
   const { op } = winner.record;
   if (op.type !== "cas" || loser.record.op.type !== "cas" || op.expect === 0) return null;
-  const answer: KvAnswer = { type: "written", modRevision: answerOf(winner, "written").modRevision + 1 };
+  const answer: KvAnswer = { type: "written", modRevision: typedAnswer(winner, "written").modRevision + 1 };
   const record = { ...loser.record, op: { ...loser.record.op, expect: op.expect } };
   return replaced(history, loser, answering(record, answer));
 };
@@ -243,7 +243,7 @@ const lostUpdate: Change = (history, random) => {
   if (!pair) return null;
   const [later, write] = pair;
   if (later.record.op.type !== "cas") return null;
-  const op = { ...later.record.op, expect: answerOf(write, "written").modRevision };
+  const op = { ...later.record.op, expect: typedAnswer(write, "written").modRevision };
   return replaced(history, later, { ...later.record, op });
 };
 
@@ -268,15 +268,13 @@ export const CHANGES: Readonly<Record<string, Change>> = {
   "real-time inversion across clients": inversion,
 };
 
-/**
- * A write is counted twice: the key's version rose by two. Illegal in a lossless history: elsewhere a lost write may explain it.
- */
+/** A write raises the key's version by two. Illegal only in a lossless history: otherwise a lost write may explain it. */
 export const doubleExecution: Change = (history, random) => {
   const write = pickOrNull(
     random,
     history.filter((one) => answered(one, "written")),
   );
   if (!write) return null;
-  const answer = answerOf(write, "written");
+  const answer = typedAnswer(write, "written");
   return replaced(history, write, answering(write.record, { ...answer, version: (answer.version ?? 0) + 1 }));
 };

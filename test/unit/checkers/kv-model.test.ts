@@ -1,4 +1,4 @@
-/** The key-value specification: each anomaly by hand, then on generated histories, legal ones and changed ones. */
+/** The key-value model: hand-written anomalies, then generated histories, both legal and mutated. */
 import { describe, expect, test } from "vitest";
 import type { HistoryRecord, KvAnswer, KvOperation } from "../../simulation/checkers/history.ts";
 import { checkHistory } from "../../simulation/checkers/kv-model.ts";
@@ -39,59 +39,71 @@ function verdict(...records: readonly HistoryRecord[]): string {
 
 const first = call([0, 1], put("a"), written(1));
 
-describe("one key, one call after the other", () => {
+describe("key-value model on sequential histories", () => {
   test.each<[string, string, readonly HistoryRecord[]]>([
-    ["put, get", "ok", [first, call([2, 3], GET, found("a", 1))]],
-    ["another value", "illegal", [first, call([2, 3], GET, found("b", 1))]],
-    ["another revision", "illegal", [first, call([2, 3], GET, found("a", 2))]],
-    ["absent though written", "illegal", [first, call([2, 3], GET, absent)]],
-    ["present though never written", "illegal", [call([2, 3], GET, found("a", 1))]],
-    ["put of an absent key, absent", "ok", [call([0, 1], put("a", 0), written(1))]],
-    ["put of a present key as absent", "illegal", [first, call([2, 3], put("b", 0), written(2))]],
-    ["put with its revision", "ok", [first, call([2, 3], put("b", 1), written(2))]],
-    ["put with another revision", "illegal", [first, call([2, 3], put("b", 7), written(2))]],
-    ["conflict", "ok", [first, call([2, 3], put("b", 7), conflict(1))]],
-    ["conflict that names the expected revision", "illegal", [first, call([2, 3], put("b", 1), conflict(1))]],
-    ["conflict without a condition", "illegal", [first, call([2, 3], put("b"), conflict(1))]],
-    ["conflict with another revision", "illegal", [first, call([2, 3], put("b", 7), conflict(2))]],
-    ["conflict with an absent key", "ok", [call([2, 3], cas("b", 7), conflict(0))]],
-    ["conflict with a key said to be absent", "illegal", [first, call([2, 3], cas("b", 7), conflict(0))]],
+    ["a get returns the value of the last put", "ok", [first, call([2, 3], GET, found("a", 1))]],
+    ["a get returns a different value", "illegal", [first, call([2, 3], GET, found("b", 1))]],
+    ["a get returns a different revision", "illegal", [first, call([2, 3], GET, found("a", 2))]],
+    ["a get misses a written key", "illegal", [first, call([2, 3], GET, absent)]],
+    ["a get finds a key that was never written", "illegal", [call([2, 3], GET, found("a", 1))]],
+    ["a put-if-absent succeeds on an absent key", "ok", [call([0, 1], put("a", 0), written(1))]],
+    ["a put-if-absent succeeds on an existing key", "illegal", [first, call([2, 3], put("b", 0), written(2))]],
+    ["a conditional put succeeds with the current revision", "ok", [first, call([2, 3], put("b", 1), written(2))]],
+    ["a conditional put succeeds with a wrong revision", "illegal", [first, call([2, 3], put("b", 7), written(2))]],
+    ["a conditional put with a wrong revision conflicts", "ok", [first, call([2, 3], put("b", 7), conflict(1))]],
     [
-      "a conflict changes nothing",
+      "a conditional put with the current revision conflicts",
+      "illegal",
+      [first, call([2, 3], put("b", 1), conflict(1))],
+    ],
+    ["an unconditional put conflicts", "illegal", [first, call([2, 3], put("b"), conflict(1))]],
+    ["a conflict reports a wrong current revision", "illegal", [first, call([2, 3], put("b", 7), conflict(2))]],
+    ["a compare-and-swap conflicts on an absent key", "ok", [call([2, 3], cas("b", 7), conflict(0))]],
+    ["a conflict reports an existing key as absent", "illegal", [first, call([2, 3], cas("b", 7), conflict(0))]],
+    [
+      "a conflict leaves the key unchanged",
       "ok",
       [first, call([2, 3], cas("b", 7), conflict(1)), call([4, 5], GET, found("a", 1))],
     ],
-    ["a revision that does not rise", "illegal", [first, call([2, 3], put("b"), written(1))]],
-    ["delete, then absent", "ok", [first, call([2, 3], DELETE, deleted(2)), call([4, 5], GET, absent)]],
-    ["delete of an absent key", "ok", [call([2, 3], DELETE, absent)]],
-    ["delete that says absent of a present key", "illegal", [first, call([2, 3], DELETE, absent)]],
-    ["delete of an absent key that deletes", "illegal", [call([2, 3], DELETE, deleted(1))]],
-    ["conditional delete", "ok", [first, call([2, 3], { type: "delete", ifRevision: 1 }, deleted(2))]],
-    ["conditional delete, refused", "ok", [first, call([2, 3], { type: "delete", ifRevision: 2 }, conflict(1))]],
+    ["a put does not increase the revision", "illegal", [first, call([2, 3], put("b"), written(1))]],
+    ["a get misses a deleted key", "ok", [first, call([2, 3], DELETE, deleted(2)), call([4, 5], GET, absent)]],
+    ["a delete reports an absent key as absent", "ok", [call([2, 3], DELETE, absent)]],
+    ["a delete reports an existing key as absent", "illegal", [first, call([2, 3], DELETE, absent)]],
+    ["a delete claims to have deleted an absent key", "illegal", [call([2, 3], DELETE, deleted(1))]],
     [
-      "conditional delete against its condition",
+      "a conditional delete succeeds with the current revision",
+      "ok",
+      [first, call([2, 3], { type: "delete", ifRevision: 1 }, deleted(2))],
+    ],
+    [
+      "a conditional delete with a wrong revision conflicts",
+      "ok",
+      [first, call([2, 3], { type: "delete", ifRevision: 2 }, conflict(1))],
+    ],
+    [
+      "a conditional delete succeeds with a wrong revision",
       "illegal",
       [first, call([2, 3], { type: "delete", ifRevision: 2 }, deleted(3))],
     ],
     [
-      "written again after a delete",
+      "a put-if-absent succeeds after a delete",
       "ok",
       [first, call([2, 3], DELETE, deleted(2)), call([4, 5], put("b", 0), written(3))],
     ],
-    ["a get answers a put", "illegal", [call([0, 1], GET, written(1))]],
-    ["a put answers found", "illegal", [call([0, 1], put("a"), found("a", 1))]],
+    ["a get returns the result of a put", "illegal", [call([0, 1], GET, written(1))]],
+    ["a put returns the result of a get", "illegal", [call([0, 1], put("a"), found("a", 1))]],
     [
-      "absent at a revision below one seen",
+      "a get reports a lower store revision than an earlier get",
       "illegal",
       [call([0, 1], GET, { type: "absent", revision: 5 }), call([2, 3], GET, { type: "absent", revision: 4 })],
     ],
     [
-      "written at a revision below one seen",
+      "a put reuses a revision that an earlier get saw",
       "illegal",
       [call([0, 1], GET, { type: "absent", revision: 5 }), call([2, 3], put("a"), written(5))],
     ],
     [
-      "version and creation",
+      "an overwrite increments the version and keeps the create revision",
       "ok",
       [
         call([0, 1], put("a"), { type: "written", modRevision: 3, version: 1, createRevision: 3 }),
@@ -99,41 +111,49 @@ describe("one key, one call after the other", () => {
         call([4, 5], GET, { type: "found", value: "b", modRevision: 5, version: 2, createRevision: 3 }),
       ],
     ],
-    ["a version that skips one", "illegal", [first, call([2, 3], put("b"), { ...written(2), version: 3 } as KvAnswer)]],
-    ["another creation", "illegal", [first, call([2, 3], put("b"), { ...written(2), createRevision: 2 } as KvAnswer)]],
-    ["a delete without a revision of its own", "illegal", [first, call([2, 3], DELETE, deleted(1))]],
-    ["keys are apart", "ok", [first, call([2, 3], GET, absent, "other")]],
-  ])("%s: %s", (_, expected, records) => {
+    [
+      "an overwrite skips a version",
+      "illegal",
+      [first, call([2, 3], put("b"), { ...written(2), version: 3 } as KvAnswer)],
+    ],
+    [
+      "an overwrite changes the create revision",
+      "illegal",
+      [first, call([2, 3], put("b"), { ...written(2), createRevision: 2 } as KvAnswer)],
+    ],
+    ["a delete does not increase the revision", "illegal", [first, call([2, 3], DELETE, deleted(1))]],
+    ["a put does not affect another key", "ok", [first, call([2, 3], GET, absent, "other")]],
+  ])("a history in which %s is %s", (_, expected, records) => {
     expect(verdict(...records)).toBe(expected);
   });
 });
 
-describe("anomalies", () => {
+describe("key-value model on concurrent histories", () => {
   const second = call([2, 3], put("b"), written(2));
 
-  test("stale read", () => {
+  test("detects a stale read", () => {
     expect(verdict(first, second, call([3, 5], GET, found("a", 1)))).toBe("ok");
     expect(verdict(first, second, call([4, 5], GET, found("a", 1)))).toBe("illegal");
   });
 
-  test("lost update: two swaps from one revision", () => {
+  test("detects a lost update: two successful compare-and-swaps from one revision", () => {
     const swap = call([4, 9], cas("x", 2), written(3));
     expect(verdict(first, second, swap, call([5, 8], cas("y", 2), conflict(3)))).toBe("ok");
     expect(verdict(first, second, swap, call([5, 8], cas("y", 2), written(4)))).toBe("illegal");
   });
 
-  test("read of a value whose write failed", () => {
+  test("detects a read of a value whose write failed", () => {
     expect(verdict(first, failed([2, 3], put("b")), call([4, 5], GET, found("a", 1)))).toBe("ok");
     expect(verdict(first, failed([2, 3], put("b")), call([4, 5], GET, found("b", 2)))).toBe("illegal");
   });
 
-  test("resurrected delete", () => {
+  test("detects a deleted key that reappears", () => {
     const gone = call([2, 3], DELETE, deleted(2));
     expect(verdict(first, gone, call([4, 5], GET, found("a", 1)))).toBe("illegal");
     expect(verdict(first, gone, call([3, 5], GET, found("a", 1)))).toBe("ok");
   });
 
-  test("real-time inversion across clients", () => {
+  test("detects a read that returns an older value than another client's completed read", () => {
     const slow = call([2, 20], put("b"), written(2));
     const saw = call([4, 5], GET, found("b", 2));
     expect(verdict(first, slow, saw, call([5, 7], GET, found("a", 1)))).toBe("ok");
@@ -141,8 +161,8 @@ describe("anomalies", () => {
   });
 });
 
-describe("writes of unknown outcome", () => {
-  test("seen or not, but not seen and then unseen", () => {
+describe("key-value model with operations of unknown outcome", () => {
+  test("allows an indeterminate write to be visible or not, but not to disappear once read", () => {
     expect(verdict(first, lost(2, put("b")), call([4, 5], GET, found("a", 1)))).toBe("ok");
     expect(verdict(first, lost(2, put("b")), call([4, 5], GET, found("b", 7)))).toBe("ok");
     const saw = call([4, 5], GET, found("b", 7));
@@ -150,7 +170,7 @@ describe("writes of unknown outcome", () => {
     expect(verdict(first, lost(6, put("b")), saw)).toBe("illegal");
   });
 
-  test("the revision that is seen first is the revision", () => {
+  test("fixes the revision of an indeterminate write when it is first observed", () => {
     const unseen = lost(2, put("b"));
     const saw = call([4, 5], GET, found("b", 7));
     expect(verdict(first, unseen, saw, call([6, 7], GET, found("b", 7)))).toBe("ok");
@@ -162,7 +182,7 @@ describe("writes of unknown outcome", () => {
     );
   });
 
-  test("it took a revision of its own above the ones before it", () => {
+  test("requires each indeterminate write to take its own, higher revision", () => {
     const saw = call([4, 5], GET, found("b", 1));
     expect(verdict(call([0, 1], put("a"), written(3)), lost(2, put("b")), saw)).toBe("illegal");
     const twice = [first, lost(2, put("b")), lost(2, put("c"))];
@@ -170,7 +190,7 @@ describe("writes of unknown outcome", () => {
     expect(verdict(...twice, call([4, 5], GET, { ...found("c", 3), version: 3 } as KvAnswer))).toBe("ok");
   });
 
-  test("it counts in versions and creations", () => {
+  test("counts indeterminate writes in a key's version and create revision", () => {
     const detail = (version: number, createRevision: number): KvAnswer => ({
       type: "found",
       value: "b",
@@ -186,20 +206,20 @@ describe("writes of unknown outcome", () => {
     expect(verdict(lost(0, put("a")), lost(2, put("b")), call([4, 5], GET, detail(2, 7)))).toBe("illegal");
   });
 
-  test("conditions hold for it too", () => {
+  test("enforces the condition of an indeterminate compare-and-swap or delete", () => {
     expect(verdict(first, lost(2, cas("b", 9)), call([4, 5], GET, found("b", 2)))).toBe("illegal");
     expect(verdict(first, lost(2, cas("b", 1)), call([4, 5], GET, found("b", 2)))).toBe("ok");
     expect(verdict(first, lost(2, { type: "delete", ifRevision: 1 }), call([4, 5], GET, absent))).toBe("ok");
     expect(verdict(first, lost(2, { type: "delete", ifRevision: 9 }), call([4, 5], GET, absent))).toBe("illegal");
   });
 
-  test("an unknown read is nothing", () => {
+  test("ignores a read of unknown outcome", () => {
     expect(verdict(first, lost(2, GET))).toBe("ok");
   });
 });
 
-describe("generated histories", () => {
-  test("legal ones are ok", () => {
+describe("key-value model on generated histories", () => {
+  test("accepts linearizable histories", () => {
     for (let seed = 1; seed <= 200; seed++) {
       const history = generateHistory(seeded(seed)).map(({ record }) => record);
       const result = checkHistory(history);
@@ -208,7 +228,7 @@ describe("generated histories", () => {
     }
   });
 
-  test("long and crowded ones too", () => {
+  test("accepts linearizable histories of 5,000 operations by 20 clients", () => {
     const options = { processes: 20, keys: 5, operations: 5_000 };
     for (let seed = 1; seed <= 3; seed++) {
       const history = generateHistory(seeded(seed), options).map(({ record }) => record);
@@ -216,7 +236,7 @@ describe("generated histories", () => {
     }
   });
 
-  test.each(Object.entries(CHANGES))("changed: %s is illegal", (_, change) => {
+  test.each(Object.entries(CHANGES))("detects an injected %s", (_, change) => {
     let changed = 0;
     for (let seed = 1; seed <= 80; seed++) {
       const random = seeded(seed);
@@ -228,7 +248,7 @@ describe("generated histories", () => {
     expect(changed).toBeGreaterThan(20);
   });
 
-  test("changed: a write that counts twice is illegal", () => {
+  test("detects an injected write that is executed twice", () => {
     for (let seed = 1; seed <= 100; seed++) {
       const random = seeded(seed);
       const history = doubleExecution(generateHistory(random, { lossless: true }), random);
@@ -237,14 +257,14 @@ describe("generated histories", () => {
   });
 });
 
-describe("impossible records are refused", () => {
-  test("a return of unknown outcome, and none of a known one", () => {
+describe("history validation in the key-value model", () => {
+  test("rejects an unknown outcome with a return time, and a known outcome without one", () => {
     expect(() => checkHistory([{ ...first, returnUs: null }])).toThrow(HistoryError);
     expect(() => checkHistory([{ ...lost(0, GET), returnUs: 1 }])).toThrow(HistoryError);
     expect(() => checkHistory([{ ...failed([0, 1], GET), returnUs: null }])).toThrow(HistoryError);
   });
 
-  test("two open calls of one process", () => {
+  test("rejects overlapping calls of one process", () => {
     const overlapping = { ...call([0, 2], put("b"), written(2)), process: first.process };
     expect(() => checkHistory([first, overlapping])).toThrow("open since 0");
   });

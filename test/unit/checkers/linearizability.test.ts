@@ -1,4 +1,4 @@
-/** The search itself: against brute force, on times that touch, on budgets, and what it says about a violation. */
+/** The linearizability search: comparison with brute force, boundary times, step budgets and violation reports. */
 import { describe, expect, test } from "vitest";
 import {
   checkLinearizability,
@@ -79,7 +79,7 @@ function randomHistory(random: Random): RegisterOperation[] {
   });
 }
 
-describe("the search", () => {
+describe("linearizability search", () => {
   test("agrees with brute force on small histories", () => {
     const counts = { ok: 0, illegal: 0, unknown: 0 };
     for (let seed = 1; seed <= 4_000; seed++) {
@@ -91,18 +91,18 @@ describe("the search", () => {
     expect(Math.min(counts.ok, counts.illegal)).toBeGreaterThan(500);
   });
 
-  test("an empty history is legal", () => {
+  test("accepts an empty history", () => {
     expect(verdict()).toBe("ok");
   });
 
-  test("intervals are closed: a call at the time of a return overlaps it", () => {
+  test("treats a call at the exact time of a return as concurrent with it", () => {
     expect(verdict(write(0, 5, 1), read(5, 6, null))).toBe("ok");
     expect(verdict(write(0, 5, 1), read(6, 6, null))).toBe("illegal");
     expect(verdict(write(3, 3, 1), read(3, 3, null), read(3, 3, 1))).toBe("ok");
     expect(verdict(write(3, 3, 1), read(4, 4, null), read(4, 4, 1))).toBe("illegal");
   });
 
-  test("an unknown write may take effect late, or never; an unknown read says nothing", () => {
+  test("lets a write of unknown outcome take effect late or never, and ignores a read of unknown outcome", () => {
     expect(verdict(write(0, null, 1), read(1, 2, null), read(3, 4, 1))).toBe("ok");
     expect(verdict(write(0, null, 1), read(1, 2, null), read(3, 4, null))).toBe("ok");
     expect(verdict(write(0, null, 1), read(1, 2, 1), read(3, 4, null))).toBe("illegal");
@@ -110,35 +110,35 @@ describe("the search", () => {
     expect(verdict(write(5, null, 1), read(1, 2, 1))).toBe("illegal");
   });
 
-  test("deep histories need no deep stack", () => {
+  test("checks 30,000 sequential operations without a stack overflow", () => {
     const long = Array.from({ length: 30_000 }, (_, at) => write(2 * at, 2 * at + 1, at));
     expect(verdict(...long, read(60_000, 60_001, 29_999))).toBe("ok");
   });
 
-  test("the memo compares in full: operations placed and state", () => {
+  test("distinguishes memo entries with equal hashes by their operation set and state", () => {
     const memo = new Memo<string>(2);
     const same = (a: string, b: string): boolean => a === b;
     const add = (bits: readonly number[], state: string): boolean => memo.add(7, Uint32Array.from(bits), state, same);
     expect(add([1, 0], "a")).toBe(true);
     expect([add([0, 1], "a"), add([1, 0], "b")]).toEqual([true, true]);
     expect([add([1, 0], "a"), add([0, 1], "a"), add([1, 0], "b")]).toEqual([false, false, false]);
-    // Beyond its first block of memory it still knows every one.
+    // Entries survive when the memo outgrows its first block of memory.
     for (let at = 2; at < 500; at++) expect(add([at, at], "a")).toBe(true);
     for (let at = 2; at < 500; at++) expect(add([at, at], "a")).toBe(false);
   });
 
-  test("a hash that never tells states apart changes no verdict", () => {
-    const dull = { ...registerModel, hash: () => 0 };
+  test("gives the same verdicts when all state hashes collide", () => {
+    const colliding = { ...registerModel, hash: () => 0 };
     for (let seed = 1; seed <= 300; seed++) {
       const history = randomHistory(seeded(seed));
       const expected = linearizableByForce(history) ? "ok" : "illegal";
-      expect([seed, checkLinearizability(dull, history).verdict]).toEqual([seed, expected]);
+      expect([seed, checkLinearizability(colliding, history).verdict]).toEqual([seed, expected]);
     }
   });
 });
 
-describe("budgets", () => {
-  /** Many concurrent writes, and a read of what nobody wrote: every order must be tried. */
+describe("step budget of the linearizability search", () => {
+  /** Many concurrent writes and a read of a value that was never written, so every order must be tried. */
   function hard(key: string, writes: number): Operation<AppendInput, string>[] {
     const appends = Array.from({ length: writes }, (_, at): Operation<AppendInput, string> => {
       const input = { type: "append", key, value: `${at},` } as const;
@@ -148,7 +148,7 @@ describe("budgets", () => {
     return [...appends, { process: `${key} reader`, call: 2_000, return: 2_001, input, output: "never" }];
   }
 
-  test("exhausted: unknown, with the number of undecided parts, never ok", () => {
+  test("returns unknown with the number of undecided partitions when the budget runs out", () => {
     const history = [...hard("a", 12), ...hard("b", 12)];
     expect(checkLinearizability(appendModel, history, { stepsMax: 30_000 })).toEqual({
       verdict: "unknown",
@@ -156,18 +156,18 @@ describe("budgets", () => {
     });
   });
 
-  test("a violation in an easy part is found although a hard part comes first", () => {
+  test("finds a violation in an easy partition even if a hard partition comes first", () => {
     const history = [...hard("a", 14), ...hard("b", 2)];
     expect(checkLinearizability(appendModel, history, { stepsMax: 100_000 }).verdict).toBe("illegal");
   });
 
-  test("a part goes on where its last budget ended", () => {
+  test("resumes a partition where its previous budget ran out", () => {
     expect(checkLinearizability(appendModel, hard("a", 8)).verdict).toBe("illegal");
   });
 });
 
-describe("what it says about a violation", () => {
-  test("the longest partial linearization, what has no place, and a smaller history", () => {
+describe("linearizability violation report", () => {
+  test("contains the longest partial linearization, the operation that does not fit, and a minimized history", () => {
     const history = [
       write(0, 1, 1),
       read(2, 3, 1),
@@ -182,7 +182,7 @@ describe("what it says about a violation", () => {
     expect(result.placed).toEqual(history.slice(0, 5));
     expect(result.stuck).toBe(history[5]);
     const known = result.minimal.filter((operation) => operation.output !== null);
-    // Of unknown outcome, the write before could take effect after the newer one.
+    // If its outcome were unknown, the earlier write could take effect after the newer one.
     expect(known).toEqual([history[2], history[4], history[5]]);
     expect(result.minimal.map(({ process }) => process)).not.toContain(history[6]?.process);
     expect(checkLinearizability(registerModel, result.minimal).verdict).toBe("illegal");
@@ -190,19 +190,19 @@ describe("what it says about a violation", () => {
     expect(result.text).toMatch(/no place for:\n {2}\[10, 11\] p\d+: .*"read"/);
   });
 
-  test("of several longest ones, the first", () => {
+  test("shows the first of several equally long partial linearizations", () => {
     const [first, second, third] = [write(0, 9, 1), write(1, 9, 2), read(10, 11, 3)];
     const result = checkLinearizability(registerModel, [first, second, third]);
     expect(result).toMatchObject({ verdict: "illegal", placed: [first, second], stuck: third });
   });
 
-  test("minimising never makes a violation out of a cause that it dropped", () => {
+  test("minimizes to a history that is still illegal and keeps every write that a read could have seen", () => {
     for (let seed = 1; seed <= 500; seed++) {
       const history = randomHistory(seeded(seed));
       const result = checkLinearizability(registerModel, history);
       if (result.verdict !== "illegal") continue;
       expect(linearizableByForce(result.minimal)).toBe(false);
-      // A write may be forgotten or cut off behind the end, but is there whenever a kept read could have seen it.
+      // A write may lose its outcome or be cut off after the last return, but stays if a kept read could have seen it.
       const lastReturn = Math.max(...result.minimal.map((operation) => operation.return ?? 0));
       const writes = history.filter(({ input, call }) => input.type !== "read" && call <= lastReturn);
       const kept = new Set(result.minimal.map((operation) => operation.process));
@@ -211,28 +211,28 @@ describe("what it says about a violation", () => {
   });
 });
 
-describe("impossible histories are refused", () => {
+describe("history validation in the linearizability checker", () => {
   const base = write(0, 5, 1);
   test.each([
     ["a return before its call", [{ ...base, call: 6 }]],
-    ["no time", [{ ...base, call: Number.NaN }]],
-    ["a return at no time", [{ ...base, return: Number.POSITIVE_INFINITY }]],
+    ["a call time of NaN", [{ ...base, call: Number.NaN }]],
+    ["an infinite return time", [{ ...base, return: Number.POSITIVE_INFINITY }]],
     ["a return without an outcome", [{ ...base, output: null }]],
     ["an outcome without a return", [{ ...base, return: null }]],
-    ["two open calls of one process", [base, { ...base, call: 4, return: 8 }]],
+    ["overlapping calls of one process", [base, { ...base, call: 4, return: 8 }]],
     [
-      "a call after one of unknown outcome",
+      "a further call by a process whose last outcome is unknown",
       [
         { ...base, return: null, output: null },
         { ...base, call: 9, return: 9 },
       ],
     ],
-  ])("%s", (_, history) => {
+  ])("rejects %s", (_, history) => {
     expect(() => validateHistory(history)).toThrow(HistoryError);
     expect(() => checkLinearizability(registerModel, history)).toThrow(HistoryError);
   });
 
-  test("calls one after the other are fine, in whatever order they are listed", () => {
+  test("accepts sequential calls of one process listed in any order", () => {
     const calls = [
       { ...base, call: 5, return: 7 },
       { ...base, call: 7, return: 7 },

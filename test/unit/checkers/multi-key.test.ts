@@ -1,4 +1,4 @@
-/** Ranges, bundles and everything else against the replayed log, and calls as records of a history. */
+/** The multi-key checker, which compares replies with the replayed log, and the conversion of calls to history records. */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import type { Request } from "../../../protocol/ordering/request.ts";
@@ -26,7 +26,7 @@ const range = (from: string, to: string | null = null): Uint8Array =>
     keysOnly: false,
   });
 
-/** What every command of the log was answered, without times, in the order of the log. */
+/** The reply to every command of the log, in log order and without times. */
 function callsIn(log: readonly LogEntry[]): Acknowledged[] {
   const calls: Acknowledged[] = [];
   const replay = new Replay(OPTIONS);
@@ -57,7 +57,7 @@ function requests(...bundles: readonly (readonly Uint8Array[])[]): Request[][] {
   return bundles.map((commands, index) => [request({ sequence: index + 1, commands })]);
 }
 
-/** Revisions: a=1, b=2, a again=3, b gone=4, c=5. */
+/** Revisions: put a = 1, put b = 2, put a = 3, delete b = 4, put c = 5. */
 const log = logOf(
   requests(
     [put("a", "1"), put("b", "1")],
@@ -69,12 +69,12 @@ const log = logOf(
 );
 const [putA, putB, page2, putA2, removeB, page4, getB, putC, lostCas, removeB5, casAbsent] = callsIn(log);
 
-describe("replay", () => {
-  test("every answer of the log itself holds", () => {
+describe("multi-key checker: replies against the replayed log", () => {
+  test("accepts every reply that the log itself produces", () => {
     expect(broken(log, callsIn(log))).toBeNull();
   });
 
-  test("reads beside the log: in the state that they name", () => {
+  test("checks an unordered read against the state at the revision that it reports", () => {
     const { command: bytes = range("a"), result = bytes } = page2 ?? {};
     expect(broken(log, [{ client: BOB, command: bytes, result }])).toBeNull();
     expect(
@@ -88,7 +88,7 @@ describe("replay", () => {
     ).toBe("replay");
   });
 
-  test("reads of the last state", () => {
+  test("checks a read at the last revision of the log, and rejects one beyond it", () => {
     const absent = { client: BOB, command: get("b"), result: encodeResult({ type: "absent", revision: 4 }) };
     expect(broken(log.slice(0, 3), [absent])).toBeNull();
     const stale = { ...absent, command: get("a") };
@@ -96,7 +96,7 @@ describe("replay", () => {
     expect(broken(log.slice(0, 2), [absent])).toBe("replay");
   });
 
-  test("a range with a phantom, a missing entry, an old value, or at a revision that never was", () => {
+  test("detects a range with a phantom entry, a missing entry, a stale value or a wrong revision", () => {
     const { command: bytes = range("a"), result = bytes } = page2 ?? {};
     const page = decodeResult(result);
     if (page.type !== "page") throw new Error("a range is answered with a page");
@@ -113,7 +113,7 @@ describe("replay", () => {
     expect(answered({ revision: 6 })).toBe("replay");
   });
 
-  test("a write that the log has not, has from another client, or with another answer", () => {
+  test("detects an acknowledged write that is not in the log, or has a different client or result there", () => {
     const call = at(putA, 0, 1);
     expect(broken(log.slice(0, 0), [call])).toBe("replay");
     expect(broken(log, [{ ...call, client: BOB }])).toBe("replay");
@@ -122,11 +122,11 @@ describe("replay", () => {
     expect(broken(log, [{ ...call, result: other }])).toBe("replay");
   });
 
-  test("one write acknowledged to two calls", () => {
+  test("detects one write that is acknowledged to two calls", () => {
     expect(broken(log, [at(putA, 0, 1), at(putA, 2, 3)])).toBe("replay");
   });
 
-  test("a conflict or a value of a revision that the key never had", () => {
+  test("detects a conflict or value with a revision that the key never had", () => {
     const conflict = (modRevision: number): Uint8Array => encodeResult({ type: "conflict", modRevision });
     expect(broken(log, [{ client: BOB, command: cas("a", 9), result: conflict(3) }])).toBeNull();
     expect(broken(log, [{ client: BOB, command: cas("a", 9), result: conflict(2) }])).toBe("replay");
@@ -136,7 +136,7 @@ describe("replay", () => {
     expect(broken(log, [{ client: BOB, command: get("a"), result: encodeResult(found) }])).toBe("replay");
   });
 
-  test("a delete that found nothing where there was something", () => {
+  test("detects a delete that reports an existing key as absent", () => {
     const absent = (revision: number): Uint8Array => encodeResult({ type: "absent", revision });
     expect(broken(log, [{ client: BOB, command: remove("b"), result: absent(4) }])).toBeNull();
     expect(broken(log, [{ client: BOB, command: remove("b"), result: absent(3) }])).toBe("replay");
@@ -144,33 +144,33 @@ describe("replay", () => {
   });
 });
 
-describe("real time", () => {
-  test("in the order of the log, one after the other", () => {
+describe("multi-key checker: real-time order", () => {
+  test("accepts sequential calls in log order", () => {
     const calls = callsIn(log).map((call, index) => at(call, 10 * index, 10 * index + 5));
     expect(broken(log, calls)).toBeNull();
   });
 
-  test("the later write was returned before the earlier one was called", () => {
+  test("detects a write that returned before an earlier write in the log was called", () => {
     expect(broken(log, [at(putA2, 0, 1), at(putA, 2, 3)])).toBe("real-time");
     expect(broken(log, [at(putA2, 0, 2), at(putA, 2, 3)])).toBeNull();
   });
 
-  test("a stale range: after a newer write had returned", () => {
+  test("detects a stale range that starts after a newer write returned", () => {
     expect(broken(log, [at(putA2, 0, 1), at(page2, 2, 3)])).toBe("real-time");
     expect(broken(log, [at(putB, 0, 1), at(page2, 2, 3)])).toBeNull();
     expect(broken(log, [at(putC, 0, 1), at(page4, 2, 3)])).toBe("real-time");
   });
 
-  test("two ranges of different clients see the writes in opposite orders", () => {
+  test("detects a range that sees an older state than another client's completed range", () => {
     expect(broken(log, [at(page4, 0, 1), at({ ...page2, client: BOB } as Acknowledged, 2, 3)])).toBe("real-time");
   });
 
-  test("a write called after a range that saw it had returned", () => {
+  test("detects a range that sees a write called after the range returned", () => {
     expect(broken(log, [at(page4, 0, 1), at(removeB, 2, 3)])).toBe("real-time");
     expect(broken(log, [at(page2, 0, 1), at(removeB, 2, 3)])).toBeNull();
   });
 
-  test("a value holds until its key changes, a conflict as long as its reason", () => {
+  test("accepts a read value or a conflict only while the key has that revision", () => {
     const found = { type: "found", value: utf8("1"), createRevision: 1, modRevision: 1, version: 1 } as const;
     const oldA = { client: BOB, command: get("a"), result: encodeResult(found) };
     expect(broken(log, [at(putB, 0, 1), at(oldA, 2, 3)])).toBeNull();
@@ -181,7 +181,7 @@ describe("real time", () => {
     expect(broken(log, [at(conflict, 0, 1), at(putA, 2, 3)])).toBe("real-time");
   });
 
-  test("a conflict with an absent key: before it came, or after it went", () => {
+  test("accepts a conflict with an absent key only before the key's creation or after its deletion", () => {
     const absent = { client: BOB, command: cas("b", 9), result: encodeResult({ type: "conflict", modRevision: 0 }) };
     expect(broken(log, [at(putA, 0, 1), at(absent, 2, 3), at(putB, 4, 5)])).toBeNull();
     expect(broken(log, [at(putB, 0, 1), at(absent, 2, 3), at(removeB, 2, 5)])).toBeNull();
@@ -192,7 +192,7 @@ describe("real time", () => {
     expect(broken(log, [at(casAbsent, 0, 1), at(lostCas, 2, 3), at(removeB5, 4, 5), at(getB, 4, 5)])).toBeNull();
   });
 
-  test("calls without times stand anywhere; times that run backwards are a mistake", () => {
+  test("skips a call without a start time, and throws if a call returns before it starts", () => {
     expect(
       broken(log, [at(putA2, 0, 1), { ...at(putA, 2, 3), callUs: undefined } as unknown as Acknowledged]),
     ).toBeNull();
@@ -200,14 +200,14 @@ describe("real time", () => {
   });
 });
 
-describe("generated runs", () => {
+describe("multi-key checker on generated runs", () => {
   interface Run {
     readonly log: LogEntry[];
     readonly calls: Acknowledged[];
     readonly wire: WireCall[];
   }
 
-  /** Requests of three clients in random batches; each instance is decided somewhere between their ends. */
+  /** Requests of three clients in random batches; each instance is decided between their call and return times. */
   function generate(seed: number): Run {
     const random = seeded(seed);
     const clients = [ALICE, BOB, CAROL];
@@ -248,7 +248,7 @@ describe("generated runs", () => {
     return { log: made, calls, wire };
   }
 
-  test("legal for both checkers", () => {
+  test("accepts correct runs, as does the linearizability checker", () => {
     for (let seed = 1; seed <= 40; seed++) {
       const { log: decided, calls, wire } = generate(seed);
       expect([seed, broken(decided, calls)]).toEqual([seed, null]);
@@ -256,12 +256,12 @@ describe("generated runs", () => {
     }
   });
 
-  test("whatever the search finds on one key, the log shows as well", () => {
+  test("detects every reordering that the single-key linearizability search detects", () => {
     let found = 0;
     for (let seed = 1; seed <= 60; seed++) {
       const { log: decided, calls, wire } = generate(seed);
       const random = seeded(seed);
-      // A call is moved to a later time than it took effect at.
+      // Move one call to after the time at which it took effect.
       const moved = random.below(calls.length);
       const late = { callUs: (calls[moved]?.returnUs ?? 0) + 150, returnUs: (calls[moved]?.returnUs ?? 0) + 160 };
       const rule = ruleBroken(
@@ -277,10 +277,10 @@ describe("generated runs", () => {
   });
 });
 
-describe("calls as records", () => {
+describe("checking recorded client calls", () => {
   const call = { client: 1, callUs: 1, returnUs: 2, outcome: "ok" } as const;
 
-  test("outcomes: answered, refused, failed, unknown; what touches many keys is left out", () => {
+  test("maps ok, refused, failed and unknown calls to history records, and omits ranges", () => {
     const refused = { type: "refused", code: "STORAGE_FULL", message: "" } as const;
     const write = decodeCommand(put("a"));
     const records = historyOf([
@@ -299,7 +299,7 @@ describe("calls as records", () => {
     expect(new Set(records.map(({ process }) => process)).size).toBe(4);
   });
 
-  test("a violation carries its explanation; an undecided search says so", () => {
+  test("explains a violation, and returns unknown when the search runs out of steps", () => {
     const read = decodeCommand(get("a"));
     const found = { type: "found", value: utf8("x"), modRevision: 1, createRevision: 1, version: 1 } as const;
     const stale: WireCall = { ...call, command: read, result: found };
@@ -311,7 +311,7 @@ describe("calls as records", () => {
     expect(assertLinearizable([...writes, stale], { stepsMax: 3 })).toBe("unknown");
   });
 
-  test("an instance of the log is taken once", () => {
+  test("accepts the same instance reported by two replicas", () => {
     const checker = new MultiKeyChecker(OPTIONS);
     for (const replica of [0, 1]) checker.decided({ ...entryAt(log, 1), replica } as LogEntry);
     checker.acknowledged(at(putA, 0, 1));

@@ -1,4 +1,4 @@
-/** Right on every public history: the verdicts of Porcupine's own tests. */
+/** The linearizability checker must give the same verdicts as Porcupine on its public test histories. */
 import { existsSync, readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
@@ -17,8 +17,8 @@ const LINEARIZABLE = new Set([
 const files = present ? readdirSync(folder).sort() : [];
 const read = (file: string): string => readFileSync(join(folder, file), "utf8");
 
-describe.skipIf(!present)("public histories", () => {
-  test("register logs of etcd", () => {
+describe.skipIf(!present)("linearizability checker on public histories", () => {
+  test("gives Porcupine's verdicts on Jepsen's etcd register logs", () => {
     const verdicts: [string, string][] = [];
     const expected: [string, string][] = [];
     for (const file of files) {
@@ -33,7 +33,7 @@ describe.skipIf(!present)("public histories", () => {
     expect(verdicts.length).toBeGreaterThan(40);
   });
 
-  test("key-value histories with append", () => {
+  test("gives Porcupine's verdicts on key-value histories with append", () => {
     const logs = files.filter((file) => /^c\d+-(?:ok|bad)\.txt$/.test(file));
     const verdicts = logs.map((file) => [file, checkLinearizability(appendModel, parseAppendLog(read(file))).verdict]);
     expect(verdicts).toEqual(logs.map((file) => [file, file.endsWith("-ok.txt") ? "ok" : "illegal"]));

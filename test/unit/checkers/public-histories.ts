@@ -1,6 +1,6 @@
 /**
  * The public histories that Porcupine is tested with: Jepsen's register logs of an early etcd, and key-value histories with
- * append. Time is the number of the line.
+ * append. Line numbers serve as timestamps.
  */
 import { type Model, type Operation, partitionBy } from "../../simulation/checkers/linearizability.ts";
 
@@ -8,7 +8,7 @@ export type RegisterInput =
   | { readonly type: "read" }
   | { readonly type: "write"; readonly value: number }
   | { readonly type: "cas"; readonly from: number; readonly to: number };
-/** Of a read the value (null: never written), of a write nothing, of a compare-and-swap whether it swapped. */
+/** A read's value (null if never written), whether a compare-and-swap succeeded, or "written" for a write. */
 export type RegisterOutput = { readonly value: number | null } | { readonly swapped: boolean } | "written";
 
 export const registerModel: Model<number | null, RegisterInput, RegisterOutput> = {
@@ -94,7 +94,7 @@ export interface AppendInput {
   readonly value: string;
 }
 
-/** A missing key reads as "". The output of what writes is "". */
+/** A missing key reads as "". Puts and appends output "". */
 export const appendModel: Model<string, AppendInput, string> = {
   partition: (operations) => partitionBy(operations, ({ key }) => key),
   init: () => "",

@@ -1,4 +1,4 @@
-/** The checkers that judge event by event: each is fed a good run, and the same run with one thing wrong. */
+/** The event-by-event checkers: each gets a correct run, and the same run with one violation. */
 import { describe, expect, test } from "vitest";
 import { AgreementChecker } from "../../simulation/checkers/agreement.ts";
 import { LivenessChecker } from "../../simulation/checkers/liveness.ts";
@@ -11,7 +11,7 @@ import { CHAIN, digestOf, entryAt, logOf, ruleBroken } from "./fixture.ts";
 
 const log = logOf([[request({ sequence: 1 })], [request({ sequence: 2 }), request({ client: BOB })]]);
 
-describe("agreement", () => {
+describe("agreement checker", () => {
   function agreed(): AgreementChecker {
     const checker = new AgreementChecker(CHAIN);
     for (const replica of [0, 1]) {
@@ -23,39 +23,39 @@ describe("agreement", () => {
     return checker;
   }
 
-  test("the same digest everywhere, decided again after a restart", () => {
+  test("accepts equal digests on all replicas, and a repeated decision after a restart", () => {
     const checker = agreed();
     expect(ruleBroken(() => checker.decided({ replica: 0, ...entryAt(log, 2) }))).toBeNull();
     expect(checker.digestOf(2)).toBe(entryAt(log, 2).digest);
   });
 
-  test("another digest in one instance", () => {
+  test("detects two replicas that decide different digests for one instance", () => {
     const other = entryAt(logOf([[request({ sequence: 9 })]]), 1);
     expect(ruleBroken(() => agreed().decided({ replica: 2, ...other }))).toBe("agreement");
   });
 
-  test("the same replica decides otherwise after a restart", () => {
+  test("detects a replica that decides differently after a restart", () => {
     const other = entryAt(logOf([[request({ sequence: 9 })]]), 1);
     expect(ruleBroken(() => agreed().decided({ replica: 0, ...other }))).toBe("agreement");
   });
 
-  test("executed is what was decided", () => {
+  test("detects an executed digest that differs from the decided one", () => {
     expect(ruleBroken(() => agreed().executed({ replica: 2, instance: 1, digest: digestOf(9) }))).toBe("agreement");
   });
 
-  test("decided is what was executed, where the execution was seen first", () => {
+  test("detects a decided digest that differs from an execution reported earlier", () => {
     const checker = new AgreementChecker();
     checker.executed({ replica: 0, instance: 1, digest: digestOf(9) });
     expect(ruleBroken(() => checker.decided({ replica: 1, ...entryAt(log, 1) }))).toBe("agreement");
   });
 
-  test("one digest with two batches", () => {
+  test("detects two different batches under one digest", () => {
     const requests = [request({ sequence: 9 })];
     expect(ruleBroken(() => agreed().decided({ replica: 2, ...entryAt(log, 1), requests }))).toBe("agreement");
     expect(ruleBroken(() => agreed().decided({ replica: 2, ...entryAt(log, 1), timestampMs: 7 }))).toBe("agreement");
   });
 
-  test("a digest that is not the batch's, or not chained to the instance before", () => {
+  test("detects a digest that does not match its batch or is not chained to the previous instance", () => {
     const wrong = { ...entryAt(log, 1), digest: digestOf(9) };
     expect(ruleBroken(() => new AgreementChecker(CHAIN).decided({ replica: 0, ...wrong }))).toBe("agreement");
     const checker = new AgreementChecker(CHAIN);
@@ -65,21 +65,21 @@ describe("agreement", () => {
   });
 });
 
-describe("validity", () => {
-  test("what its client issued", () => {
+describe("validity checker", () => {
+  test("accepts decided requests that their clients issued", () => {
     const checker = new ValidityChecker();
     for (const { requests } of log) for (const one of requests) checker.issued({ client: one.client, request: one });
     for (const entry of log) expect(ruleBroken(() => checker.decided({ replica: 0, ...entry }))).toBeNull();
   });
 
-  test("a request that nobody issued, or with one byte changed", () => {
+  test("detects a decided request that differs from the issued one by one byte", () => {
     const checker = new ValidityChecker();
     checker.issued({ client: ALICE, request: request({ commands: [put("key", "a")] }) });
     const requests = [request({ commands: [put("key", "b")] })];
     expect(ruleBroken(() => checker.decided({ replica: 0, instance: 1, requests }))).toBe("validity");
   });
 
-  test("a request that another client issued in this one's name", () => {
+  test("detects a request that one client forged in another's name", () => {
     const checker = new ValidityChecker();
     const forged = request({ client: ALICE });
     checker.issued({ client: BOB, request: forged });
@@ -87,8 +87,8 @@ describe("validity", () => {
   });
 });
 
-describe("state roots", () => {
-  test("equal at equal instances, whoever executes again", () => {
+describe("state root checker", () => {
+  test("detects different roots for one instance, across replicas or on re-execution", () => {
     const checker = new StateRootsChecker();
     for (const replica of [0, 1, 0]) checker.executed({ replica, instance: 1, root: digestOf(1) });
     checker.executed({ replica: 0, instance: 2, root: digestOf(2) });
@@ -97,15 +97,15 @@ describe("state roots", () => {
   });
 });
 
-describe("memory", () => {
-  test("at the limit, and one above it", () => {
+describe("memory checker", () => {
+  test("accepts a count at its limit and detects one above it", () => {
     const checker = new MemoryChecker({ pending: 4 });
     checker.memory({ replica: 0, counts: { pending: 4, other: 1_000 } });
     expect(checker.peaks.get("other")).toBe(1_000);
     expect(ruleBroken(() => checker.memory({ replica: 0, counts: { pending: 5 } }))).toBe("memory");
   });
 
-  test("a limit on a count that is never sampled is a mistake", () => {
+  test("throws a setup error if a limited count is never sampled", () => {
     const checker = new MemoryChecker({ pending: 4, futures: 4 });
     checker.memory({ replica: 0, counts: { pending: 1 } });
     expect(() => checker.ended()).toThrow("futures");
@@ -115,17 +115,17 @@ describe("memory", () => {
   });
 });
 
-describe("liveness", () => {
+describe("liveness checker", () => {
   const call = { id: 1, what: "a put", nowUs: 1_000 };
 
-  test("nothing is demanded before the world is healed", () => {
+  test("requires no progress before the faults are healed", () => {
     const checker = new LivenessChecker(500);
     checker.pending(call);
     expect(ruleBroken(() => checker.advanced({ nowUs: 1_000_000 }))).toBeNull();
     expect(ruleBroken(() => checker.ended({ nowUs: 1_000_000 }))).toBeNull();
   });
 
-  test("within the deadline after healing, for calls from before and after", () => {
+  test("starts a call's deadline at the healing of faults or at the call, whichever is later", () => {
     const checker = new LivenessChecker(500);
     checker.pending(call);
     checker.healed({ nowUs: 10_000 });
@@ -136,7 +136,7 @@ describe("liveness", () => {
     expect(ruleBroken(() => checker.advanced({ nowUs: 10_801 }))).toBe("stall");
   });
 
-  test("a call that finishes too late, and one that is left at the end", () => {
+  test("reports a stall for a call that finishes late or is still pending at the end", () => {
     const checker = new LivenessChecker(500);
     checker.pending(call);
     checker.pending({ ...call, id: 2 });
@@ -149,7 +149,7 @@ describe("liveness", () => {
     expect(ruleBroken(() => checker.ended({ nowUs: 2_400 }))).toBeNull();
   });
 
-  test("calls are named once", () => {
+  test("throws on a duplicate or unknown call id", () => {
     const checker = new LivenessChecker(500);
     checker.pending(call);
     expect(() => checker.pending(call)).toThrow("pending already");

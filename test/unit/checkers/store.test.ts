@@ -1,4 +1,4 @@
-/** What the checkers say of watches and leases that break a promise (docs/internals/store.md). */
+/** The checkers for the guarantees of watches and leases (docs/internals/store.md). */
 import { describe, expect, test } from "vitest";
 import { bytesOf, utf8 } from "../../../protocol/base/bytes.ts";
 import {
@@ -32,7 +32,7 @@ function change(key: string, revision: number, value: string | null, lease = "")
   return { key, revision, version: value === null ? null : version, by: READ };
 }
 
-describe("watches", () => {
+describe("watch checker", () => {
   const log = [
     change("a", 1, "1"),
     change("b", 2, "2"),
@@ -40,38 +40,38 @@ describe("watches", () => {
     change("c", 3, "3"),
     change("a", 4, "4"),
   ];
-  const told = log.map(({ key, revision, version }) => {
+  const delivered = log.map(({ key, revision, version }) => {
     const value = version ? Buffer.from(version.value()).toString() : null;
     return { key, revision, value, version: version ? 1 : 0, atUs: 0 };
   });
   const broken = (watched: Partial<Watched>): string | null => {
     const checker = new WatchesChecker();
     for (const one of log) checker.changed(one);
-    checker.watched({ client: ALICE, prefix: "", after: 0, upTo: 4, changes: told, ...watched });
+    checker.watched({ client: ALICE, prefix: "", after: 0, upTo: 4, changes: delivered, ...watched });
     return ruleBroken(() => checker.ended());
   };
-  const without = (at: number): typeof told => told.filter((_, index) => index !== at);
+  const without = (at: number): typeof delivered => delivered.filter((_, index) => index !== at);
 
-  test("the whole history, a part of it, and the changes of one key are sound", () => {
+  test("accepts the full history, a revision range of it, and the changes under one prefix", () => {
     expect(broken({})).toBeNull();
-    expect(broken({ after: 2, changes: told.slice(2) })).toBeNull();
-    expect(broken({ upTo: 2, changes: told.slice(0, 2) })).toBeNull();
-    expect(broken({ prefix: "a", changes: told.filter(({ key }) => key === "a") })).toBeNull();
+    expect(broken({ after: 2, changes: delivered.slice(2) })).toBeNull();
+    expect(broken({ upTo: 2, changes: delivered.slice(0, 2) })).toBeNull();
+    expect(broken({ prefix: "a", changes: delivered.filter(({ key }) => key === "a") })).toBeNull();
   });
 
-  test("a change that is left out, told twice, invented or altered breaks the promise, and so does another order", () => {
-    for (const [at, one] of told.entries()) {
+  test("detects a change that is missing, duplicated, invented, altered or out of order", () => {
+    for (const [at, one] of delivered.entries()) {
       expect(broken({ changes: without(at) }), `without ${at}`).toBe("watches");
-      expect(broken({ changes: told.toSpliced(at, 0, one) }), `twice ${at}`).toBe("watches");
-      expect(broken({ changes: told.with(at, { ...one, value: "x" }) }), `altered ${at}`).toBe("watches");
-      expect(broken({ changes: told.toSpliced(at, 0, { ...one, key: "x" }) }), `invented ${at}`).toBe("watches");
+      expect(broken({ changes: delivered.toSpliced(at, 0, one) }), `twice ${at}`).toBe("watches");
+      expect(broken({ changes: delivered.with(at, { ...one, value: "x" }) }), `altered ${at}`).toBe("watches");
+      expect(broken({ changes: delivered.toSpliced(at, 0, { ...one, key: "x" }) }), `invented ${at}`).toBe("watches");
     }
-    const [a, b, c, d, e] = told as [(typeof told)[0], ...typeof told];
-    expect(broken({ changes: [a, b, d, c, e] as typeof told })).toBe("watches");
+    const [a, b, c, d, e] = delivered as [(typeof delivered)[0], ...typeof delivered];
+    expect(broken({ changes: [a, b, d, c, e] as typeof delivered })).toBe("watches");
   });
 });
 
-describe("leases", () => {
+describe("lease checker", () => {
   const LEASE = "lease  1";
   const id = bytesOf(LEASE);
   const granted = executed({ type: "grantLease", id, seconds: 5 }, { type: "leaseGranted", id, seconds: 5 });
@@ -79,7 +79,7 @@ describe("leases", () => {
     executed({ type: "keepLeases", ids: [id] }, { type: "leasesKept", seconds: [seconds] });
   const gone: ExecutedChange = { ...change("k", 2, null), by: null };
 
-  /** A lease of 5 s with a key is granted at second 0. The times of further batches, and what happens in them. */
+  /** Grants a 5 s lease with one key at second 0, then runs the given batches: a time and its events each. */
   function broken(...batches: (readonly [seconds: number, ...(ExecutedCommand | ExecutedChange)[]])[]): string | null {
     const checker = new LeasesChecker();
     return ruleBroken(() => {
@@ -93,7 +93,7 @@ describe("leases", () => {
     });
   }
 
-  test("keys live as long as their lease, by a clock that goes on by a second in each batch", () => {
+  test("requires keys to expire exactly at the TTL, counting at most one second per batch", () => {
     expect(broken([1], [2], [3], [4], [5, gone])).toBeNull();
     expect(broken([1], [2], [3], [4], [5]), "too late").toBe("leases");
     expect(broken([1], [2], [3], [4, gone]), "too early").toBe("leases");
@@ -101,14 +101,14 @@ describe("leases", () => {
     expect(broken([3_600, gone]), "a standstill of an hour costs the lease").toBe("leases");
   });
 
-  test("a lease that is kept in its last batch goes on", () => {
+  test("accepts a renewal in the batch in which the lease would expire, but not later", () => {
     expect(broken([1], [2], [3], [4], [5, kept(5)], [6])).toBeNull();
     expect(broken([1], [2], [3], [4], [5, kept(0), gone])).toBe("leases");
     expect(broken([1], [2], [3], [4], [5, gone], [6, kept(5)])).toBe("leases");
     expect(broken([1], [2], [3], [4], [5, gone], [6, kept(0)])).toBeNull();
   });
 
-  test("nobody deletes a key without a lease", () => {
+  test("detects the expiry of a key that has no lease", () => {
     expect(broken([1, { ...gone, key: "another" }])).toBe("leases");
   });
 });

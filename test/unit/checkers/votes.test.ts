@@ -1,4 +1,4 @@
-/** Votes of one replica, good and contradictory (protocol sections 4 and 5). */
+/** The vote checker, on consistent and equivocating votes of one replica (protocol sections 4 and 5). */
 import { describe, expect, test } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -53,11 +53,11 @@ function broken(...messages: readonly Message[]): string | null {
   return null;
 }
 
-describe("one vote per kind and place", () => {
+describe("vote checker: equivocating votes", () => {
   test.each([
     ["WRITE", write],
     ["ACCEPT", accept],
-  ] as const)("%s", (_, vote) => {
+  ] as const)("detects two different %ss for one view, regency and instance", (_, vote) => {
     expect(broken(vote(A), vote(A))).toBeNull();
     expect(broken(vote(A), vote(B))).toBe("votes");
     expect(broken(vote(A), vote(B, { regency: 1 }))).toBeNull();
@@ -65,45 +65,45 @@ describe("one vote per kind and place", () => {
     expect(broken(vote(A), vote(B, { view: 1 }))).toBeNull();
   });
 
-  test("a WRITE and an ACCEPT may differ: the quorum may have chosen otherwise", () => {
+  test("allows a replica's ACCEPT to differ from its own WRITE", () => {
     expect(broken(write(A), accept(B))).toBeNull();
   });
 
-  test("replicas are judged one by one", () => {
+  test("allows different replicas to vote for different digests", () => {
     const checker = new VotesChecker(nodeCrypto);
     checker.voted({ replica: 1, message: write(A) });
     expect(ruleBroken(() => checker.voted({ replica: 2, message: write(B) }))).toBeNull();
   });
 
-  test("messages that bind nobody", () => {
+  test("ignores STATUS and STOP messages", () => {
     const status = { type: "STATUS", view: 0, regency: 0, decided: 4, abstainingUntil: 0, signature } as const;
     expect(broken({ ...status, digest: A }, { ...status, digest: B })).toBeNull();
     expect(broken(stopData(3), { type: "STOP", view: 0, regency: 1, named: [] })).toBeNull();
   });
 });
 
-describe("one proposal per place", () => {
-  test("PROPOSE", () => {
+describe("vote checker: equivocating proposals", () => {
+  test("detects two different PROPOSEs for one regency and instance", () => {
     expect(broken(propose(1), propose(1))).toBeNull();
     expect(broken(propose(1), propose(2))).toBe("votes");
     expect(broken(propose(1), propose(2, { instance: 6 }))).toBeNull();
     expect(broken(propose(1), propose(2, { regency: 4 }))).toBeNull();
   });
 
-  test("a batch of another instance", () => {
+  test("detects a proposal whose batch is malformed or belongs to another instance", () => {
     expect(broken({ ...propose(1), batch: batch(6, 1) } as Message)).toBe("votes");
     expect(broken({ ...propose(1), batch: new Uint8Array(3) } as Message)).toBe("votes");
     expect(broken({ ...sync(1), batch: new Uint8Array(0) } as Message)).toBe("votes");
   });
 
-  test("one SYNC per regency, of whatever instance", () => {
+  test("detects two different SYNCs in one regency, even for different instances", () => {
     expect(broken(sync(1), sync(1))).toBeNull();
     expect(broken(sync(1), sync(2))).toBe("votes");
     expect(broken(sync(1), sync(1, { instance: 6 }))).toBe("votes");
     expect(broken(sync(1), sync(2, { regency: 5 }))).toBeNull();
   });
 
-  test("SYNC is the PROPOSE of its instance", () => {
+  test("treats a SYNC as the PROPOSE of its instance", () => {
     expect(broken(sync(1), propose(1, { regency: 1 }))).toBeNull();
     expect(broken(sync(1), propose(2, { regency: 1 }))).toBe("votes");
     expect(broken(propose(2, { regency: 1 }), sync(1))).toBe("votes");
@@ -111,55 +111,55 @@ describe("one proposal per place", () => {
   });
 });
 
-describe("nothing of a regency below one's STOPDATA", () => {
+describe("vote checker: fencing by STOPDATA", () => {
   test.each([
     ["WRITE", write(A, { regency: 1 }), write(A, { regency: 2 })],
     ["ACCEPT", accept(A, { regency: 1 }), accept(A, { regency: 2 })],
     ["PROPOSE", propose(1, { regency: 1 }), propose(1, { regency: 2 })],
     ["SYNC", sync(1, { regency: 1 }), sync(1, { regency: 2 })],
-  ] as const)("%s", (_, late, timely) => {
+  ] as const)("detects a new %s for a regency below the replica's STOPDATA", (_, late, timely) => {
     expect(broken(stopData(2), late)).toBe("votes");
     expect(broken(stopData(2), timely)).toBeNull();
     expect(broken(stopData(2, null, 1), late)).toBeNull();
   });
 
-  test("a lower STOPDATA after a higher one does not lower the fence", () => {
+  test("keeps the fence when a lower STOPDATA follows a higher one", () => {
     expect(broken(stopData(3), stopData(2), write(A, { regency: 2 }))).toBe("votes");
   });
 
-  test("what had left before may leave again", () => {
+  test("allows a vote from before the STOPDATA to be resent", () => {
     const record = { regency: 0, instance: 5, digest: A };
     expect(broken(write(A), accept(A), stopData(1, record), accept(A))).toBeNull();
     expect(broken(write(A), stopData(1), write(A))).toBeNull();
   });
 });
 
-describe("STOPDATA hides no ACCEPT", () => {
+describe("vote checker: a STOPDATA must report the last ACCEPT", () => {
   const record = { regency: 0, instance: 5, digest: A };
 
-  test("none after an ACCEPT", () => {
+  test("detects a STOPDATA without an accept record after an ACCEPT", () => {
     expect(broken(accept(A), stopData(1))).toBe("votes");
     expect(broken(write(A), stopData(1))).toBeNull();
   });
 
-  test("the accepted value, or a newer one", () => {
+  test("allows a STOPDATA with the accepted value or a newer one", () => {
     expect(broken(accept(A), stopData(1, record))).toBeNull();
     expect(broken(accept(A), stopData(1, { ...record, instance: 6 }))).toBeNull();
     expect(broken(accept(A), stopData(3, { ...record, regency: 2, digest: B }))).toBeNull();
   });
 
-  test("an older one, or another value of the same place", () => {
+  test("detects a STOPDATA with an older record, or another value for the same regency and instance", () => {
     expect(broken(accept(A), stopData(1, { ...record, instance: 4 }))).toBe("votes");
     expect(broken(accept(A), stopData(1, { ...record, digest: B }))).toBe("votes");
     expect(broken(accept(A), accept(B, { instance: 6 }), stopData(1, record))).toBe("votes");
     expect(broken(accept(A), accept(B, { regency: 2 }), stopData(3, record))).toBe("votes");
   });
 
-  test("ACCEPTs of the STOPDATA's own regency do not count", () => {
+  test("ignores ACCEPTs of the STOPDATA's own regency", () => {
     expect(broken(accept(A), accept(B, { regency: 1 }), stopData(1, record))).toBeNull();
   });
 
-  test("an ACCEPT whose instance went to another batch may go: its record was replaced by the decided one", () => {
+  test("allows omitting an ACCEPT once the replica has decided another batch for that instance", () => {
     for (const [digest, rule] of [
       [B, null],
       [A, "votes"],

@@ -1,4 +1,4 @@
-/** The parts of the console that need no browser: addresses, values of any bytes, folders, stages of an instance, figures. */
+/** The parts of the console that need no browser: URLs, value display, folders, the instance timeline, charts. */
 
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -13,7 +13,7 @@ import { hex, prefixEndBytes, utf8 } from "../../../../protocol/base/bytes.ts";
 
 const anyBytes = fc.uint8Array({ maxLength: 64 });
 
-test("an address names any key, also one that is not text", () => {
+test("a console URL round-trips any key or prefix, including binary ones", () => {
   fc.assert(
     fc.property(fc.uint8Array({ minLength: 1, maxLength: 64 }), (key) => {
       expect(routeIn(addressOf({ type: "key", key }))).toEqual({ type: "key", key });
@@ -28,14 +28,14 @@ test("an address names any key, also one that is not text", () => {
   ]);
 });
 
-describe("values", () => {
-  test("what is shown and saved again is the same bytes", () => {
+describe("value display in the console", () => {
+  test("saving a displayed value unchanged preserves its bytes", () => {
     const survives = (value: Uint8Array): void => void expect(bytesIn(shownValue(value))).toEqual(value);
     fc.assert(fc.property(anyBytes, survives));
     fc.assert(fc.property(fc.string(), (text) => void expect(bytesIn(shownValue(utf8(text)))).toEqual(utf8(text))));
   });
 
-  test("text is text, and everything else is hexadecimal", () => {
+  test("shows text as text with its line endings preserved, and other bytes as hexadecimal", () => {
     expect(shownValue(utf8("ä\n<b>"))).toEqual({ form: "text", text: "ä\n<b>" });
     expect(shownValue(utf8("a\r\nb\r\n"))).toEqual({ form: "crlf", text: "a\nb\n" });
     expect(shownValue(utf8("a\rb"))).toEqual({ form: "cr", text: "a\nb" });
@@ -48,15 +48,15 @@ describe("values", () => {
     expect(bytesIn({ form: "hex", text: "zz" })).toBe(null);
   });
 
-  test("a line of a list is short and has no control characters", () => {
+  test("truncates a value in a list and escapes its control characters", () => {
     expect(lineOf(Uint8Array.of(0x61, 0, 0xff))).toBe("a\\x00\\xff");
     expect(lineOf(utf8("a\nb"))).toBe("a⏎b");
     expect(lineOf(utf8("ä".repeat(300)), 10)).toBe(`${"ä".repeat(10)}…`);
   });
 });
 
-describe("folders", () => {
-  test("the end of a prefix, and the folder above", () => {
+describe("key folders in the console", () => {
+  test("computes the range end and the parent folder of a prefix", () => {
     expect(hex(prefixEndBytes(Uint8Array.of(1, 255)) as Uint8Array)).toBe("02");
     expect(prefixEndBytes(Uint8Array.of(255))).toBe(null);
     const parents = ["a/b/c", "a/b/", "a/", "/", "a", ""].map((prefix) => parentOf(utf8(prefix)));
@@ -71,16 +71,19 @@ describe("formatted JSON", () => {
     );
   });
 
-  test.each(["12", '"text"', "{oops", "[]", '{\n  "a": 1\n}'])("has nothing to add to %j", (text) => {
-    expect(formattedJson(text)).toBeNull();
-  });
+  test.each(["12", '"text"', "{oops", "[]", '{\n  "a": 1\n}'])(
+    "returns null for %j, which needs no formatting",
+    (text) => {
+      expect(formattedJson(text)).toBeNull();
+    },
+  );
 
   test("limits the indentation of deeply nested values", () => {
     expect(formattedJson(`${"[".repeat(2_000)}1${"]".repeat(2_000)}`)?.length).toBeLessThan(200_000);
   });
 });
 
-describe("one instance on its way", () => {
+describe("instance timeline in the console", () => {
   const steps = (instance: number, writes: Record<string, number>) => ({
     instance,
     leader: 0,
@@ -110,22 +113,22 @@ describe("one instance on its way", () => {
     expect(journey?.lanes[2]).toMatchObject({ bars: [], text: "did not report this instance" });
   });
 
-  test("crash mode has no WRITE", () => {
+  test("omits the WRITE stage when there are no WRITE votes, as in crash mode", () => {
     const [lane] = journeyOf([of(0, steps(5, {}))])?.lanes ?? [];
     expect(lane?.bars.map(({ stage }) => stage)).toEqual(["PROPOSE", "ACCEPT"]);
   });
 
-  test("nothing is shown before the first report", () => {
+  test("shows nothing before the first instance is reported", () => {
     expect(journeyOf([of(0)])).toBe(null);
   });
 });
 
-test("numbers for labels", () => {
+test("rounds and abbreviates numbers for chart labels", () => {
   expect([0.3, 1, 3, 70, 501, 1_000].map(roundUp)).toEqual([0.5, 1, 5, 100, 1_000, 1_000]);
   expect([0, 0.123, 12.34, 1_234.5].map(shortNumber)).toEqual(["0", "0.12", "12.3", "1,235"]);
 });
 
-test("the chart of reads does not show the reads of the page itself, also when a report is older than the last one", () => {
+test("the read throughput chart excludes the console's own reads, even with stale reports or restarts", () => {
   const throughput = new Throughput();
   const report = (unordered: number): StatusAnswer[] => {
     const usual = {
@@ -146,7 +149,7 @@ test("the chart of reads does not show the reads of the page itself, also when a
     { all: 1, own: 2 },
     { all: 3, own: 3 },
     { all: 14, own: 4 },
-    // The replicas have started again.
+    // The replicas have restarted.
     { all: 0, own: 5 },
     { all: 5, own: 6 },
   ];

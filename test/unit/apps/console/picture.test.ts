@@ -1,4 +1,4 @@
-/** What the console says about a cluster: who leads, who lags, who contradicts the others and in what. */
+/** The console's cluster summary: the leader, lagging replicas, and replicas that contradict the others. */
 import { readFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { ALARM_ADVICE } from "../../../../apps/console/page/alarm-advice.ts";
@@ -23,8 +23,8 @@ function known(answers: readonly StatusAnswer[], extra: Partial<Known> = {}): Kn
 
 const everybody = [0, 1, 2, 3].map((replica) => answer(replica));
 
-describe("the headline", () => {
-  test("all is well", () => {
+describe("the console's cluster summary", () => {
+  test("reports that all replicas agree in a healthy cluster", () => {
     expect(pictureOf(known(everybody))).toMatchObject({
       tone: "good",
       headline: "All four replicas agree",
@@ -33,13 +33,13 @@ describe("the headline", () => {
     });
   });
 
-  test("a replica that kv dev has stopped is shown as running once someone else has started it", () => {
+  test("shows a replica that kv dev stopped as running once it is restarted externally", () => {
     const local = [{ replica: 3, condition: "stopped", changing: false }] as const;
     expect(pictureOf(known([...everybody.slice(0, 3), answer(3, null)], { local })).rows[3]?.state).toBe("stopped");
     expect(pictureOf(known(everybody, { local })).rows).toEqual(pictureOf(known(everybody)).rows);
   });
 
-  test("one replica is silent; two are too many", () => {
+  test("reports one unresponsive replica of four by name, and two as a loss of quorum", () => {
     const one = [...everybody.slice(0, 3), answer(3, null)];
     expect(pictureOf(known(one))).toMatchObject({ tone: "bad", headline: "Replica 3 does not answer" });
     const two = [answer(0, null), ...one.slice(1)];
@@ -48,14 +48,14 @@ describe("the headline", () => {
     expect(detail).toMatch(/^Replicas 0 and 3 do not answer\. Reads and writes need 3 of 4 replicas/);
   });
 
-  test("a revoked key is no outage, even if the replicas do not report to it", () => {
+  test("reports a revoked key rather than an outage, even without replica statuses", () => {
     for (const answers of [everybody, [0, 1, 2, 3].map((replica) => answer(replica, null))])
       expect(pictureOf(known(answers, { refused: true, writesFailed: 9 })).headline).toBe(
         "The cluster refuses your key",
       );
   });
 
-  test("a quorum of six replicas is too small for a leader change", () => {
+  test("warns that four of six replicas can serve requests but cannot replace the leader", () => {
     const without = (...down: number[]) => {
       const answers = [0, 1, 2, 3, 4, 5].map((replica) => answer(replica, down.includes(replica) ? null : {}));
       return pictureOf(known(answers, { view: { ...VIEW, n: 6, quorum: 4 } }));
@@ -64,14 +64,14 @@ describe("the headline", () => {
     expect(without(4, 5)).toMatchObject({ serves: true, detail: expect.stringContaining("may stop writes") });
   });
 
-  test("a replica whose admin port is closed still answers this page", () => {
+  test("does not report a replica as unresponsive if only its admin port is closed", () => {
     const one = [...everybody.slice(0, 3), answer(3, null)];
     const { headline, rows } = pictureOf(known(one, { answering: new Set([3]) }));
     expect(headline).not.toContain("does not answer");
     expect(rows[3]).toMatchObject({ state: "no status: not running" });
   });
 
-  test("without any report, the page does not say who leads", () => {
+  test("names no leader when no replica reports its status", () => {
     const answers = everybody.map(({ replica }) => answer(replica, null));
     expect(pictureOf(known(answers, { answering: new Set([0, 1, 2, 3]) }))).toMatchObject({
       headline: "All four replicas agree",
@@ -79,7 +79,7 @@ describe("the headline", () => {
     });
   });
 
-  test("replicas that run but are cut off from each other are no quorum", () => {
+  test("reports an outage when the replicas run but are partitioned from each other", () => {
     const peers = [true, false, false].map((connected) => ({ connected }));
     expect(pictureOf(known(everybody.map(({ replica }) => answer(replica, { peers }))))).toMatchObject({
       serves: false,
@@ -87,7 +87,7 @@ describe("the headline", () => {
     });
   });
 
-  test("the page's own writes count more than reports", () => {
+  test("judges availability by the console's own writes rather than by status reports", () => {
     const nobody = everybody.map(({ replica }) => answer(replica, null));
     expect(pictureOf(known(nobody, { writesFailed: 0 })).serves).toBe(true);
     expect(pictureOf(known(everybody, { writesFailed: 1 })).serves).toBe(true);
@@ -97,7 +97,7 @@ describe("the headline", () => {
     });
   });
 
-  test("a replica that does not vote counts like one that failed", () => {
+  test("counts a non-voting replica as failed", () => {
     const one = [...everybody.slice(0, 3), answer(3, { state: "recalling" })];
     expect(pictureOf(known(one))).toMatchObject({
       headline: "Replica 3 is not up to date",
@@ -109,24 +109,24 @@ describe("the headline", () => {
     });
   });
 
-  test("a leader that is silent does not lead any more", () => {
+  test("reports a leader change when the leader does not answer", () => {
     const { detail } = pictureOf(known([answer(0, null), ...everybody.slice(1)]));
     expect(detail).toContain("The others are choosing a new leader.");
   });
 
-  test("names the replicas that lag, and by how much", () => {
+  test("names a lagging replica and how far it is behind", () => {
     const { headline, rows } = pictureOf(known([...everybody.slice(0, 3), answer(3, { executed: 400 })]));
     expect(headline).toBe("Replica 3 is not up to date");
     expect(rows[3]).toMatchObject({ tone: "busy", state: "500 instances behind" });
   });
 
-  test("a replica that claims to be far ahead does not make the others late", () => {
+  test("does not show the other replicas as lagging when one claims to be far ahead", () => {
     const { headline, rows } = pictureOf(known([answer(0, { executed: 2 ** 50 }), ...everybody.slice(1)]));
     expect(headline).toBe("All four replicas agree");
     expect(rows[1]).toMatchObject({ state: "up to date" });
   });
 
-  test("a page that cannot connect says why", () => {
+  test("shows the reason when the page cannot connect", () => {
     const { headline, notes } = pictureOf(known(everybody, { problem: "this identity may not be a client" }));
     expect(headline).toBe("The cluster is not responding to this page");
     expect(notes).toMatchObject([
@@ -134,7 +134,7 @@ describe("the headline", () => {
     ]);
   });
 
-  test("an alarm comes with what to do about it", () => {
+  test("shows an alarm together with advice on fixing it", () => {
     const alarms = [{ code: "DISK_LOW", detail: "12 MiB are free", sinceMs: 0 }];
     const { notes } = pictureOf(known([answer(0, { alarms }), ...everybody.slice(1)]));
     expect(notes).toMatchObject([
@@ -147,11 +147,11 @@ describe("the headline", () => {
   });
 });
 
-test("replicas are named in plain words", () => {
+test("the console formats replica ids as an English list", () => {
   expect([[2], [1, 2], [0, 1, 3]].map(named)).toEqual(["replica 2", "replicas 1 and 2", "replicas 0, 1 and 3"]);
 });
 
-test("the advice for each alarm is that of the table in docs/operating/troubleshooting.md", () => {
+test("the console's advice for each alarm matches the table in docs/operating/troubleshooting.md", () => {
   const page = readFileSync(new URL("../../../../docs/operating/troubleshooting.md", import.meta.url), "utf8");
   const [, table = ""] =
     /\n## Answer an alarm\n(.*?)\n## /s.exec(page.replace(/\[([\w.]+)\]\(.*?\)/g, "docs/operating/$1")) ?? [];
@@ -160,7 +160,7 @@ test("the advice for each alarm is that of the table in docs/operating/troublesh
   expect(ALARM_ADVICE).toEqual(Object.fromEntries(rows));
 });
 
-describe("contradictions", () => {
+describe("the console's detection of faulty replicas", () => {
   const steps = (otherVotes: number[], instance = 7): Partial<ReportedStatus> => ({
     steps: [
       {
@@ -178,7 +178,7 @@ describe("contradictions", () => {
     ],
   });
 
-  test("a wrong answer to this page needs no witness", () => {
+  test("flags a replica for a wrong read reply without confirmation from other replicas", () => {
     const evidence = new Evidence();
     const replies = [0, 1, 2, 3].map((replica) => ({ replica, answer: replica === 2 ? "b" : "a" }));
     evidence.read(replies, 3, 1_000);
@@ -190,7 +190,7 @@ describe("contradictions", () => {
     expect(rows[2]).toMatchObject({ tone: "bad", state: "contradicts the others" });
   });
 
-  test("in crash mode one lying replica is too many", () => {
+  test("reports that crash mode does not tolerate even one lying replica", () => {
     const evidence = new Evidence();
     const replies = [0, 1, 2].map((replica) => ({ replica, answer: replica === 2 ? "b" : "a" }));
     evidence.read(replies, 2, 1_000);
@@ -201,7 +201,7 @@ describe("contradictions", () => {
     expect(detail).toMatch(/^Replica 2 contradicts the others, and a cluster in crash mode tolerates none\./);
   });
 
-  test("without a quorum of equal answers nobody is blamed", () => {
+  test("flags no replica without a quorum of matching replies", () => {
     const evidence = new Evidence();
     evidence.read(
       [0, 1, 2, 3].map((replica) => ({ replica, answer: String(replica % 2) })),
@@ -211,7 +211,7 @@ describe("contradictions", () => {
     expect(evidence.contradictions(2, 0)).toEqual([]);
   });
 
-  test("one replica alone cannot accuse another one, but W replicas can", () => {
+  test("flags a replica for conflicting votes only when f+1 replicas report them", () => {
     const evidence = new Evidence();
     evidence.reports(everybody, 0);
     evidence.reports([answer(0, steps([3])), ...everybody.slice(1)], 0);
@@ -220,7 +220,7 @@ describe("contradictions", () => {
     expect(evidence.contradictions(2, 0)).toMatchObject([{ replica: 3, kind: "votes", witnesses: [0, 1], what: "7" }]);
   });
 
-  test("votes from before the page was opened do not count", () => {
+  test("ignores conflicting votes from before the page was opened", () => {
     const evidence = new Evidence();
     const report = (instance: number) => {
       evidence.reports(
@@ -234,7 +234,7 @@ describe("contradictions", () => {
     expect(report(8)).toMatchObject([{ replica: 3, kind: "votes", what: "8" }]);
   });
 
-  test("faults from before the page was opened do not count, and delays never do", () => {
+  test("ignores faults from before the page was opened, and overdue requests at any time", () => {
     const evidence = new Evidence();
     const report = (count: number) => {
       const faults = ["WRITE_SIGNATURE", "REQUEST_OVERDUE"].map((code) => ({ replica: 1, code, count }));
@@ -248,13 +248,13 @@ describe("contradictions", () => {
     ]);
   });
 
-  test("another history after the same instance", () => {
+  test("flags a replica that reports a different history digest for the same instance", () => {
     const evidence = new Evidence();
     evidence.reports([...everybody.slice(0, 3), answer(3, { historyDigest: "cd".repeat(32) })], 0);
     expect(evidence.contradictions(2, 0)).toMatchObject([{ replica: 3, kind: "history", witnesses: [0, 1, 2] }]);
   });
 
-  test("expire after a minute, or when the replica was restarted", () => {
+  test("clears the flag after a minute, or when the replica is restarted", () => {
     const evidence = new Evidence();
     const lie = (nowMs = 0): void => {
       const replies = [0, 1, 2, 3].map((replica) => ({ replica, answer: replica ? "a" : "b" }));

@@ -1,4 +1,4 @@
-/** Which receipt the console takes for a version, and what it says if there is none. */
+/** Which receipt the console fetches for a version, and what it reports if there is none. */
 import { expect, test } from "vitest";
 import { receiptName, receiptOf, whyNoReceipts } from "../../../../apps/console/page/receipts.ts";
 import { QuorateError, type Receipt, type ReceiptOptions } from "../../../../client/browser.ts";
@@ -19,7 +19,7 @@ function connection({ level = 6, mode = notary.file.mode } = {}) {
   return { kv: { level: async () => level, receipt }, cluster: { ...notary.file, mode } };
 }
 
-test("a version gets the receipt of its own revision, or else of the last one that had it", async () => {
+test("the console fetches a version's receipt at its own revision or, if compacted, the last one that held it", async () => {
   const signed = async (revision: bigint, next: bigint | null) =>
     (await receiptOf(connection(), { type: "put", key, revision, next })).revision;
   expect([await signed(7n, null), await signed(3n, 7n)]).toEqual([7n, 6n]);
@@ -33,13 +33,13 @@ test.each([
   await expect(receiptOf(connection(), { type, key, revision, next })).rejects.toThrow("has no receipt");
 });
 
-test("crash mode and a low level are named", async () => {
+test("the console explains that receipts are unavailable in crash mode or below level 6", async () => {
   expect(await whyNoReceipts(connection())).toBeNull();
   expect(await whyNoReceipts(connection({ level: 5 }))).toContain("need level 6");
   expect(await whyNoReceipts(connection({ mode: "cft" }))).toContain("crash mode");
 });
 
-test("no key makes a path, a hidden file or another extension", () => {
+test("a receipt's file name is sanitized so that a key cannot inject a path, hidden file or extension", () => {
   const names = ["../a/b.exe", "\u202e", "x".repeat(4_096)].map((text) =>
     receiptName({ key: utf8(text), revision: 4n }),
   );

@@ -1,6 +1,6 @@
 /**
- * The API server for etcd's clients over fake replicas that run the real service. Requests are written as in etcd's JSON, and go through
- * the definitions of the messages, as requests of real clients do.
+ * The etcd API server over fake replicas that run the real service. Requests are written in etcd's JSON form and pass
+ * through the protobuf definitions, as those of real clients do.
  */
 import type { Type } from "protobufjs";
 import { partsOf } from "../../../../apps/etcd/encoded-entries.ts";
@@ -17,7 +17,7 @@ import { awaitResult } from "../../client/fixture.ts";
 import { connectedToService } from "../../client/real-store.ts";
 
 const ADDRESS = "127.0.0.1:2379";
-/** Of the time of the test: a few answers need a second request. */
+/** Simulated time allowed for a call. A few calls need a second request to the cluster. */
 const ANSWER_MS = 500;
 
 // biome-ignore lint/suspicious/noExplicitAny: tests look into answers of many types.
@@ -41,16 +41,16 @@ function shown(type: Type, answer: object): Answer {
 export interface ApiServer {
   readonly clock: FakeClock;
   /** Answers one request, such as `call("etcdserverpb.KV/Range", { key: base64("a") })`. */
-  call(path: string, request?: object, options?: Asking): Promise<Answer>;
-  stream(path: string, options?: Asking): Stream;
+  call(path: string, request?: object, options?: CallOptions): Promise<Answer>;
+  stream(path: string, options?: CallOptions): Stream;
   /** Gets a page such as `/health?serializable=true`. */
   page(url: string): Promise<Answer>;
   readonly store: Store;
 }
 
-interface Asking {
+interface CallOptions {
   readonly requiresLeader?: boolean;
-  /** Cancels a call that is no stream. */
+  /** Cancels a unary call. */
   readonly signal?: AbortSignal;
 }
 
@@ -63,7 +63,7 @@ export interface Stream {
   cancel(): void;
 }
 
-/** `reports` is what the replicas report about themselves. */
+/** `reported` is what the replicas report about themselves. */
 export async function startApiServer(
   reported: readonly ReplicaReport[] | Promise<never> = [],
   service?: Awaited<ReturnType<typeof connectedToService>>,

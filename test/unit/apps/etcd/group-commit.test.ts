@@ -24,7 +24,7 @@ async function afterBurst({ writers = 100, utilization = 1, latencyMs = 10 } = {
   return { clock, groups, write };
 }
 
-test("writers are sent in two halves", async () => {
+test("group commit sends concurrent writes in two groups, each with half of the writers", async () => {
   const { write } = await afterBurst({ writers: 101 });
   expect([await write(50), await write(1), await write(49), await write(1)]).toEqual([0, 51, 0, 50]);
 });
@@ -32,29 +32,35 @@ test("writers are sent in two halves", async () => {
 test.for([
   { latencyMs: 10, waitMs: 20 },
   { latencyMs: 5_000, waitMs: 50 },
-])("with a latency of $latencyMs ms, a write waits at most $waitMs ms", async ({ latencyMs, waitMs }) => {
-  const { write } = await afterBurst({ latencyMs });
-  expect(await write(1, waitMs - 1)).toBe(0);
-  expect(await write(1, 1)).toBe(2);
-});
+])(
+  "group commit with a latency of $latencyMs ms delays a write by at most $waitMs ms",
+  async ({ latencyMs, waitMs }) => {
+    const { write } = await afterBurst({ latencyMs });
+    expect(await write(1, waitMs - 1)).toBe(0);
+    expect(await write(1, 1)).toBe(2);
+  },
+);
 
-test.for([{ writers: 15 }, { utilization: 0.2 }])("no write waits with %o", async (load) => {
-  const { write } = await afterBurst(load);
-  expect(await write(1)).toBe(1);
-});
+test.for([{ writers: 15 }, { utilization: 0.2 }])(
+  "group commit does not delay writes under light load (%o)",
+  async (load) => {
+    const { write } = await afterBurst(load);
+    expect(await write(1)).toBe(1);
+  },
+);
 
-test("no write waits while hundreds are unanswered", async () => {
+test("group commit does not delay writes while hundreds are in flight", async () => {
   const { write } = await afterBurst({ writers: 1_000 });
   expect(await write(300)).toBe(300);
 });
 
-test("writers that have left are forgotten", async () => {
+test("group commit stops delaying writes once the number of writers drops", async () => {
   const { write } = await afterBurst({ writers: 1_000 });
   for (let round = 0; round < 10; round++) await write(1, 30);
   expect(await write(1)).toBe(1);
 });
 
-test("a failed write fails alone, and no longer counts as unanswered", async () => {
+test("a failed write does not fail its commit group and no longer counts as in flight", async () => {
   const { groups, write } = await afterBurst({ writers: 16 });
   const failed = groups.run(() => Promise.reject(new Error("refused"))).catch(String);
   expect(await write(7, 10)).toBe(7);

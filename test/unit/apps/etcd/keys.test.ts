@@ -1,4 +1,4 @@
-/** etcd's service KV (docs/reference/etcd.md), over the real key-value service. */
+/** The etcd KV service (docs/reference/etcd.md), over the real key-value service. */
 import { describe, expect, test } from "vitest";
 import { type Answer, type ApiServer, base64, startApiServer } from "./fixture.ts";
 
@@ -19,7 +19,7 @@ async function filled(): Promise<ApiServer> {
   return apiServer;
 }
 
-test("a range has the entries with their revisions, and the number of all keys", async () => {
+test("Range returns the entries with their revisions, and the key count", async () => {
   const apiServer = await filled();
   const answer = await range(apiServer, { key: base64("a"), range_end: base64("c") });
   expect(answer).toMatchObject({ header: { revision: 6 }, count: 2, more: false });
@@ -48,7 +48,7 @@ test.each([
   [{ limit: 3 }, ["a", "b", "c"]],
   [{ limit: 2, sort_order: "DESCEND" }, ["d", "c"]],
   [{ limit: 4 }, ["a", "b", "c", "d"]],
-])("a range with %j", async (options, keys) => {
+])("Range with the options %j returns the expected keys in order", async (options, keys) => {
   const answer = await range(await filled(), { ...ALL, ...options });
   expect(keysOf(answer)).toEqual(keys);
   const { limit = 4, keys_only, revision } = options as { limit?: number; keys_only?: boolean; revision?: number };
@@ -58,12 +58,12 @@ test.each([
   if (keys_only) expect(answer.kvs[0].value).toBe("");
 });
 
-test("a count needs no entries", async () => {
+test("Range with count_only returns the count and no entries", async () => {
   expect(await range(await filled(), { ...ALL, count_only: true, limit: 1 })).toMatchObject({ count: 4, kvs: [] });
 });
 
-describe("a put", () => {
-  test("can return the entry before it", async () => {
+describe("etcd Put", () => {
+  test("returns the previous entry with prev_kv", async () => {
     const apiServer = await startApiServer();
     expect((await put(apiServer, "a", "1", { prev_kv: true })).prev_kv).toBeNull();
     expect(await put(apiServer, "a", "2", { prev_kv: true })).toMatchObject({
@@ -72,7 +72,7 @@ describe("a put", () => {
     });
   });
 
-  test("can keep the value or the lease of the key", async () => {
+  test("keeps the key's lease with ignore_lease and its value with ignore_value", async () => {
     const apiServer = await startApiServer();
     await apiServer.call("etcdserverpb.Lease/LeaseGrant", { TTL: 60, ID: 77 });
     await put(apiServer, "a", "1", { lease: 77 });
@@ -90,14 +90,14 @@ describe("a put", () => {
     [{ lease: 5 }, "etcdserver: requested lease not found"],
     [{ value: base64("x".repeat(2 ** 20 + 1)) }, "etcdserver: request is too large"],
     [{ key: base64("x".repeat(5_000)) }, "etcdserver: request is too large"],
-  ])("that is wrong gets etcd's error (%#)", async (wrong, message) => {
+  ])("rejects an invalid request with etcd's error message (%#)", async (wrong, message) => {
     const apiServer = await startApiServer();
     const putting = put(apiServer, "a", "1", wrong);
     await expect(putting).rejects.toMatchObject({ details: message });
   });
 });
 
-test("a deletion says how many keys it deleted, and can return them", async () => {
+test("DeleteRange returns the number of deleted keys, and their entries with prev_kv", async () => {
   const apiServer = await filled();
   const remove = (request: object) => apiServer.call("etcdserverpb.KV/DeleteRange", request);
   expect(await remove({ key: base64("x") })).toMatchObject({ deleted: 0, header: { revision: 6 } });
@@ -112,13 +112,13 @@ test("a deletion says how many keys it deleted, and can return them", async () =
   expect(await remove(ALL)).toMatchObject({ deleted: 0 });
 });
 
-describe("a transaction", () => {
+describe("etcd Txn", () => {
   const txn = (apiServer: ApiServer, request: object): Promise<Answer> =>
     apiServer.call("etcdserverpb.KV/Txn", request);
   const value = (key: string, text: string): object => ({ request_put: { key: base64(key), value: base64(text) } });
   const read = { request_range: ALL };
 
-  test("executes the right branch at one revision, also in inner transactions", async () => {
+  test("executes the selected branch at a single revision, including nested transactions", async () => {
     const apiServer = await filled();
     const inner = {
       compare: [{ target: "VALUE", result: "EQUAL", key: base64("a"), value: base64("no") }],
@@ -159,7 +159,7 @@ describe("a transaction", () => {
     ["LESS", "9000000000000000000", true],
     ["GREATER", 1, true],
     ["EQUAL", 2, true],
-  ])("compares a version: 2 %s %s is %s", async (result, version, succeeded) => {
+  ])("evaluates the version comparison 2 %s %s as %s", async (result, version, succeeded) => {
     const compare = [{ target: "VERSION", result, key: base64("a"), version }];
     expect(await txn(await filled(), { compare })).toMatchObject({ succeeded, header: { revision: 6 } });
   });
@@ -193,12 +193,12 @@ describe("a transaction", () => {
     [{ success: [{}] }, "etcdserver: key not found"],
     [{ success: [{ request_range: { key: "" } }] }, "etcdserver: key is not provided"],
     [{ success: Array.from({ length: 1_100 }, () => read) }, "etcdserver: too many operations in txn request"],
-  ])("that is wrong gets etcd's error (%#)", async (request, details) => {
+  ])("rejects an invalid request with etcd's error message (%#)", async (request, details) => {
     await expect(txn(await startApiServer(), request)).rejects.toMatchObject({ details });
   });
 });
 
-test("a revision that was compacted cannot be read any more", async () => {
+test("Range rejects a compacted revision, and Compact rejects a future or already compacted one", async () => {
   const apiServer = await filled();
   const compact = (revision: number) => apiServer.call("etcdserverpb.KV/Compact", { revision });
   await expect(compact(9)).rejects.toThrow("etcdserver: mvcc: required revision is a future revision");

@@ -1,4 +1,4 @@
-/** etcd's services for leases, locks, elections and maintenance (docs/reference/etcd.md), over the real key-value service. */
+/** The etcd Lease, Lock, Election and Maintenance services (docs/reference/etcd.md), over the real key-value service. */
 import Long from "long";
 import { expect, test } from "vitest";
 import { LeaseService } from "../../../../apps/etcd/lease-service.ts";
@@ -11,7 +11,7 @@ const grant = (apiServer: ApiServer, request: object) => apiServer.call("etcdser
 const timeToLive = (apiServer: ApiServer, ID: number) =>
   apiServer.call("etcdserverpb.Lease/LeaseTimeToLive", { ID, keys: true });
 
-test("a lease has the id that the client chooses, and keeps its keys until it ends", async () => {
+test("an etcd lease with a client-chosen id can be granted, kept alive and revoked with its keys", async () => {
   const apiServer = await startApiServer();
   expect(await grant(apiServer, { ID: 5, TTL: 60 })).toMatchObject({ ID: 5, TTL: 60, error: "" });
   expect(await grant(apiServer, { TTL: 1 })).toMatchObject({ TTL: 5, ID: expect.any(Number) });
@@ -42,7 +42,7 @@ test("a lock goes to the next client when it is released", async () => {
   for (const ID of [16, 17]) await grant(apiServer, { ID, TTL: 60 });
   const lock = (lease: number) => apiServer.call("v3lockpb.Lock/Lock", { name: base64("l"), lease });
   expect(await lock(16)).toMatchObject({ key: "l/10" });
-  // The same lease has the lock already.
+  // Locking again with the same lease succeeds.
   expect(await lock(16)).toMatchObject({ key: "l/10" });
   const second = lock(17).catch((error: Error) => error.message);
   expect(await second).toContain("still pending");
@@ -50,7 +50,7 @@ test("a lock goes to the next client when it is released", async () => {
   expect(await lock(17)).toMatchObject({ key: "l/11" });
 });
 
-test("the id of an ended lease does not give a client the lock of another client that has chosen this id", async () => {
+test("reusing the id of a revoked lease does not give its former owner the new owner's lock", async () => {
   const service = await connectedToService(() => LEVEL_6);
   const kv = await awaitResult(service.clock, opened(service.cluster, service.clock));
   const [former, owner] = [await startApiServer([], service), await startApiServer([], { ...service, kv })];
@@ -62,12 +62,12 @@ test("the id of an ended lease does not give a client the lock of another client
   await expect(lock(former)).rejects.toThrow("etcdserver: requested lease not found");
 });
 
-test("a lock without a key cannot be released", async () => {
+test("Unlock rejects a request without a key", async () => {
   const apiServer = await startApiServer();
   await expect(apiServer.call("v3lockpb.Lock/Unlock", {})).rejects.toThrow("key is not provided");
 });
 
-test("a renewal that fails ends the call of a client that only waits", async () => {
+test("a failed lease renewal ends the LeaseKeepAlive stream even while the client sends nothing", async () => {
   const store = { newestHeader: async () => ({}), repeat: () => Promise.reject(new Error("no quorum")) };
   async function* once() {
     yield { ID: Long.ONE };
@@ -77,7 +77,7 @@ test("a renewal that fails ends the call of a client that only waits", async () 
   await expect(new LeaseService(store as never).leaseKeepAlive(once(), call as never)).rejects.toThrow("no quorum");
 });
 
-test("a leader announces values until it resigns", async () => {
+test("an election leader can proclaim values to observers until it resigns", async () => {
   const apiServer = await startApiServer();
   await grant(apiServer, { ID: 16, TTL: 60 });
   const election = (call: string, request: object) => apiServer.call(`v3electionpb.Election/${call}`, request);
@@ -98,7 +98,7 @@ test("a leader announces values until it resigns", async () => {
   await stream.ended;
 });
 
-test("the API server is the only member, and its hash depends only on the entries", async () => {
+test("the etcd API server reports itself as the only member, and answers hash, status, auth and health calls", async () => {
   const apiServer = await startApiServer();
   const { members } = await apiServer.call("etcdserverpb.Cluster/MemberList");
   expect(members).toMatchObject([{ name: "quorate", clientURLs: ["http://127.0.0.1:2379"], isLearner: false }]);

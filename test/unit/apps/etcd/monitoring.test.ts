@@ -1,4 +1,4 @@
-/** What the API server says about its health: `hasleader`, and the pages for probes. */
+/** Health reporting of the API server: `hasleader` and the probe endpoints. */
 import { expect, test } from "vitest";
 import { CLOSE_CODES, REVOKED_REASON } from "../../../../protocol/gateway/client-frames.ts";
 import { behaviours } from "../../client/fake-replicas.ts";
@@ -9,47 +9,52 @@ const WATCH = "etcdserverpb.Watch/Watch";
 const KEY = { key: base64("k") };
 const NO_LEADER = { code: 14, details: "etcdserver: no leader" };
 
-test.for(["are gone", "are silent"])("when two of four replicas %s, only streams with hasleader end", async (fault) => {
-  const service = await connectedToService();
-  const { clock, cluster } = service;
-  const apiServer = await startApiServer([], service);
-  const [strict, patient] = [apiServer.stream(WATCH, { requiresLeader: true }), apiServer.stream(WATCH)];
-  const renewals = apiServer.stream("etcdserverpb.Lease/LeaseKeepAlive", { requiresLeader: true });
-  await strict.send({ create_request: KEY });
-  await clock.advance(20_000);
-  expect(await Promise.race([strict.ended, "open"])).toBe("open");
-  const lost = [cluster.replica(0), cluster.replica(1)];
-  for (const replica of lost) {
-    if (fault === "are silent") replica.behaviour = behaviours.silent;
-    else cluster.disconnect(Object.assign(replica, { down: true }));
-  }
-  await clock.advance(7_000);
-  expect(await Promise.all([strict.ended, renewals.ended])).toMatchObject([NO_LEADER, NO_LEADER]);
-  if (fault === "are gone") {
-    await expect(apiServer.call("etcdserverpb.KV/Put", KEY, { requiresLeader: true })).rejects.toMatchObject(NO_LEADER);
-  }
-  await patient.send({ create_request: KEY });
-  expect(await apiServer.page("/livez")).toEqual({ code: 200, body: "ok\n" });
-  expect(await apiServer.page("/readyz")).toMatchObject({
-    code: 503,
-    body: expect.stringContaining("[-]linearizable_read"),
-  });
-  expect(await apiServer.page("/health")).toMatchObject({ code: 503, body: { health: "false" } });
-  expect((await apiServer.page("/metrics")).body).toContain("\netcd_server_has_leader 0\n");
-  if (fault === "are gone") {
-    expect(await apiServer.page("/readyz?exclude=linearizable_read")).toMatchObject({ code: 200 });
-    expect(await apiServer.page("/health?serializable=true")).toMatchObject({ code: 200 });
-  }
+test.for(["are gone", "are silent"])(
+  "when two of four replicas %s, only streams that require a leader are closed",
+  async (fault) => {
+    const service = await connectedToService();
+    const { clock, cluster } = service;
+    const apiServer = await startApiServer([], service);
+    const [strict, patient] = [apiServer.stream(WATCH, { requiresLeader: true }), apiServer.stream(WATCH)];
+    const renewals = apiServer.stream("etcdserverpb.Lease/LeaseKeepAlive", { requiresLeader: true });
+    await strict.send({ create_request: KEY });
+    await clock.advance(20_000);
+    expect(await Promise.race([strict.ended, "open"])).toBe("open");
+    const lost = [cluster.replica(0), cluster.replica(1)];
+    for (const replica of lost) {
+      if (fault === "are silent") replica.behaviour = behaviours.silent;
+      else cluster.disconnect(Object.assign(replica, { down: true }));
+    }
+    await clock.advance(7_000);
+    expect(await Promise.all([strict.ended, renewals.ended])).toMatchObject([NO_LEADER, NO_LEADER]);
+    if (fault === "are gone") {
+      await expect(apiServer.call("etcdserverpb.KV/Put", KEY, { requiresLeader: true })).rejects.toMatchObject(
+        NO_LEADER,
+      );
+    }
+    await patient.send({ create_request: KEY });
+    expect(await apiServer.page("/livez")).toEqual({ code: 200, body: "ok\n" });
+    expect(await apiServer.page("/readyz")).toMatchObject({
+      code: 503,
+      body: expect.stringContaining("[-]linearizable_read"),
+    });
+    expect(await apiServer.page("/health")).toMatchObject({ code: 503, body: { health: "false" } });
+    expect((await apiServer.page("/metrics")).body).toContain("\netcd_server_has_leader 0\n");
+    if (fault === "are gone") {
+      expect(await apiServer.page("/readyz?exclude=linearizable_read")).toMatchObject({ code: 200 });
+      expect(await apiServer.page("/health?serializable=true")).toMatchObject({ code: 200 });
+    }
 
-  await clock.advance(60_000);
-  for (const replica of lost) Object.assign(replica, { down: false, behaviour: null });
-  await clock.advance(60_000);
-  await apiServer.call("etcdserverpb.KV/Put", KEY, { requiresLeader: true });
-  await clock.advance(500);
-  expect(patient.answers).toMatchObject([{ created: true }, { events: [{ kv: { key: "k" } }] }]);
-});
+    await clock.advance(60_000);
+    for (const replica of lost) Object.assign(replica, { down: false, behaviour: null });
+    await clock.advance(60_000);
+    await apiServer.call("etcdserverpb.KV/Put", KEY, { requiresLeader: true });
+    await clock.advance(500);
+    expect(patient.answers).toMatchObject([{ created: true }, { events: [{ kv: { key: "k" } }] }]);
+  },
+);
 
-test("alarms make the API server unhealthy, as they do in etcd", async () => {
+test("replica alarms make the etcd API server's health checks fail, as in etcd", async () => {
   const withAlarm = (code: string) => startApiServer(Array(4).fill({ alarms: [code], stateBytes: 9 }));
   const full = await withAlarm("DISK_FULL");
   expect(await full.page("/health")).toEqual({ code: 503, body: { health: "false", reason: "ALARM NOSPACE" } });
@@ -86,22 +91,25 @@ test("/metrics counts calls by their outcome", async () => {
   );
 });
 
-test.for([REVOKED_REASON, ""])("a refused key (%j) is reported as such, until it has a grant again", async (reason) => {
-  const service = await connectedToService();
-  const { clock, cluster } = service;
-  const apiServer = await startApiServer([], service);
-  const stream = apiServer.stream("etcdserverpb.Lease/LeaseKeepAlive", { requiresLeader: true });
-  for (const replica of cluster.replicas) {
-    replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
-    cluster.disconnect(replica, { code: replica.closeCode, reason });
-  }
-  await clock.advance(7_000);
-  const denied = { code: 7, details: "etcdserver: permission denied" };
-  expect(await stream.ended).toMatchObject(denied);
-  for (const requiresLeader of [true, false])
-    await expect(apiServer.call("etcdserverpb.KV/Put", KEY, { requiresLeader })).rejects.toMatchObject(denied);
-  expect(await apiServer.page("/health")).toMatchObject({ code: 503, body: { reason: denied.details } });
-  for (const replica of cluster.replicas) replica.closeCode = null;
-  await clock.advance(60_000);
-  expect(await apiServer.page("/health")).toMatchObject({ code: 200 });
-});
+test.for([REVOKED_REASON, ""])(
+  "the etcd API reports a refused client key (reason %j) as permission denied until it is granted again",
+  async (reason) => {
+    const service = await connectedToService();
+    const { clock, cluster } = service;
+    const apiServer = await startApiServer([], service);
+    const stream = apiServer.stream("etcdserverpb.Lease/LeaseKeepAlive", { requiresLeader: true });
+    for (const replica of cluster.replicas) {
+      replica.closeCode = CLOSE_CODES.NOT_A_CLIENT;
+      cluster.disconnect(replica, { code: replica.closeCode, reason });
+    }
+    await clock.advance(7_000);
+    const denied = { code: 7, details: "etcdserver: permission denied" };
+    expect(await stream.ended).toMatchObject(denied);
+    for (const requiresLeader of [true, false])
+      await expect(apiServer.call("etcdserverpb.KV/Put", KEY, { requiresLeader })).rejects.toMatchObject(denied);
+    expect(await apiServer.page("/health")).toMatchObject({ code: 503, body: { reason: denied.details } });
+    for (const replica of cluster.replicas) replica.closeCode = null;
+    await clock.advance(60_000);
+    expect(await apiServer.page("/health")).toMatchObject({ code: 200 });
+  },
+);

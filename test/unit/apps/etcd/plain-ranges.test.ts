@@ -1,4 +1,4 @@
-/** Ranges of several pages, and lists that go on at one revision. */
+/** Ranges that span several pages, and paginated lists at one revision. */
 import fc from "fast-check";
 import { expect, test, vi } from "vitest";
 import { loadDefinitions } from "../../../../apps/etcd/definitions/load.ts";
@@ -8,7 +8,7 @@ import { keyValueOf } from "../../../../apps/etcd/operations.ts";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import { type Answer, base64, startApiServer } from "./fixture.ts";
 
-test("entries have the bytes that protobufjs gives them", () => {
+test("encodeEntries produces the same bytes as protobufjs", () => {
   const type = loadDefinitions().lookupType("etcdserverpb.RangeResponse");
   const number = fc.oneof(
     fc.constantFrom(1, 127, 128, 16_383, 16_384, 2 ** 32),
@@ -48,17 +48,20 @@ async function withKeys(value: string) {
   return { server, read, put, list, revision: server.store.revision };
 }
 
-test.each([1, 100_000])("a list of values of %i bytes is counted once, at its revision", async (bytes) => {
-  const { put, list, revision } = await withKeys("v".repeat(bytes));
-  expect(await list("a", {})).toBe("abcdefg of 7");
-  expect(await list("a", { limit: 3 })).toBe("abc of 7, more, counted");
-  await put("h");
-  expect(await list("c\0", { limit: 3, revision })).toBe("def of 4, more");
-  expect(await list("f\0", { limit: 3, revision })).toBe("g of 1");
-  expect(await list("c\0", { limit: 4, revision })).toBe("defg of 4");
-});
+test.each([1, 100_000])(
+  "a paginated Range over %i-byte values counts the keys only once per revision",
+  async (bytes) => {
+    const { put, list, revision } = await withKeys("v".repeat(bytes));
+    expect(await list("a", {})).toBe("abcdefg of 7");
+    expect(await list("a", { limit: 3 })).toBe("abc of 7, more, counted");
+    await put("h");
+    expect(await list("c\0", { limit: 3, revision })).toBe("def of 4, more");
+    expect(await list("f\0", { limit: 3, revision })).toBe("g of 1");
+    expect(await list("c\0", { limit: 4, revision })).toBe("defg of 4");
+  },
+);
 
-test("a count serves no other revision or range", async () => {
+test("a cached Range count is not reused for another revision or range", async () => {
   const { put, list, revision } = await withKeys("v");
   await list("a", { limit: 2 });
   await put("h");
@@ -67,13 +70,13 @@ test("a count serves no other revision or range", async () => {
   expect(await list("b", { limit: 2, revision })).toBe("bc of 6, more, counted");
 });
 
-test("the count of one replica is not kept", async () => {
+test("the count of a serializable Range is not cached", async () => {
   const { list, revision } = await withKeys("v");
   expect(await list("a", { limit: 2, serializable: true })).toBe("ab of 7, more, counted");
   expect(await list("b\0", { limit: 2, revision })).toBe("cd of 5, more, counted");
 });
 
-test("a range is not read to its end for a client that has left", async () => {
+test("Range stops reading pages when the client cancels the call", async () => {
   const { server, read } = await withKeys("v".repeat(100_000));
   const request = { key: base64("a"), range_end: base64("x") };
   const answer = server.call("etcdserverpb.KV/Range", request, { signal: AbortSignal.abort() });
@@ -81,7 +84,7 @@ test("a range is not read to its end for a client that has left", async () => {
   expect(read.mock.calls.filter(([{ type }]) => type === "rangeAt").length).toBeLessThan(3);
 });
 
-test("a kept count does not outlive the history", async () => {
+test("Range fails for a compacted revision even if its count is cached", async () => {
   const { server, put, list, revision } = await withKeys("v");
   await list("a", { limit: 2 });
   await put("h");

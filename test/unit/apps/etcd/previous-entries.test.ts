@@ -11,7 +11,7 @@ const change = (revision: number, version: number, value: string | Uint8Array | 
   lease: EMPTY,
 });
 
-test("an entry comes from memory only if it is the one directly before the change", async () => {
+test("the prev_kv cache returns an entry only if it directly precedes the change", async () => {
   const read: number[] = [];
   const entries = new PreviousEntries(async (_, revision) => {
     read.push(revision);
@@ -28,7 +28,7 @@ test("an entry comes from memory only if it is the one directly before the chang
   expect(read).toEqual([4, 5, 7, 11]);
 });
 
-test("memory is limited", async () => {
+test("the prev_kv cache does not keep an entry that exceeds its memory limit", async () => {
   const read: number[] = [];
   const entries = new PreviousEntries(async (_, revision) => {
     read.push(revision);
@@ -40,7 +40,7 @@ test("memory is limited", async () => {
   expect(read).toEqual([1]);
 });
 
-test("a cached entry keeps neither its frame nor a pooled buffer alive", async () => {
+test("a cached prev_kv entry retains neither its network frame nor a pooled buffer", async () => {
   const entries = new PreviousEntries(async () => null);
   const frame = Buffer.alloc(64 * 1024, "a");
   await entries.before({

@@ -1,4 +1,4 @@
-/** What the API server tells of the replicas' own reports: alarms, and the size of the store. */
+/** How the API server aggregates the replicas' reports: alarms and the store size. */
 import { expect, test } from "vitest";
 import type { ReplicaReport } from "../../../../apps/etcd/reports.ts";
 import { startApiServer } from "./fixture.ts";
@@ -16,7 +16,7 @@ async function shown(...reports: ReplicaReport[]) {
   return { alarms: await alarmsOf({}), corrupt: await alarmsOf({ alarm: "CORRUPT" }), dbSize };
 }
 
-test("an alarm counts when the replicas without it are no quorum", async () => {
+test("the etcd API reports an alarm only when the replicas without it cannot form a quorum", async () => {
   const healthy = report(10);
   const one = await shown(healthy, healthy, healthy, report(10, "DISK_FULL", "OTHER_HISTORY"));
   expect(one).toMatchObject({ alarms: [], corrupt: [] });
@@ -26,7 +26,7 @@ test("an alarm counts when the replicas without it are no quorum", async () => {
   expect(both).toMatchObject({ alarms: [1, 2], corrupt: [2] });
 });
 
-test("a lying replica cannot make the store look larger than it is at a correct one", async () => {
+test("a lying replica cannot inflate the dbSize that Status reports", async () => {
   expect(await shown(report(1e12), report(30), report(20), report(10))).toMatchObject({ dbSize: 30 });
   expect(await shown(report(0), report(30), report(20))).toMatchObject({ dbSize: 20 });
   expect(await shown(report(30), report(30), report(null))).toMatchObject({ dbSize: 1 });

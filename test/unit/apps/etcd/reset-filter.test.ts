@@ -10,7 +10,7 @@ interface Frame {
   readonly length: number;
 }
 
-/** The payload repeats the type of a reset. */
+/** The payload is filled with the RST_STREAM type byte. */
 function bytesOf({ type, id, length }: Frame): Buffer {
   const frame = Buffer.alloc(9 + length, 3);
   frame.writeUIntBE(length, 0, 3);
@@ -19,7 +19,7 @@ function bytesOf({ type, id, length }: Frame): Buffer {
   return frame;
 }
 
-test("exactly the well-formed resets are removed and reported, however the bytes are split", () => {
+test("ResetFilter removes and reports exactly the well-formed RST_STREAM frames, however the bytes are split", () => {
   const frame = fc.record({ type: fc.constantFrom(0, 1, 3), id: fc.nat(), length: fc.constantFrom(0, 4, 5, 300) });
   const sizes = fc.array(fc.oneof(fc.nat(14), fc.nat(700)), { maxLength: 60, size: "max" });
   const isReset = ({ type, length }: Frame): boolean => type === 3 && length === 4;

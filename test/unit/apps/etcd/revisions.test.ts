@@ -1,4 +1,4 @@
-/** Every revision that an answer names can be used as etcd's clients use it (docs/reference/etcd.md, "Revisions"). */
+/** Every revision in a response can be used as etcd clients expect (docs/reference/etcd.md, "Revisions"). */
 
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
@@ -40,17 +40,20 @@ async function watched(apiServer: ApiServer, start_revision: number) {
 test.for([
   [LEVEL_4, 1],
   [LEVEL_2, 2],
-] as const)("an empty cluster at level %i has revision %i, and watches see no change in it", async ([level, first]) => {
-  const { one, other, clock, put } = await started(level);
-  for (const { store } of [one, other]) await awaitResult(clock, store.compaction.firstRevision());
-  expect(await one.call(`${KV}/Range`, { ...ALL, revision: 1, count_only: true })).toMatchObject({
-    header: { revision: first },
-  });
-  expect(await put("a")).toBe(first + 1);
-  expect((await watched(one, 1)).events).toEqual([`a@${first + 1}`]);
-});
+] as const)(
+  "an empty cluster at level %i starts at revision %i, which produces no watch event",
+  async ([level, first]) => {
+    const { one, other, clock, put } = await started(level);
+    for (const { store } of [one, other]) await awaitResult(clock, store.compaction.firstRevision());
+    expect(await one.call(`${KV}/Range`, { ...ALL, revision: 1, count_only: true })).toMatchObject({
+      header: { revision: first },
+    });
+    expect(await put("a")).toBe(first + 1);
+    expect((await watched(one, 1)).events).toEqual([`a@${first + 1}`]);
+  },
+);
 
-test("after a compaction, its revision can be read and watched, through every API server", async () => {
+test("the compaction revision stays readable and watchable through every API server", async () => {
   const { one, other, put, age } = await started();
   for (const key of ["a", "b", "c"]) await put(key);
   await one.call(`${KV}/DeleteRange`, { key: base64("a") });
@@ -69,7 +72,7 @@ test("after a compaction, its revision can be read and watched, through every AP
   await expect(other.call(`${KV}/Compact`, { revision: 3 })).rejects.toThrow("has been compacted");
 });
 
-test("a Compact through one API server takes effect at once in every read of another", async () => {
+test("a Compact through one API server immediately applies to all reads through another", async () => {
   const { one, put, startOther } = await started(LEVEL_NEWEST);
   for (const key of ["a", "b", "c", "d"]) await put(key);
   await one.call(`${KV}/Compact`, { revision: 2 });
@@ -89,7 +92,7 @@ test("a Compact through one API server takes effect at once in every read of ano
   for (const [method, request] of calls(3)) await (await startOther()).call(method, request);
 });
 
-test("a compaction at a large deletion frees its values, and a watch that ends names a revision that exists", async () => {
+test("compacting at a large deletion frees its values, and a cancelled watch gets a usable compact_revision", async () => {
   const { one, other, clock, kv, put, age } = await started();
   await one.call(`${KV}/Txn`, {
     success: Array.from({ length: 20 }, (_, at) => ({ request_put: { key: base64(`k${at}`) } })),
@@ -104,7 +107,7 @@ test("a compaction at a large deletion frees its values, and a watch that ends n
   expect(await watched(other, compacted)).toMatchObject({ events: [`a@${revision}`], compacted: 0 });
 });
 
-test("a watch can begin at the revision of a read, also when the cluster has no history left", async () => {
+test("a watch can start at the revision of a read even when all history is compacted", async () => {
   const { one, clock, kv, put, age } = await started();
   await awaitResult(clock, kv.compact(BigInt(await put("a"))));
   await age();
@@ -113,7 +116,7 @@ test("a watch can begin at the revision of a read, also when the cluster has no 
   expect(await watched(one, header.revision)).toMatchObject({ events: [`b@${revision}`], compacted: 0 });
 });
 
-test("headers name the newest revision, also if other clients have written it", async () => {
+test("response headers carry the latest revision, even if another client wrote it", async () => {
   const { one, put } = await started();
   await put("a");
   for (const [path, request] of [
@@ -137,7 +140,7 @@ test("headers name the newest revision, also if other clients have written it", 
   expect((await watched(one, 2)).created).toBe(beforeWatch);
 });
 
-test("the parts of RangeStream are together the answer of Range", async () => {
+test("the chunks of RangeStream add up to the response of Range", async () => {
   const { one, put } = await started();
   for (const key of "abcde") await put(key, key.repeat(100_000));
   await put("a", "new");
@@ -162,7 +165,7 @@ test("the parts of RangeStream are together the answer of Range", async () => {
   }
 });
 
-test("a client can read the page after a key of the greatest length", async () => {
+test("Range can paginate past a key of the maximum length", async () => {
   const { one, put } = await started();
   const longest = "k".repeat(4_096);
   for (const key of [longest, "l"]) await put(key);

@@ -19,7 +19,7 @@ async function started() {
   return { ...service, api, put };
 }
 
-test("a rule or a quota refuses only its own put, also within one request", async () => {
+test("a put that violates a rule or quota fails without affecting other puts in the same request", async () => {
   const { cluster, put } = await started();
   const puts = [put("a"), put("log/1"), put("log/2"), put("large", "x".repeat(99_000)), put("b")];
   expect(await Promise.all(puts)).toEqual(["ok", DENIED, "ok", NO_SPACE, "ok"]);

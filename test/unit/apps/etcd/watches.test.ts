@@ -1,4 +1,4 @@
-/** etcd's service Watch (docs/reference/etcd.md), over the real key-value service. */
+/** The etcd Watch service (docs/reference/etcd.md), over the real key-value service. */
 import { expect, test } from "vitest";
 import { type Answer, type ApiServer, base64, type Stream, startApiServer } from "./fixture.ts";
 
@@ -15,7 +15,7 @@ async function remove(apiServer: ApiServer, key: string): Promise<void> {
 
 const create = (stream: Stream, create_request: object): Promise<void> => stream.send({ create_request });
 
-/** The events that a watch has got, as text: `a=1@3` for a put of revision 3, and `a@4` for a deletion. */
+/** The events that a watch received, as text: `a=1@3` for a put at revision 3, and `a@4` for a deletion. */
 function eventsOf({ answers }: Stream, id: number): string[] {
   const own = answers.filter(({ watch_id }) => watch_id === id);
   return own.flatMap(({ events }) =>
@@ -23,7 +23,7 @@ function eventsOf({ answers }: Stream, id: number): string[] {
   );
 }
 
-test("several watches of one call get their changes, each from its own revision on", async () => {
+test("watches on one stream each receive events according to their own start revision and filters", async () => {
   const apiServer = await startApiServer();
   await put(apiServer, "a", "1");
   await put(apiServer, "b", "1");
@@ -53,7 +53,7 @@ test("several watches of one call get their changes, each from its own revision 
   await stream.ended;
 });
 
-test("changes can have the entries before them", async () => {
+test("watch events include the previous entry with prev_kv", async () => {
   const apiServer = await startApiServer();
   const stream = apiServer.stream(WATCH);
   await create(stream, { ...ALL, prev_kv: true });
@@ -66,7 +66,7 @@ test("changes can have the entries before them", async () => {
   stream.cancel();
 });
 
-test("a cancelled watch gets no more changes", async () => {
+test("a cancelled watch receives no more events", async () => {
   const apiServer = await startApiServer();
   const stream = apiServer.stream(WATCH);
   await create(stream, ALL);
@@ -80,7 +80,7 @@ test("a cancelled watch gets no more changes", async () => {
   stream.cancel();
 });
 
-test("a watch that cannot begin is answered with the reason", async () => {
+test("a watch that cannot be created is cancelled with etcd's reason", async () => {
   const apiServer = await startApiServer();
   for (const value of ["1", "2", "3", "4"]) await put(apiServer, "a", value);
   await apiServer.call("etcdserverpb.KV/Compact", { revision: 3 });
@@ -103,7 +103,7 @@ test("a watch that cannot begin is answered with the reason", async () => {
   stream.cancel();
 });
 
-test("a large revision is divided only for clients that allow it", async () => {
+test("a large revision is not fragmented for a watch without the fragment option", async () => {
   const apiServer = await startApiServer();
   const stream = apiServer.stream(WATCH);
   await create(stream, ALL);
@@ -122,29 +122,32 @@ test("a large revision is divided only for clients that allow it", async () => {
   stream.cancel();
 });
 
-test.each([1, 2])("progress never falls below what a watch was told, with %i watches in the call", async (watches) => {
-  const apiServer = await startApiServer();
-  const stream = apiServer.stream(WATCH);
-  for (const key of ["busy", "idle"].slice(0, watches)) await create(stream, { key: base64(key) });
-  // A write is delivered between the request's read of the revision and its response.
-  const { store } = apiServer;
-  const history = store.history.bind(store);
-  store.history = async (options) => {
-    const result = await history(options);
-    const delivered = eventsOf(stream, 0).length;
-    await store.write({ type: "put", key: Buffer.from("busy"), value: Buffer.from("v"), ifRevision: null });
-    while (eventsOf(stream, 0).length === delivered)
-      await new Promise<void>((resolve) => apiServer.clock.after(1, resolve));
-    return result;
-  };
-  await stream.send({ progress_request: {} });
-  const own = stream.answers.filter(({ watch_id, created }) => watch_id !== 1 && !created);
-  expect(own.map(({ header, events }) => `${events.length > 0 ? "event" : "progress"} ${header.revision}`)).toEqual([
-    "event 1",
-    "progress 1",
-  ]);
-  stream.cancel();
-});
+test.each([1, 2])(
+  "watch progress never falls below the last delivered event, with %i watches on the stream",
+  async (watches) => {
+    const apiServer = await startApiServer();
+    const stream = apiServer.stream(WATCH);
+    for (const key of ["busy", "idle"].slice(0, watches)) await create(stream, { key: base64(key) });
+    // A write is delivered between the request's read of the revision and its response.
+    const { store } = apiServer;
+    const history = store.history.bind(store);
+    store.history = async (options) => {
+      const result = await history(options);
+      const delivered = eventsOf(stream, 0).length;
+      await store.write({ type: "put", key: Buffer.from("busy"), value: Buffer.from("v"), ifRevision: null });
+      while (eventsOf(stream, 0).length === delivered)
+        await new Promise<void>((resolve) => apiServer.clock.after(1, resolve));
+      return result;
+    };
+    await stream.send({ progress_request: {} });
+    const own = stream.answers.filter(({ watch_id, created }) => watch_id !== 1 && !created);
+    expect(own.map(({ header, events }) => `${events.length > 0 ? "event" : "progress"} ${header.revision}`)).toEqual([
+      "event 1",
+      "progress 1",
+    ]);
+    stream.cancel();
+  },
+);
 
 test.each([
   ["KV/Range", { key: base64("a"), revision: 1 }],

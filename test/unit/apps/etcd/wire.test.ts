@@ -1,4 +1,4 @@
-/** The forms in which requests arrive: JSON, and the frames of gRPC. */
+/** Request encodings: JSON and gRPC frames. */
 import { Readable } from "node:stream";
 import { gzipSync } from "node:zlib";
 import fc from "fast-check";
@@ -32,7 +32,7 @@ test.for([
   ],
   ["LeaseKeepAliveRequest", ' {"ID":1}\r\n{"ID":2}{"ID":3}\n', [{ ID: "1" }, { ID: "2" }, { ID: "3" }]],
   ["StatusRequest", "", [{}]],
-] as const)("%s is read from %s", async ([name, body, requests]) => {
+] as const)("parses a %s from the JSON body %s", async ([name, body, requests]) => {
   expect(await read(name, body)).toEqual(requests);
 });
 
@@ -48,11 +48,11 @@ test.for([
   ["RangeRequest", '{"key":"aw==","key":"bA=="}'],
   ["RangeRequest", "0"],
   ["RangeRequest", "key=aw"],
-] as const)("%s is refused: %s", async ([name, body]) => {
+] as const)("rejects a %s with the invalid JSON body %s", async ([name, body]) => {
   await expect(read(name, body)).rejects.toMatchObject({ code: 3 });
 });
 
-test("frames of gRPC are read however they are cut", () => {
+test("gRPC frames are decoded however the byte stream is split", () => {
   fc.assert(
     fc.property(fc.array(fc.uint8Array()), fc.integer({ min: 1, max: 40 }), (messages, size) => {
       const bytes = Buffer.concat(messages.map((message) => frameOf(message)));
@@ -64,7 +64,7 @@ test("frames of gRPC are read however they are cut", () => {
   );
 });
 
-test("the limit of a message also holds when it is compressed", () => {
+test("the gRPC message size limit also applies after decompression", () => {
   const packed = (bytes: number): Buffer => frameOf(gzipSync(Buffer.alloc(bytes))).fill(1, 0, 1);
   expect(new FrameReader(100).push(packed(100))).toEqual([Buffer.alloc(100)]);
   expect(() => new FrameReader(100).push(packed(101))).toThrow("at most 100 bytes");

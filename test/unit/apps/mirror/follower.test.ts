@@ -23,7 +23,7 @@ const clock: Clock = {
     return { cancel: () => clearTimeout(timer) };
   },
 };
-const pass = (ms: number) => vi.advanceTimersByTimeAsync(ms);
+const advance = (ms: number) => vi.advanceTimersByTimeAsync(ms);
 
 beforeEach(
   () => void vi.useFakeTimers({ now: START_MS, toFake: ["setTimeout", "clearTimeout", "Date", "performance"] }),
@@ -34,7 +34,7 @@ afterEach(() => void vi.useRealTimers());
 class Cluster extends SignedStore implements Omit<Source, "head" | "changes"> {
   readonly calls = { now: 0, page: 0, head: 0, changes: 0 };
   readonly failing: { [call in keyof Source]?: QuorateError | undefined } = {};
-  /** The watch returns only so many changes. */
+  /** The watch delivers at most this many changes. */
   delivered = Number.POSITIVE_INFINITY;
   /** The watch skips this key. */
   lost: string | null = null;
@@ -109,7 +109,7 @@ function mirrorOf(cluster: Cluster, everyMs = 1_000) {
   return {
     ...{ io, served, heads, ended, stop },
     health: () => JSON.parse(latin1(answerOf(served, "/health").body)),
-    /** As a reader proves them. */
+    /** The served values, verified as a reader would. */
     values() {
       const asked = { range: { from: "pub/", to: "pub0" }, minRevision: 0 };
       const { entries } = reader.accept(answerOf(served, "/range").body, asked);
@@ -122,119 +122,119 @@ async function started(everyMs?: number) {
   const cluster = new Cluster({ "pub/a": "1", "pub/b": "2", other: "3" });
   const mirror = mirrorOf(cluster, everyMs);
   expect(mirror.health()).toMatchObject({ status: "starting" });
-  await pass(1_100);
+  await advance(1_100);
   expect([mirror.values(), mirror.io.out()]).toEqual([{ a: "1", b: "2" }, "mirror  URL\n"]);
   return { cluster, mirror };
 }
 
-test("a write is served right after its interval, and not before; readers cause no request", async () => {
+test("a mirror serves a write only after its next refresh, and reads cause no requests to the cluster", async () => {
   const { cluster, mirror } = await started(5_000);
   cluster.write({ "pub/a": null, "pub/c": "4" });
   cluster.write({ other: "5" });
   const before = { ...cluster.calls };
-  await pass(3_700);
+  await advance(3_700);
   for (let read = 0; read < 10; read++) expect(mirror.values()).toEqual({ a: "1", b: "2" });
-  await pass(300);
+  await advance(300);
   expect(mirror.values()).toEqual({ b: "2", c: "4" });
   expect(cluster.calls).toEqual({ ...before, now: before.now + 1, head: before.head + 1 });
   mirror.stop.abort();
   expect([await mirror.ended, mirror.io.err()]).toEqual([undefined, ""]);
 });
 
-test("it serves its old head while only a part of the changes has arrived", async () => {
+test("a mirror keeps serving its old head until all changes for the new head have arrived", async () => {
   const { cluster, mirror } = await started();
   cluster.delivered = cluster.changes.length + 2;
   cluster.write({ "pub/a": null, "pub/new": "5", "pub/b": "6" });
-  await pass(3_000);
+  await advance(3_000);
   expect(mirror.values()).toEqual({ a: "1", b: "2" });
   cluster.delivered = Number.POSITIVE_INFINITY;
-  await pass(100);
+  await advance(100);
   expect([mirror.values(), cluster.calls.changes]).toEqual([{ b: "6", new: "5" }, 1]);
 });
 
-test("writes that never pause, also during the load, leave every head provable", async () => {
+test("a mirror serves verifiable heads under continuous writes, including writes during the initial load", async () => {
   const cluster = new Cluster(Object.fromEntries(Array.from({ length: 20 }, (_, at) => [`pub/${at}`, "0"])));
   const mirror = mirrorOf(cluster);
   for (let step = 0; step < 400; step++) {
     cluster.write({ [`pub/${(step * 7) % 23}`]: step % 5 === 0 ? null : `${step}` });
-    await pass(10);
+    await advance(10);
     if (mirror.heads.length > 0) mirror.values();
   }
   expect([mirror.heads.length, mirror.io.err()]).toEqual([4, ""]);
 });
 
-test("after compaction it is reloading the prefix, and serves its old head meanwhile", async () => {
+test("a mirror reloads the prefix after a compaction and serves its old head meanwhile", async () => {
   const { cluster, mirror } = await started();
   cluster.failing.changes = new QuorateError("COMPACTED", "gone");
   cluster.failing.page = new QuorateError("TIMEOUT", "timed out");
   cluster.write({ "pub/a": null, "pub/c": "4" });
-  await pass(100);
+  await advance(100);
   cluster.failing.changes = undefined;
-  await pass(3_000);
+  await advance(3_000);
   expect(mirror.values()).toEqual({ a: "1", b: "2" });
   cluster.failing.page = undefined;
-  await pass(2_000);
+  await advance(2_000);
   expect(mirror.values()).toEqual({ b: "2", c: "4" });
   expect(mirror.io.err()).toMatch(
     /is reloading the prefix \[COMPACTED\]\n.*\[TIMEOUT\]\n.*up to date, at revision 2\n$/,
   );
 });
 
-test("keys that do not fit a head are never served with it, and are loaded again", async () => {
+test("a mirror whose keys do not match a new head keeps the old head and reloads the keys", async () => {
   const { cluster, mirror } = await started();
   cluster.lost = "pub/a";
   cluster.write({ "pub/a": "lost" });
-  await pass(5_000);
+  await advance(5_000);
   expect(mirror.values()).toEqual({ a: "1", b: "2" });
-  await pass(7_000);
+  await advance(7_000);
   expect([mirror.values(), mirror.io.err()]).toEqual([{ a: "lost", b: "2" }, expect.stringContaining("do not match")]);
 });
 
-test("through an outage it keeps its last head, says so once, and is not healthy", async () => {
+test("during a cluster outage a mirror serves its last head, logs the outage once and turns unhealthy", async () => {
   const { cluster, mirror } = await started();
   cluster.failing.now = new QuorateError("QUORUM_UNAVAILABLE", "replica 2 at 10.0.0.2 is down");
-  await pass(5_000);
+  await advance(5_000);
   expect(mirror.health()).toMatchObject({ status: "ok", problem: "QUORUM_UNAVAILABLE" });
-  await pass(60_000);
+  await advance(60_000);
   expect([mirror.values(), answerOf(mirror.served, "/health").status]).toEqual([{ a: "1", b: "2" }, 503]);
   expect(mirror.health()).toMatchObject({ status: "stale", revision: "1", keys: 2, problem: "QUORUM_UNAVAILABLE" });
   cluster.failing.now = undefined;
-  await pass(1_100);
+  await advance(1_100);
   expect(mirror.health()).toMatchObject({ status: "ok", problem: null });
   expect(mirror.io.err().split("\n")).toHaveLength(3);
 });
 
-test("without heads it keeps only the last old change of a key", async () => {
+test("a mirror that gets no heads coalesces old changes of a key and catches up later", async () => {
   const { cluster, mirror } = await started();
   const stage = vi.spyOn(mirror.served.keys, "stage");
   cluster.failing.head = declinedError("NOT_MIRRORED");
   for (let second = 0; second < 60; second++) {
     cluster.write({ "pub/a": `${second}` });
-    await pass(1_000);
+    await advance(1_000);
   }
   expect(stage.mock.calls.length).toBeGreaterThan(25);
   expect(mirror.values()).toEqual({ a: "1", b: "2" });
   cluster.failing.head = undefined;
-  await pass(2_000);
+  await advance(2_000);
   expect([mirror.values(), cluster.calls.changes]).toEqual([{ a: "59", b: "2" }, 1]);
 });
 
-test("when replicas merge their cuts, it takes the heads that they have in common, and never an older one", async () => {
+test("a mirror keeps following without errors when the replicas sign heads less often than it polls", async () => {
   const { cluster, mirror } = await started();
-  await pass(8_000);
+  await advance(8_000);
   cluster.headsEveryMs = 8_000;
-  await pass(3_000);
+  await advance(3_000);
   expect(mirror.health().timeMs % 8_000).toBe(1_000);
   cluster.write({ "pub/a": "new" });
-  await pass(8_000);
+  await advance(8_000);
   expect([mirror.values(), mirror.io.err()]).toEqual([{ a: "new", b: "2" }, ""]);
   expect(cluster.calls.now).toBeLessThan(28);
 });
 
-test("it does not follow a cluster that has lost writes", async () => {
+test("a mirror does not follow a cluster whose revision has gone backwards", async () => {
   const { cluster, mirror } = await started();
   cluster.revision = cluster.changes.length = 0;
-  await pass(3_000);
+  await advance(3_000);
   expect([mirror.values(), mirror.health().problem]).toEqual([{ a: "1", b: "2" }, "WENT_BACK"]);
 });
 
@@ -242,21 +242,21 @@ test.each([
   ["NOT_MIRRORED", 'add exactly this prefix to "mirrored" in node.yaml'],
   ["NOT_PERMITTED", "kv client grant --read"],
   ["LEVEL_TOO_LOW", "kv view upgrade"],
-] as const)("before its first head, %s ends it before it loads anything", async (code, advice) => {
+] as const)("a starting mirror exits with advice on %s before loading any keys", async (code, advice) => {
   const cluster = new Cluster({ "pub/a": "1" });
   cluster.failing.head = declinedError(code);
   const { ended } = mirrorOf(cluster);
-  await pass(100);
+  await advance(100);
   expect([await ended, cluster.calls.page]).toMatchObject([{ code, message: expect.stringContaining(advice) }, 0]);
 });
 
-test("before its first head, it waits for replicas that are not ready", async () => {
+test("a starting mirror responds with 503 and retries until the replicas are ready", async () => {
   const cluster = new Cluster({ "pub/a": "1" });
   cluster.failing.head = new QuorateError("TIMEOUT", "timed out");
   const mirror = mirrorOf(cluster);
-  await pass(3_000);
+  await advance(3_000);
   expect([answerOf(mirror.served, "/get?key=pub/a").status, mirror.io.out()]).toEqual([503, ""]);
   cluster.failing.head = undefined;
-  await pass(2_000);
+  await advance(2_000);
   expect(mirror.values()).toEqual({ a: "1" });
 });

@@ -1,4 +1,4 @@
-/** A store in memory whose heads a cluster of keys signs, as the source of mirrors in tests. */
+/** An in-memory store with heads signed by test replica keys: the source of mirrors in tests. */
 
 import { once } from "node:events";
 import { createServer, type ServerResponse } from "node:http";
@@ -67,7 +67,7 @@ export class SignedStore {
     return { revision, timeMs, view: note.view, root, signed, views: this.notary.views, madeAt: performance.now() };
   }
 
-  /** A mirror that stays at the present state. */
+  /** A mirror frozen at the current state. */
   served(forged: Forgery = {}): Served {
     const keys = new MirroredKeys(crypto);
     const head = this.head(forged);
@@ -89,7 +89,7 @@ export interface Site {
   answer: (target: string, response: ServerResponse) => Pick<Answer, "status" | "body"> | undefined;
 }
 
-/** An HTTP server that says whatever the test wants, until the test ends. */
+/** An HTTP server with scripted responses, closed when the test ends. */
 export async function site(answer: Site["answer"]): Promise<Site> {
   const server = createServer({ maxHeaderSize: 32 * 1024 }, ({ url = "" }, response) => {
     made.asked.push(url);
