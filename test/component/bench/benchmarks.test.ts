@@ -1,4 +1,4 @@
-/** What `npm run bench` says without measuring anything. */
+/** The output of `npm run bench` that needs no measurement. */
 import { spawnSync } from "node:child_process";
 import { fileURLToPath } from "node:url";
 import { expect, test } from "vitest";
@@ -11,7 +11,7 @@ test("the help of each benchmark shows its command", () => {
   expect([...BENCHMARKS.keys()].filter((name) => !helpOf(name).includes(`npm run bench -- ${name}`))).toEqual([]);
 });
 
-test("without a name the names are listed, and an unknown name is refused", () => {
+test("npm run bench lists the benchmarks when given no name, and rejects an unknown name", () => {
   expect(run(MAIN)).toMatchObject({ status: 0, stdout: expect.stringMatching(/^ {2}leader-kill +how long/m) });
   expect(run(MAIN, "leader")).toMatchObject({
     status: 2,
@@ -19,7 +19,7 @@ test("without a name the names are listed, and an unknown name is refused", () =
   });
 });
 
-test("the parts of `all` are benchmarks, and can be chosen", () => {
+test("the `all` benchmark lists only known benchmarks and can select a subset", () => {
   const parts = (...args: string[]): string[] =>
     run(...commandOf("all"), "--list", ...args).stdout.match(/(?<=^npm run bench -- )\S+/gm) ?? [];
   const all = parts();

@@ -1,4 +1,4 @@
-/** Tables of round-trip times, and the proxy that makes them real. */
+/** Round-trip time tables, and the proxy that applies their delays. */
 import { once } from "node:events";
 import { type AddressInfo, connect, createServer } from "node:net";
 import { buffer } from "node:stream/consumers";
@@ -7,7 +7,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { BACK_HOST, DelayProxy, FRONT_HOST } from "../../bench/harness/delay-proxy.ts";
 import { Sites, sitesIn } from "../../bench/harness/sites.ts";
 
-test("--rtt and --sites are taken out of a command line", () => {
+test("the benchmarks parse and validate --rtt, --sites and --mbit, and pass on the other arguments", () => {
   const even = sitesIn(["--rounds", "1", "--rtt=50", "--json"]);
   expect(even.rest).toEqual(["--rounds", "1", "--json"]);
   expect([even.sites?.between(1, 3), even.sites?.toClients(0), even.sites?.usualMs]).toEqual([50, 50, 50]);
@@ -20,7 +20,7 @@ test("--rtt and --sites are taken out of a command line", () => {
   expect(() => sitesIn(["--rtt", "5", "--sites", "x"])).toThrow("either");
 });
 
-test("a table may have commas and any line ends, and a wrong one is refused with its cause", () => {
+test("a round-trip time table may use commas and CRLF, and an invalid one is rejected with the reason", () => {
   expect(Sites.parse("a,1,30\r\nb,30,1\r\n").usualMs).toBe(30);
   expect(() => Sites.parse("# nothing")).toThrow("no site");
   expect(() => Sites.parse("a 1 30\nb 30")).toThrow("the site b has 1 times, but there are 2 sites");
@@ -28,7 +28,7 @@ test("a table may have commas and any line ends, and a wrong one is refused with
 });
 
 test.skipIf(process.platform !== "linux")(
-  "the proxy passes all bytes in order, and then the end",
+  "the delay proxy forwards all bytes in order, followed by the end of the stream",
   async () => {
     const sent = Buffer.from(Array.from({ length: 500_000 }, (_, at) => at).join());
     const back = createServer((socket) => socket.once("data", () => socket.end(sent)));

@@ -23,8 +23,8 @@ function recorder(...times: readonly number[]): HistoryRecorder {
   return new HistoryRecorder(() => left.shift() ?? Number.NaN);
 }
 
-describe("recording", () => {
-  test("calls with their times and outcomes; those still open are unknown", () => {
+describe("history recorder", () => {
+  test("records the times and outcomes of calls, and marks open calls as unknown", () => {
     const history = recorder(1, 2, 3, 4, 5, 6);
     const a = history.begin("a", "k", PUT);
     const b = history.begin("b", "k", GET);
@@ -46,7 +46,7 @@ describe("recording", () => {
     expect(checkHistory(history.records).verdict).toBe("ok");
   });
 
-  test("after an unknown outcome a process goes on under another name", () => {
+  test("gives a process a new name after a call of unknown outcome", () => {
     const history = recorder(1, 2, 3, 4, 5);
     history.begin("a", "k", PUT).unknown();
     history.begin("a", "k", GET).unknown();
@@ -55,7 +55,7 @@ describe("recording", () => {
     expect(checkHistory(history.records).verdict).toBe("ok");
   });
 
-  test("one open call a process, one end a call, a clock that does not go back", () => {
+  test("throws on overlapping calls of one process, a call ended twice, or a clock that goes backwards", () => {
     const history = recorder(1, 2, 2, 1);
     const call = history.begin("a", "k", PUT);
     expect(() => history.begin("a", "k", GET)).toThrow("open already");
@@ -67,29 +67,29 @@ describe("recording", () => {
   });
 });
 
-describe("saved", () => {
+describe("history files", () => {
   const records: HistoryRecord[] = generateHistory(seeded(3)).map(({ record }) => record);
 
-  test("comes back as it was", () => {
+  test("a history survives encoding and decoding unchanged", () => {
     expect(decodeHistory(encodeHistory(records))).toEqual(records);
   });
 
   test.each([
-    ["nothing", "\n\n"],
-    ["no JSON", "{"],
-    ["another shape", '{"process":"a"}'],
-    ["a field too much", encodeHistory(records.slice(0, 1)).replace("{", '{"more":1,')],
-    ["no such answer", encodeHistory(records).replace('"type":"found"', '"type":"lost"')],
-    ["a time that is none", encodeHistory(records.slice(0, 1)).replace(/"callUs":\d+/, '"callUs":null')],
-  ])("%s is refused", (_, text) => {
+    ["an empty file", "\n\n"],
+    ["invalid JSON", "{"],
+    ["a record with missing fields", '{"process":"a"}'],
+    ["a record with an unknown field", encodeHistory(records.slice(0, 1)).replace("{", '{"more":1,')],
+    ["an unknown answer type", encodeHistory(records).replace('"type":"found"', '"type":"lost"')],
+    ["a null call time", encodeHistory(records.slice(0, 1)).replace(/"callUs":\d+/, '"callUs":null')],
+  ])("decoding rejects %s", (_, text) => {
     expect(() => decodeHistory(text)).toThrow(HistoryError);
   });
 
-  test("a refusal names the line", () => {
+  test("a decoding error includes the line number", () => {
     expect(() => decodeHistory(`${encodeHistory(records.slice(0, 2))}\nnonsense\n`)).toThrow("line 4");
   });
 
-  test("the command tells linearizable, not linearizable, not a history and undecided apart", () => {
+  test("check-history has distinct exit codes for linearizable, non-linearizable, invalid and undecided", () => {
     const folder = mkdtempSync(join(tmpdir(), "quorate-history-"));
     try {
       const run = (text: string, ...rest: readonly string[]): { status: number | null; output: string } => {

@@ -1,4 +1,4 @@
-/** deploy/backup.sh keeps the newest good backups, whatever kv does. A script plays kv here; test/deploy has the real one. */
+/** deploy/backup.sh keeps the newest good backups even if kv fails. A stub replaces kv; test/deploy uses the real one. */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -35,7 +35,7 @@ const days = (): number[] =>
     .map((name) => Number(readFileSync(inFolder(name), "utf8")));
 
 describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
-  test("keeps the newest, and leaves other files alone", () => {
+  test("keeps the newest backups and leaves other files alone", () => {
     backUp(11);
     writeFileSync(inFolder("by-hand.qsnap"), "1");
     for (const day of [12, 13]) expect(backUp(day)).toMatchObject({ status: 0, stderr: "" });
@@ -50,7 +50,7 @@ describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
     expect(readdirSync(inFolder())).toEqual(before);
   });
 
-  test("does not count a damaged backup, and reports it once", () => {
+  test("reports a damaged backup once and does not count it towards retention", () => {
     for (const day of [11, 12]) backUp(day);
     writeFileSync(inFolder("20300112T030000Z.qsnap"), "0");
     expect(backUp(13)).toMatchObject({ status: 1, stderr: expect.stringContaining("20300112T030000Z.qsnap") });
@@ -58,12 +58,12 @@ describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
     expect(backUp(14).status).toBe(0);
   });
 
-  test("keeps the new one when the clock was set back", () => {
+  test("keeps the new backup when the clock was set back", () => {
     for (const day of [21, 22, 11]) backUp(day);
     expect(days()).toEqual([11, 22]);
   });
 
-  test("never lets another cluster push out a backup, and reads its file in UTF-16", () => {
+  test("never evicts a backup because of another cluster's, and reads a UTF-16 cluster file", () => {
     backUp(11);
     const text = `\ufeff{\r\n"clusterId": "${"F".repeat(64)}"\r\n}`;
     writeFileSync(join(top, "cluster.json"), Buffer.from(text, "utf16le"));
@@ -71,7 +71,7 @@ describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
     expect(days()).toEqual([11]);
   });
 
-  test("refuses a second run at the same time", () => {
+  test("refuses to run concurrently with another backup", () => {
     backUp(11);
     const second = backUp(12, {}, ["flock", inFolder(".lock"), "sh", SCRIPT, "my backups", "1"]);
     expect(second).toMatchObject({ status: 1, stderr: expect.stringContaining("another run") });
@@ -84,7 +84,7 @@ describe.skipIf(process.platform !== "linux")("quorate-backup", () => {
     [["unmounted", "2"], {}, /the directory unmounted does not exist/],
     [["my backups", "2"], { KV_CLUSTER: "" }, /KV_CLUSTER must name/],
     [["my backups", "2"], { KV_CLUSTER: "bin/kv" }, /not a valid cluster\.json/],
-  ])("refuses %j with %j", (args, env, why) => {
+  ])("rejects the arguments %j with the environment %j", (args, env, why) => {
     expect(backUp(11, env, ["sh", SCRIPT, ...args])).toMatchObject({ status: 2, stderr: expect.stringMatching(why) });
     expect(readdirSync(join(top, "my backups"))).toEqual([]);
   });

@@ -1,4 +1,4 @@
-/** What the chart's first container does to a replica's volume. */
+/** What the Helm chart's init container does to a replica's volume. */
 import { spawnSync } from "node:child_process";
 import { chmodSync, existsSync, mkdirSync, mkdtempSync, readdirSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -28,18 +28,18 @@ function prepare(changes: Record<string, string> = {}) {
   return spawnSync("sh", [SCRIPT], { env, encoding: "utf8" });
 }
 
-describe.skipIf(process.platform !== "linux")("prepare.sh", () => {
-  test("allows a first start", () => {
+describe.skipIf(process.platform !== "linux")("the Helm init script prepare.sh", () => {
+  test("writes the founding marker on a first start", () => {
     expect(prepare()).toMatchObject({ status: 0, stderr: "" });
     expect(readdirSync(home("data"))).toEqual([FOUNDING_MARKER, UPGRADES_FILE]);
   });
 
-  test("gives a later empty volume the key, but not the claim that it has never voted", () => {
+  test("gives an empty volume the key but no founding marker after the first-start deadline", () => {
     expect(prepare({ FIRST_START_UNTIL: "2020-01-01T00:00:00Z" }).status).toBe(0);
     expect([existsSync(home("replica.key")), readdirSync(home("data"))]).toEqual([true, []]);
   });
 
-  test("brings back neither the marker nor an erased key", () => {
+  test("restores neither the founding marker nor a retired key on a used volume", () => {
     prepare();
     for (const name of ["replica.key", `data/${FOUNDING_MARKER}`]) rmSync(home(name));
     writeFileSync(home("replica.key.retired"), "");
@@ -47,14 +47,14 @@ describe.skipIf(process.platform !== "linux")("prepare.sh", () => {
     expect([existsSync(home("replica.key")), readdirSync(home("data"))]).toEqual([false, [UPGRADES_FILE]]);
   });
 
-  test("closes a key that Kubernetes has opened to the group, and needs no Secret then", () => {
+  test("resets a key that Kubernetes made group-accessible to mode 600, without needing the Secret", () => {
     prepare();
     chmodSync(home("replica.key"), 0o660);
     rmSync(join(top, "2"), { recursive: true });
     expect([prepare().status, statSync(home("replica.key")).mode & 0o777]).toEqual([0, 0o600]);
   });
 
-  test.each(["replica.key", FOUNDING_MARKER])("names a missing %s, and leaves the volume unused", (name) => {
+  test.each(["replica.key", FOUNDING_MARKER])("reports a missing %s and leaves the volume untouched", (name) => {
     rmSync(join(top, "2", name));
     expect(prepare()).toMatchObject({ status: 2, stderr: expect.stringContaining(`has no ${name}`) });
     expect(existsSync(home())).toBe(false);

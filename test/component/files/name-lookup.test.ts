@@ -1,4 +1,4 @@
-/** Names whose lookups never end do not block other names. No test asks a name server. */
+/** DNS lookups that hang do not block other names. No test queries a name server. */
 import type { ChildProcess } from "node:child_process";
 import type { LookupAddress } from "node:dns";
 import { once } from "node:events";
@@ -33,7 +33,7 @@ const ask = (lookup: LookupFunction, host: string, all = true): Promise<unknown>
 
 afterEach(() => void vi.useRealTimers());
 
-test("dials of one name share a lookup and its error, and the next dial asks again", async () => {
+test("concurrent dials of one host share a DNS lookup and its error, and a later dial looks it up again", async () => {
   const { resolve, asked, fail } = resolver();
   const lookup = sharedLookup(resolve);
   const dials = [ask(lookup, "dead"), ask(lookup, "dead"), ask(lookup, "dead", false)];
@@ -45,7 +45,7 @@ test("dials of one name share a lookup and its error, and the next dial asks aga
   expect(asked).toEqual(["dead", "dead"]);
 });
 
-test("an answer has the form that was asked for, and is not cached", async () => {
+test("a DNS lookup returns one or all addresses as requested, and is not cached", async () => {
   const { resolve, asked } = resolver();
   const lookup = sharedLookup(resolve);
   expect(await ask(lookup, "a")).toEqual([FOUND]);
@@ -53,7 +53,7 @@ test("an answer has the form that was asked for, and is not cached", async () =>
   expect(asked).toEqual(["a", "a"]);
 });
 
-test("healthy names need no child process", async () => {
+test("DNS lookups that answer promptly do not use the child process", async () => {
   vi.useFakeTimers();
   const [own, child] = [resolver(), resolver()];
   const lookup = sharedLookup(oneAtATime(own.resolve, child.resolve));
@@ -62,7 +62,7 @@ test("healthy names need no child process", async () => {
   expect([own.asked, child.asked]).toEqual([["a", "b", "c"], []]);
 });
 
-test.each([1, 2, 10])("%i dead names take one thread of the process, and block no healthy name", async (f) => {
+test.each([1, 2, 10])("%i hanging DNS lookups occupy only one thread and do not block a healthy name", async (f) => {
   vi.useFakeTimers();
   const [own, child] = [resolver(), resolver()];
   const lookup = sharedLookup(oneAtATime(own.resolve, child.resolve));
@@ -79,7 +79,7 @@ test.each([1, 2, 10])("%i dead names take one thread of the process, and block n
   expect(own.asked).toEqual(["dead-0", "b"]);
 });
 
-describe("the child process", () => {
+describe("the DNS lookup child process", () => {
   const query: NameQuery = { host: "127.0.0.2", family: 0, hints: 0 };
 
   function withChild(): { resolve: Resolve; children: ChildProcess[] } {
@@ -95,7 +95,7 @@ describe("the child process", () => {
     return { resolve, children };
   }
 
-  test("passes on addresses and errors, and ends when its parent is gone", async () => {
+  test("returns addresses and errors, and exits when its parent disconnects", async () => {
     const { resolve, children } = withChild();
     expect(await resolve(query)).toEqual([{ address: "127.0.0.2", family: 4 }]);
     await expect(resolve({ ...query, family: 5 })).rejects.toMatchObject({ code: "ERR_INVALID_ARG_VALUE" });
@@ -105,7 +105,7 @@ describe("the child process", () => {
     await once(child, "exit");
   });
 
-  test("if it dies, the fallback answers, and the next lookup starts another", async () => {
+  test("is replaced on the next lookup if it dies, and the fallback resolver answers meanwhile", async () => {
     const { resolve, children } = withChild();
     const answer = resolve(query);
     children[0]?.kill("SIGKILL");
@@ -113,12 +113,12 @@ describe("the child process", () => {
     expect(await resolve(query)).toEqual([{ address: "127.0.0.2", family: 4 }]);
   });
 
-  test("if it cannot start, the fallback answers", async () => {
+  test("is replaced by the fallback resolver if it cannot start", async () => {
     expect(await inChildProcess(resolver().resolve, () => null)(query)).toEqual(FOUND);
   });
 });
 
-test("a name is slow while its lookup hangs, and not after a quick answer or error", async () => {
+test("a host name counts as slow while its DNS lookup hangs, but not after a quick answer or error", async () => {
   vi.useFakeTimers();
   const { resolve, asked, fail } = resolver();
   const isSlow = slowNames((host) => resolve({ host, family: 0, hints: 0 }));

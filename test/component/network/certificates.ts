@@ -9,7 +9,7 @@ export interface MadeCertificate extends CertificateFiles {
   readonly key: string;
 }
 
-/** Writes `NAME.crt` and `NAME.key`: a certificate for this host that signs itself and is valid for some days from now. */
+/** Writes `NAME.crt` and `NAME.key`: a self-signed certificate for `host`, valid for `days` from now. */
 export function madeCertificate(
   folder: string,
   name: string,

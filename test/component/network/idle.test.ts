@@ -1,4 +1,4 @@
-/** Which connections the gateway on the library ws takes for dead (docs/reference/limits.md, "Timeouts"). uWebSockets.js does this itself. */
+/** Idle timeouts of the ws gateway (docs/reference/limits.md, "Timeouts"). uWebSockets.js implements its own. */
 import { once } from "node:events";
 import type { Socket } from "node:net";
 import { setImmediate as turn } from "node:timers/promises";
@@ -7,7 +7,7 @@ import { WebSocket } from "ws";
 import { GATEWAY_LIMITS } from "../../../server/network/gateway/client-session.ts";
 import { openWsGateway } from "../../../server/network/gateway/gateway-ws.ts";
 
-test("a silent client is pinged and then cut off, but not one that answers or sends a frame slowly", async () => {
+test("the gateway pings and then disconnects a silent client, but keeps one that answers or sends slowly", async () => {
   vi.useFakeTimers({ toFake: ["setInterval", "clearInterval"] });
   onTestFinished(() => void vi.useRealTimers());
   const nothing = (): void => undefined;

@@ -1,4 +1,4 @@
-/** Log lines and a reader that stops reading (docs/operating/monitoring.md). */
+/** Log output when its reader stalls (docs/operating/monitoring.md). */
 import { execFileSync } from "node:child_process";
 import { closeSync, constants, openSync, readSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
@@ -31,7 +31,7 @@ function read(): string {
   return bytes.toString("utf8", 0, length);
 }
 
-test("lines that nobody reads are kept up to a limit, then left out, and the log says how many", async () => {
+test("the logger buffers unread lines up to a limit, then drops lines and reports how many", async () => {
   const output = new LogOutput(pipe, LIMIT);
   const logger = openLogger({ level: "info", replica: 3 }, output);
   const words = "x".repeat(1_000);
@@ -44,17 +44,17 @@ test("lines that nobody reads are kept up to a limit, then left out, and the log
   logger.info({}, "the reader is back");
   text += read();
   const lines = text.trimEnd().split("\n");
-  const said = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
+  const entries = lines.map((line) => JSON.parse(line) as Record<string, unknown>);
   const kept = Array.from({ length: 200 - lost }, (_, number) => number);
-  expect(said.slice(0, -2).map(({ number }) => number)).toEqual(kept);
-  expect(said.at(-2)).toMatchObject({ level: 40, lines: lost, replica: 3 });
-  expect(said.at(-1)).toMatchObject({ msg: "the reader is back" });
+  expect(entries.slice(0, -2).map(({ number }) => number)).toEqual(kept);
+  expect(entries.at(-2)).toMatchObject({ level: 40, lines: lost, replica: 3 });
+  expect(entries.at(-1)).toMatchObject({ msg: "the reader is back" });
 
   logger.info({}, "and nothing is missing");
   expect(read().split("\n")).toHaveLength(2);
 });
 
-test("a log that cannot be written ends nothing, and its lines are counted", async () => {
+test("the logger survives write errors and counts the lost lines", async () => {
   const full = openSync("/dev/full", "w");
   try {
     const output = new LogOutput(full, LIMIT);

@@ -18,7 +18,7 @@ const answers = (port: number): Promise<boolean> =>
 const quiet = () => undefined;
 const SILENT = { info: quiet, warn: quiet, error: quiet };
 
-/** Somebody else's, who answers nobody. */
+/** A port held by another server, which drops every connection. */
 async function takenPort(): Promise<{ taken: Server; port: number }> {
   const taken = createServer((socket) => socket.destroy());
   await new Promise<void>((resolve) => taken.listen(0, host, resolve));
@@ -27,7 +27,7 @@ async function takenPort(): Promise<{ taken: Server; port: number }> {
 
 beforeEach(() => fakeTimers("Timeout"));
 
-test("a port that is taken is tried again, once it is said; meanwhile the one before answers", async () => {
+test("the admin endpoint retries a move to a busy port, logs it once, and serves on the old port meanwhile", async () => {
   const { taken, port } = await takenPort();
   const lines: string[] = [];
   const say = (_detail: object, message: string) => lines.push(message);
@@ -52,7 +52,7 @@ test("a port that is taken is tried again, once it is said; meanwhile the one be
   }
 });
 
-test("told to go elsewhere while it waits for a port, it does not go back there", async () => {
+test("the admin endpoint stops retrying a busy port when it is moved again", async () => {
   const { taken, port } = await takenPort();
   const endpoint = await AdminEndpoint.open({ routes, logger: SILENT }, { host, port: 0 });
   try {
@@ -67,7 +67,7 @@ test("told to go elsewhere while it waits for a port, it does not go back there"
   }
 });
 
-test("who closes it before ends the tries", async () => {
+test("the admin endpoint stops retrying a busy port when it is closed", async () => {
   const { taken, port } = await takenPort();
   const endpoint = await AdminEndpoint.open({ routes, logger: SILENT }, { host, port: 0 });
   await endpoint.move({ host, port });
@@ -77,7 +77,7 @@ test("who closes it before ends the tries", async () => {
   expect(await answers(port)).toBe(false);
 });
 
-test("a first address that is not there yet is tried again, and the replica does not wait for it", async () => {
+test("the admin endpoint does not block startup on an address that is not available yet", async () => {
   const lines: string[] = [];
   const say = (_detail: object, message: string) => lines.push(message);
   const logger = { info: say, warn: say, error: say };

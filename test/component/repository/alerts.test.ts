@@ -8,15 +8,15 @@ import { temporaryFolder } from "../../unit/cli/streams.ts";
 const RULES = fileURLToPath(new URL("../../../docs/monitoring/alerts.yml", import.meta.url));
 const MISSING = spawnSync("promtool", ["--version"]).status === 0 ? null : "promtool is not installed";
 
-/** Series in the notation of promtool, one value a minute. A name without `quorate_`, and its labels, lead to its values. */
+/** Maps a metric name (without `quorate_`) and its labels to a series in promtool's notation, one value per minute. */
 type Replica = Readonly<Record<string, string>>;
 
 /** One value for five minutes, then another. */
-const turns = (before: number, after: number | "stale"): string =>
+const changesTo = (before: number, after: number | "stale"): string =>
   `${before}x4 ${after === "stale" ? after : `${after}x30`}`;
 const always = (value: number): string => `${value}x35`;
 const RISES = "0+2000x35";
-const STANDS = "0+2000x4 8000x30";
+const STALLS = "0+2000x4 8000x30";
 
 function healthy(id: number): Replica {
   const links = [0, 1, 2, 3]
@@ -38,13 +38,13 @@ function healthy(id: number): Replica {
 
 function down(id: number): Replica {
   const ended = Object.entries(healthy(id)).map(([name, values]) => [name, `${values.replace("x35", "x4")} stale`]);
-  return { ...Object.fromEntries(ended), up: turns(1, 0) };
+  return { ...Object.fromEntries(ended), up: changesTo(1, 0) };
 }
 
 const without = (...peers: number[]): Replica =>
-  Object.fromEntries(peers.map((peer) => [`replica_connected replica="${peer}"`, turns(1, 0)]));
-const IDLE: Replica = { pending_requests: always(0), instances_decided: STANDS, instances_executed: STANDS };
-const UNREADY: Replica = { ...IDLE, ready: turns(1, 0) };
+  Object.fromEntries(peers.map((peer) => [`replica_connected replica="${peer}"`, changesTo(1, 0)]));
+const IDLE: Replica = { pending_requests: always(0), instances_decided: STALLS, instances_executed: STALLS };
+const UNREADY: Replica = { ...IDLE, ready: changesTo(1, 0) };
 const fault = (code: string, values: string): Replica => ({
   [`rejected_total source="message",from="2",code="${code}"`]: values,
 });
@@ -54,7 +54,7 @@ const quota = (used: number): Replica => ({
   'party_quota_bytes party=""': always(0),
   'party_used_bytes party=""': always(10),
 });
-const atFirst = (series: Replica) => (id: number) => (id === 0 ? series : {});
+const onReplica0 = (series: Replica) => (id: number) => (id === 0 ? series : {});
 
 /** What differs from a healthy replica, and all alerts that fire within twenty minutes. */
 const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, string]>> = {
@@ -71,52 +71,52 @@ const SITUATIONS: Readonly<Record<string, readonly [(id: number) => Replica, str
     "NoQuorum ReplicaDown ReplicaDisconnected ReplicaNotReady",
   ],
   "all are down": [down, "NoQuorum ReplicaDown"],
-  "all have left the discovery": [(id) => ({ ...down(id), up: turns(1, "stale") }), "TargetsGone"],
+  "all targets have left service discovery": [(id) => ({ ...down(id), up: changesTo(1, "stale") }), "TargetsGone"],
   "two disks are lost": [() => UNREADY, "NoQuorum ReplicaNotReady"],
-  "one liar says that it is ready": [(id) => (id === 3 ? IDLE : UNREADY), "NoQuorum ReplicaNotReady"],
-  "an earlier release is split in halves": [
+  "one faulty replica claims to be ready": [(id) => (id === 3 ? IDLE : UNREADY), "NoQuorum ReplicaNotReady"],
+  "a cluster on an earlier release is partitioned in halves": [
     (id) => ({ ...IDLE, ready: "_", ...(id < 2 ? without(2, 3) : without(0, 1)) }),
     "NoQuorum ReplicaDisconnected",
   ],
-  "nobody leads": [() => ({ ...UNREADY, is_leader: always(0) }), "NoLeader NoQuorum ReplicaNotReady"],
-  "requests wait in vain": [() => ({ ...IDLE, pending_requests: always(3) }), "WritesStopped"],
+  "there is no leader": [() => ({ ...UNREADY, is_leader: always(0) }), "NoLeader NoQuorum ReplicaNotReady"],
+  "pending requests are not decided": [() => ({ ...IDLE, pending_requests: always(3) }), "WritesStopped"],
   "the former leader is cut off": [
     (id) =>
       id === 0
         ? { ...UNREADY, ...without(1, 2, 3), pending_requests: always(3) }
-        : { ...without(0), is_leader: turns(0, id === 1 ? 1 : 0) },
+        : { ...without(0), is_leader: changesTo(0, id === 1 ? 1 : 0) },
     "ReplicaBehind ReplicaDisconnected ReplicaNotReady",
   ],
-  "a member is removed": [() => ({ 'replica_connected replica="4"': turns(1, "stale") }), ""],
-  "one replica claims to be far ahead": [atFirst({ instances_executed: always(1e9) }), ""],
-  "one disk is low": [atFirst({ refuses_puts: turns(0, 1), alarms: turns(0, 1) }), "Alarm"],
-  "all disks are low": [() => ({ refuses_puts: turns(0, 1) }), "PutsRefused"],
-  "the first false signature": [atFirst(fault("WRITE_SIGNATURE", "_x4 1x30")), "ReplicaMisbehaves"],
+  "a member is removed": [() => ({ 'replica_connected replica="4"': changesTo(1, "stale") }), ""],
+  "one replica claims to be far ahead": [onReplica0({ instances_executed: always(1e9) }), ""],
+  "one disk is low": [onReplica0({ refuses_puts: changesTo(0, 1), alarms: changesTo(0, 1) }), "Alarm"],
+  "all disks are low": [() => ({ refuses_puts: changesTo(0, 1) }), "PutsRefused"],
+  "the first invalid signature is seen": [onReplica0(fault("WRITE_SIGNATURE", "_x4 1x30")), "ReplicaMisbehaves"],
   "a leader has crashed once": [() => fault("REQUEST_OVERDUE", "_x4 1x30"), ""],
-  "a leader is late again and again": [() => fault("SLOW_LEADER", "0+2x35"), "ReplicaMisbehaves"],
-  "a replica has signed two votes": [atFirst({ 'contradiction replica="2"': "_x4 1x30" }), "Contradiction"],
-  "states differ": [atFirst({ root_mismatches_total: turns(0, 1) }), "StatesDiffer"],
+  "a leader is repeatedly slow": [() => fault("SLOW_LEADER", "0+2x35"), "ReplicaMisbehaves"],
+  "a replica has signed two votes": [onReplica0({ 'contradiction replica="2"': "_x4 1x30" }), "Contradiction"],
+  "states differ": [onReplica0({ root_mismatches_total: changesTo(0, 1) }), "StatesDiffer"],
   "leaders change often": [() => ({ regency_changes_total: "0+1x35" }), "LeaderChangesOften"],
   "administrators move the leader often": [
     () => ({ regency_changes_total: "0+1x35", leader_moves_total: "0+1x35" }),
     "",
   ],
-  "requests are refused": [atFirst({ 'requests_total result="busy"': RISES }), "TooManyRequests"],
+  "requests are refused": [onReplica0({ 'requests_total result="busy"': RISES }), "TooManyRequests"],
   "a disk is slow": [
-    atFirst({
+    onReplica0({
       'phase_seconds_bucket phase="journal",le="0.05"': always(0),
       'phase_seconds_bucket phase="journal",le="1"': RISES,
       'phase_seconds_bucket phase="journal",le="+Inf"': RISES,
     }),
     "DiskSlow",
   ],
-  "a CPU is slow": [atFirst({ nodejs_eventloop_lag_p99_seconds: always(0.5) }), "CpuSlow"],
-  "a clock is behind": [atFirst({ clock_error_seconds: turns(0, -9) }), "ClockWrong"],
+  "a CPU is slow": [onReplica0({ nodejs_eventloop_lag_p99_seconds: always(0.5) }), "CpuSlow"],
+  "a clock is behind": [onReplica0({ clock_error_seconds: changesTo(0, -9) }), "ClockWrong"],
   "a quota is nearly used up": [() => quota(950), "QuotaNearlyFull"],
   "one replica claims that a quota is used up": [(id) => quota(id === 0 ? 1_000 : 500), ""],
-  "a proposal waits": [() => ({ pending_proposals: always(1) }), "ProposalPending"],
-  "one replica claims that a proposal waits": [(id) => ({ pending_proposals: always(id === 0 ? 1 : 0) }), ""],
-  "lines of a log are lost": [atFirst({ log_lines_lost_total: turns(0, 9) }), "LogLinesLost"],
+  "a proposal is pending": [() => ({ pending_proposals: always(1) }), "ProposalPending"],
+  "one replica claims that a proposal is pending": [(id) => ({ pending_proposals: always(id === 0 ? 1 : 0) }), ""],
+  "log lines are lost": [onReplica0({ log_lines_lost_total: changesTo(0, 9) }), "LogLinesLost"],
 };
 
 function seriesOf(id: number, replica: Replica): object[] {
@@ -127,7 +127,7 @@ function seriesOf(id: number, replica: Replica): object[] {
   });
 }
 
-test("each situation raises its alerts, and no others", ({ skip }) => {
+test("the Prometheus rules fire exactly the expected alerts in each scenario", ({ skip }) => {
   skip(MISSING !== null, MISSING ?? "");
   const tests = Object.entries(SITUATIONS).map(([name, [changes, alerts]]) => ({
     name,

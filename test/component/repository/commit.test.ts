@@ -1,4 +1,4 @@
-/** The commit that a build names. */
+/** The commit id that a build reports. */
 import { execFileSync } from "node:child_process";
 import { mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -6,7 +6,7 @@ import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { commitOf } from "../../../build/commit.ts";
 
-test("a checkout names its commit and its uncommitted changes; sources inside another repository name none", () => {
+test("a build reports its commit and a dirty marker, but no commit for sources nested in another repository", () => {
   const cwd = mkdtempSync(join(tmpdir(), "quorate-commit-"));
   onTestFinished(() => rmSync(cwd, { recursive: true }));
   const settings = ["-c", "user.name=test", "-c", "user.email=test@example.org", "-c", "commit.gpgSign=false"];

@@ -1,4 +1,4 @@
-/** The runner of planted bugs: what it hunts, and how it tells the endings apart. */
+/** The mutation test runner: which planted bugs it selects, and how it classifies failures. */
 import { execFileSync } from "node:child_process";
 import { mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -14,8 +14,8 @@ function temporaryFolder(): string {
   return folder;
 }
 
-describe("what is hunted", () => {
-  it("--changed takes the bugs in files that were committed, edited or made since", () => {
+describe("mutation selection", () => {
+  it("--changed selects files that were committed, edited or created since the given commit", () => {
     const cwd = temporaryFolder();
     const settings = ["user.name=test", "user.email=test@localhost", "commit.gpgsign=false"].flatMap((it) => [
       "-c",
@@ -35,18 +35,18 @@ describe("what is hunted", () => {
   });
 });
 
-describe("how a bug ends", () => {
+describe("mutation result classification", () => {
   it.each([
     [{ name: "AssertionError", message: "expected 1 to be 2" }, "check"],
     [{ name: "Error", message: "Property failed", cause: { name: "AssertionError" } }, "check"],
     [{ name: "Error", message: "Property failed", cause: { name: "TypeError" } }, "crash"],
     [{ name: "InvariantViolation" }, "check"],
     [{ name: "Error", message: "Test timed out in 5ms." }, "timeout"],
-  ])("%o: %s", (error, how) => {
+  ])("classifies the error %o as %s", (error, how) => {
     expect(howFailed(error)).toBe(how);
   });
 
-  it("in a real hunt, and no bug stays behind for the next one", async () => {
+  it("classifies the failures of real test runs, and leaves no mutation behind for the next run", async () => {
     const hunter = new Hunter();
     onTestFinished(() => hunter.close());
     const foundBy = "test/unit/bench/timeline-figures.test.ts";

@@ -1,4 +1,4 @@
-/** The shell lines at the head of kv-server (server/launch.sh): the heap that node gets, by the memory that there is. */
+/** The shell preamble of kv-server (server/launch.sh), which sizes node's heap from the available memory. */
 import { spawnSync } from "node:child_process";
 import { mkdirSync, readFileSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
@@ -15,7 +15,7 @@ beforeEach(() => {
 });
 afterEach(() => folder.remove());
 
-/** Runs the lines on a made-up machine, with a node that only says how it was started. */
+/** Runs the script against fake /proc and cgroup files, with a stub node that prints how it was started. */
 function launched(files: Readonly<Record<string, string>>, env: Readonly<Record<string, string>> = {}) {
   for (const [name, text] of Object.entries({ "proc/meminfo": MACHINE, ...files })) {
     mkdirSync(dirname(folder.in(name)), { recursive: true });
@@ -42,51 +42,55 @@ function heapOf(files: Readonly<Record<string, string>>, env: Readonly<Record<st
   return heap === undefined ? null : Number(heap);
 }
 
-const of = (memoryMib: number): number => Math.floor(((memoryMib - 256) * 3) / 4);
+const heapFor = (memoryMib: number): number => Math.floor(((memoryMib - 256) * 3) / 4);
 
 test.each<[string, Record<string, string>, number]>([
-  ["no control groups: the machine's", {}, of(16_384)],
-  ["version 2 without a limit", { "proc/self/cgroup": "0::/\n", "cgroup/memory.max": "max\n" }, of(16_384)],
-  ["version 2", { "proc/self/cgroup": "0::/a/b\n", "cgroup/a/b/memory.max": `${2 * GIB}\n` }, of(2_048)],
+  ["the machine's memory without cgroups", {}, heapFor(16_384)],
   [
-    "version 2, the limit of a group around it",
+    "the machine's memory under cgroup v2 without a limit",
+    { "proc/self/cgroup": "0::/\n", "cgroup/memory.max": "max\n" },
+    heapFor(16_384),
+  ],
+  ["a cgroup v2 limit", { "proc/self/cgroup": "0::/a/b\n", "cgroup/a/b/memory.max": `${2 * GIB}\n` }, heapFor(2_048)],
+  [
+    "the limit of a parent cgroup v2",
     { "proc/self/cgroup": "0::/a/b\n", "cgroup/a/memory.max": `${GIB}\n`, "cgroup/a/b/memory.max": "max\n" },
-    of(1_024),
+    heapFor(1_024),
   ],
   [
-    "version 2, a limit that only slows down",
+    "a cgroup v2 memory.high below memory.max",
     {
       "proc/self/cgroup": "0::/a\n",
       "cgroup/a/memory.max": `${4 * GIB}\n`,
       "cgroup/a/memory.high": `${3 * GIB}\n`,
     },
-    of(3_072),
+    heapFor(3_072),
   ],
   [
-    "version 1 in a container that sees its own group as the root",
+    "a cgroup v1 limit in a container that sees its own group as the root",
     {
       "proc/self/cgroup": "5:cpu,cpuacct:/docker/1\n4:memory:/docker/1\n0::/\n",
       "cgroup/memory/memory.limit_in_bytes": `${GIB}\n`,
     },
-    of(1_024),
+    heapFor(1_024),
   ],
   [
-    "version 1 without a limit",
+    "the machine's memory under cgroup v1 without a limit",
     { "proc/self/cgroup": "4:memory:/\n", "cgroup/memory/memory.limit_in_bytes": `${NO_LIMIT_V1}\n` },
-    of(16_384),
+    heapFor(16_384),
   ],
   [
-    "a limit above the machine's memory",
+    "the machine's memory if the cgroup limit is higher",
     { "proc/self/cgroup": "0::/\n", "cgroup/memory.max": `${64 * GIB}\n` },
-    of(16_384),
+    heapFor(16_384),
   ],
-  ["next to no memory", { "proc/meminfo": "MemTotal: 262144 kB\n" }, 128],
-])("the heap fits the memory: %s", (_, files, expected) => {
+  ["a fixed minimum on a machine with very little memory", { "proc/meminfo": "MemTotal: 262144 kB\n" }, 128],
+])("the launcher derives the heap size from %s", (_, files, expected) => {
   expect(heapOf(files)).toBe(expected);
 });
 
-test("replicas on one machine share its memory, and an option sets the heap", () => {
-  expect(heapOf({}, { QUORATE_REPLICAS_HERE: "4" })).toBe(of(4_096));
+test("the launcher divides memory among replicas on one machine, and respects an explicit heap size", () => {
+  expect(heapOf({}, { QUORATE_REPLICAS_HERE: "4" })).toBe(heapFor(4_096));
   folder.remove();
   folder = temporaryFolder();
   expect(heapOf({}, { QUORATE_HEAP_MIB: "700", NODE_OPTIONS: "--max-old-space-size=900" })).toBe(700);
@@ -96,19 +100,19 @@ test("replicas on one machine share its memory, and an option sets the heap", ()
 });
 
 test.each([
-  [{ QUORATE_REPLICAS_HERE: "4" }, 4_096, of(4_096)],
-  [{ QUORATE_MEMORY_MIB: "1024" }, 1_024, of(1_024)],
-  [{ QUORATE_MEMORY_MIB: "99999" }, 16_384, of(16_384)],
+  [{ QUORATE_REPLICAS_HERE: "4" }, 4_096, heapFor(4_096)],
+  [{ QUORATE_MEMORY_MIB: "1024" }, 1_024, heapFor(1_024)],
+  [{ QUORATE_MEMORY_MIB: "99999" }, 16_384, heapFor(16_384)],
   [{ QUORATE_REPLICAS_HERE: "4", QUORATE_HEAP_MIB: "8000" }, 16_384, 8_000],
-])("with %j the process may use %i MiB", (env, memory, heap) => {
+])("with the environment %j the launcher gives the process %i MiB", (env, memory, heap) => {
   expect(heapOf({}, env)).toBe(heap);
   expect(readFileSync(folder.in("bin/node.memory"), "utf8")).toBe(`${memory}\n`);
 });
 
-test("node takes the place of the shell: its process id, arguments and exit code", () => {
+test("the launcher execs node, preserving the process id, arguments and exit code", () => {
   const { pid, status, stdout, stderr } = launched({});
   expect(stdout).toBe(
-    `${pid} 2 --max-old-space-size=${of(16_384)} --initial-old-space-size=48 kv-server --config a b\n`,
+    `${pid} 2 --max-old-space-size=${heapFor(16_384)} --initial-old-space-size=48 kv-server --config a b\n`,
   );
   expect({ status, stderr }).toEqual({ status: 7, stderr: "" });
 });
@@ -118,7 +122,7 @@ test.each([
   { QUORATE_HEAP_MIB: "0" },
   { QUORATE_REPLICAS_HERE: "four" },
   { QUORATE_REPLICAS_HERE: "0" },
-])("what is no number is refused as a setting: %j", (env) => {
+])("the launcher rejects %j, which is not a positive number", (env) => {
   const { status, stderr } = launched({}, env);
   expect(status).toBe(2);
   expect(stderr).toMatch(/^kv-server: QUORATE_\w+: .* \[CONFIG_INVALID\]\n$/);

@@ -1,4 +1,4 @@
-/** What `kv ui` gives away, and to whom: the page, its policy, the client's keys, and the files that lead to them. */
+/** What `kv ui` exposes, and to whom: the page, its Content Security Policy, the client key and the token files. */
 import { readFileSync, statSync } from "node:fs";
 import { expect, test } from "vitest";
 import type { ClusterAnswer } from "../../../../apps/console/api.ts";
@@ -17,7 +17,7 @@ const folder = folderPerTest();
 
 const modeOf = (path: string): number => statSync(path).mode & 0o777;
 
-test("the policy lets the page connect to the replicas and to its own server only, and never make HTML from text", () => {
+test("the console's CSP allows connections only to the replicas and its own server, and requires Trusted Types", () => {
   const policy = contentPolicy([{ host: "10.0.0.1", clientPort: 7000 }]);
   const rules = policy.split("; ");
   expect(rules).toContain("default-src 'none'");
@@ -30,7 +30,7 @@ test("the policy lets the page connect to the replicas and to its own server onl
   expect(contentPolicy([{ host: "fd00::1", clientPort: 7000 }])).toContain("connect-src 'self' ws:;");
 });
 
-test("the client's keys are only in the answer that needs the token", async () => {
+test("the console serves the client key only to requests with the bearer token", async () => {
   const directory = folder.in("c");
   const clients = "listed";
   await writeCluster({ directory, replicas: 4, hosts: ["127.0.0.1"], basePort: 7_000, clients, signedRequests: false });
@@ -38,7 +38,7 @@ test("the client's keys are only in the answer that needs the token", async () =
   const cluster = chooseCluster({ cluster: `${directory}/cluster.json` });
   const server = await openConsole({ cluster, identity, port: 0, follow: async () => {} });
   try {
-    // The part after # is never sent, so it is in no log.
+    // The URL fragment is never sent, so it appears in no log.
     const [address = "", token = ""] = server.url.split("#");
     expect(token).toBe(server.token);
     expect((await fetch(`${address}api/cluster`)).status).toBe(401);
@@ -51,7 +51,7 @@ test("the client's keys are only in the answer that needs the token", async () =
   }
 });
 
-test("a distant replica's report is not given up, and does not delay those of the others", async () => {
+test("the console does not block on a slow replica's status, and uses the response when it arrives", async () => {
   const asked: ((answer: StatusAnswer) => void)[] = [];
   const ask = withoutWaiting(() => new Promise((resolve) => asked.push(resolve)), 1);
   const address = { host: "far.example", adminPort: 7_002 };
@@ -66,7 +66,7 @@ test("a distant replica's report is not given up, and does not delay those of th
   expect(asked).toHaveLength(2);
 });
 
-test("the browser gets the token through a file that only the user can read, not through an argument", () => {
+test("kv ui passes the token to the browser in an owner-only file, not as an argument", () => {
   const path = writeRedirect(folder.path, "http://127.0.0.1:7999/#secret");
   expect(modeOf(path)).toBe(0o600);
   expect(readFileSync(path, "utf8")).toContain("url=http://127.0.0.1:7999/#secret");
@@ -75,7 +75,7 @@ test("the browser gets the token through a file that only the user can read, not
   expect(openerOf({ env: {} }, "darwin")).toBe("open");
 });
 
-test("kv ui finds the kv dev of its cluster by a file that only the user can read, and changes replicas through it", async () => {
+test("kv ui finds its cluster's kv dev through an owner-only file and controls replicas through it", async () => {
   const replicas: LocalReplica[] = [{ replica: 3, condition: "running", changing: false }];
   const changed: [number, Condition][] = [];
   const clusterPath = folder.in("cluster.json");
@@ -100,7 +100,7 @@ test("kv ui finds the kv dev of its cluster by a file that only the user can rea
   expect(findDevControl(clusterPath)).toBe(null);
 });
 
-test("a change of a replica needs its id and a known condition", async () => {
+test("the kv dev control API requires a POST with a replica id and a known condition", async () => {
   const change = async (replica: number, condition: Condition) => json({ replica, condition });
   const ask = (body: string, { method = "POST", path = "/api/replicas/3" } = {}) =>
     answerChange({ method, path, body: Buffer.from(body) }, change);

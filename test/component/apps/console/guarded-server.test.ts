@@ -1,4 +1,4 @@
-/** Who may use the local servers of `kv ui` and `kv dev`: nobody without the token, no other web site, no other machine. */
+/** Access control of the local `kv ui` and `kv dev` servers: a token is required; other sites and hosts are refused. */
 import { request } from "node:http";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { type GuardedServer, json, openGuarded, text } from "../../../../apps/console/guarded-server.ts";
@@ -42,12 +42,12 @@ function ask(path: string, headers: Record<string, string> = {}, method = "GET",
 
 const token = () => ({ Authorization: `Bearer ${server.token}` });
 
-test("the API answers with the token, and gets the body", async () => {
+test("the console server passes an API request with the token and its body to the handler", async () => {
   expect(await ask("/api/keys?x=1", token(), "POST", "hello")).toMatchObject({ status: 200, body: '{"secret":true}' });
   expect(asked).toEqual(["POST /api/keys hello"]);
 });
 
-test("without the right token nobody gets anything from the API", async () => {
+test("the console server rejects an API request without the correct bearer token", async () => {
   const almost = `${server.token.slice(0, -1)}${server.token.endsWith("A") ? "B" : "A"}`;
   for (const authorization of ["", "Bearer ", `Bearer ${almost}`, server.token, `Bearer ${server.token}x`]) {
     expect(await ask("/api/keys", { Authorization: authorization })).toMatchObject({ status: 401 });
@@ -57,7 +57,7 @@ test("without the right token nobody gets anything from the API", async () => {
   expect(asked).toEqual([]);
 });
 
-test("a name other than 127.0.0.1 is refused, although it leads here (DNS rebinding)", async () => {
+test("the console server rejects a Host header other than its own address (DNS rebinding)", async () => {
   const { port } = server;
   for (const host of [
     `evil.example:${port}`,
@@ -72,7 +72,7 @@ test("a name other than 127.0.0.1 is refused, although it leads here (DNS rebind
   expect(asked).toEqual([]);
 });
 
-test("the page of another web site is refused, even with the token", async () => {
+test("the console server rejects cross-origin requests even with the token", async () => {
   const foreign = [
     { Origin: "https://evil.example" },
     { Origin: "null" },
@@ -89,12 +89,12 @@ test("the page of another web site is refused, even with the token", async () =>
   expect(await ask("/api/keys", own)).toMatchObject({ status: 200 });
 });
 
-test("the server goes on when a file of the page cannot be read", async () => {
+test("the console server responds with 500 and keeps running when a static file cannot be read", async () => {
   expect(await ask("/missing")).toMatchObject({ status: 500, body: "no such file\n" });
   expect(await ask("/")).toMatchObject({ status: 200, body: "the page\n" });
 });
 
-test("no answer may be stored, or be read by another site", async () => {
+test("the console server's response headers forbid caching and cross-origin reads", async () => {
   for (const path of ["/", "/api/keys", "/nothing"]) {
     const { headers } = await ask(path, token());
     expect(headers).toMatchObject({
@@ -107,18 +107,18 @@ test("no answer may be stored, or be read by another site", async () => {
   }
 });
 
-test("each server has another token, which nobody can guess", async () => {
+test("each console server has its own 32-byte token", async () => {
   const other = await openGuarded({ port: 0, api: async () => json({}) });
   await other.close();
   expect(other.token).not.toBe(server.token);
   expect(Buffer.from(server.token, "base64url")).toHaveLength(32);
 });
 
-test("the server is bound to the loopback address, so no other interface leads to it", () => {
+test("the console server binds to the loopback address only", () => {
   expect(server.address).toBe("127.0.0.1");
 });
 
-test("a port that is taken is named, with the option that changes it", async () => {
+test("the console server fails with PORT_IN_USE and suggests --port if its port is taken", async () => {
   await expect(openGuarded({ port: server.port, api: async () => json({}) })).rejects.toMatchObject({
     code: "PORT_IN_USE",
     message: expect.stringContaining("--port"),

@@ -1,4 +1,4 @@
-/** An administrator's key never enters the browser, whatever its file is called and says. */
+/** An administrator's key never reaches the browser, whatever its file's name and declared role. */
 import { readFileSync, rmSync, writeFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import type { ClusterAnswer } from "../../../../apps/console/api.ts";
@@ -14,13 +14,13 @@ const folder = folderPerTest();
 const read = (name: string): string => readFileSync(folder.in(`c/${name}`), "utf8");
 const write = (name: string, text: string): void => writeFileSync(folder.in(`c/${name}`), text, { mode: 0o600 });
 
-async function written(clients: "open" | "listed"): Promise<void> {
+async function createCluster(clients: "open" | "listed"): Promise<void> {
   const place = { directory: folder.in("c"), replicas: 1, hosts: ["127.0.0.1"], basePort: 7_000 };
   await writeCluster({ ...place, clients, signedRequests: false });
 }
 
-/** The key file that the page gets. No part of the answer has a secret of admin.key. */
-async function handed(identity: string): Promise<string | null> {
+/** The key file that the page gets. Also asserts that the response contains no secret of admin.key. */
+async function keyServedFor(identity: string): Promise<string | null> {
   const cluster = chooseCluster({ cluster: folder.in("c/cluster.json") });
   const server = await openConsole({ cluster, identity: folder.in(`c/${identity}`), port: 0, follow: async () => {} });
   try {
@@ -34,25 +34,25 @@ async function handed(identity: string): Promise<string | null> {
   }
 }
 
-test("with admin.key the page gets client.key, or no key at all", async () => {
-  await written("listed");
-  expect(await handed("admin.key")).toBe(read("client.key"));
+test("a console started with admin.key gives the page client.key, or no key if that is unusable", async () => {
+  await createCluster("listed");
+  expect(await keyServedFor("admin.key")).toBe(read("client.key"));
   write("client.key", "damaged");
-  expect(await handed("admin.key")).toBeNull();
+  expect(await keyServedFor("admin.key")).toBeNull();
   rmSync(folder.in("c/client.key"));
-  expect(await handed("admin.key")).toBeNull();
+  expect(await keyServedFor("admin.key")).toBeNull();
 });
 
-test("in an open cluster a new key serves", async () => {
-  await written("open");
+test("a console started with admin.key generates a client key for the page in an open cluster", async () => {
+  await createCluster("open");
   rmSync(folder.in("c/client.key"), { force: true });
-  expect(JSON.parse((await handed("admin.key")) ?? "")).toMatchObject({ role: "client" });
+  expect(JSON.parse((await keyServedFor("admin.key")) ?? "")).toMatchObject({ role: "client" });
 });
 
-test("an administrator's key stays out if its file calls it a client's, and so does one that only its file calls so", async () => {
-  await written("listed");
+test("the console withholds an administrator's key labelled as a client's, and any key labelled admin", async () => {
+  await createCluster("listed");
   write("client.key", read("admin.key").replace('"admin"', '"client"'));
-  expect(await handed("client.key")).toBeNull();
+  expect(await keyServedFor("client.key")).toBeNull();
   write("future.key", keyFileText("admin", newIdentity(nodeCrypto)));
-  expect(await handed("future.key")).toBeNull();
+  expect(await keyServedFor("future.key")).toBeNull();
 });

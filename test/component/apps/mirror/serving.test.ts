@@ -15,7 +15,7 @@ import { Notary, WRITER } from "../../../unit/protocol/proofs/notary.ts";
 const SOON = { timeout: 60_000 };
 const ENTRIES = { "pub/a": "1", "pub/a b": "<script>", "pub/\xff": "3" };
 
-describe("routes", () => {
+describe("mirror routes", () => {
   const store = new SignedStore(ENTRIES);
   const answer = store.mirror();
 
@@ -39,16 +39,16 @@ describe("routes", () => {
     ["/range?from=", 422],
     ["/range?from=q", 422],
     ["/range?to=q", 422],
-  ])("%s has status %i", (target, status) => {
+  ])("responds to %s with status %i", (target, status) => {
     expect(answer(target).status).toBe(status);
   });
 
-  test("keys and bounds have at most 4 KiB", () => {
+  test("rejects keys and range bounds above 4 KiB", () => {
     for (const route of ["/get?key=", "/range?from="])
       expect(answer(`${route}pub/${"a".repeat(4_093)}`).status).toBe(400);
   });
 
-  test("a plain value is never a page", () => {
+  test("serves a raw value as application/octet-stream, never as HTML", () => {
     expect(answer("/value?key=pub/a+b")).toMatchObject({
       type: "application/octet-stream",
       body: Buffer.from("<script>"),
@@ -56,14 +56,14 @@ describe("routes", () => {
     expect(latin1(answer("/value?key=pub/%Ff").body)).toBe("3");
   });
 
-  test("an answer is spelled like every receipt, also with an empty proof", () => {
+  test("responds in the canonical receipt format, even for an empty store", () => {
     for (const mirror of [answer, new SignedStore().mirror()]) {
       const receipt = new TextDecoder().decode(mirror("/range").body);
       expect(receiptText(parseReceipt(receipt))).toBe(receipt);
     }
   });
 
-  test("caches keep an answer until the next head is due, and none that is below min or a failure", () => {
+  test("allows caching until the next head is due, except for errors and responses below min", () => {
     const served = { ...store.served({ timeMs: 0 }), everyMs: 3_600_000 };
     const kept = (target: string, everyMs = served.everyMs) => answerOf({ ...served, everyMs }, target).keepSeconds;
     for (const target of ["/get?key=pub/a&min=1", "/range", "/value?key=pub/none", "/views?min=0"]) {
@@ -75,7 +75,7 @@ describe("routes", () => {
   });
 });
 
-describe("the server", () => {
+describe("mirror HTTP server", () => {
   async function serving(options: Pick<PublicOptions, "answer"> & Partial<PublicOptions>) {
     const server = await servePublic({ host: "127.0.0.1", port: 0, onError: () => {}, ...options });
     onTestFinished(() => server.close());
@@ -90,7 +90,7 @@ describe("the server", () => {
   const request = (path: string, more = ""): string => `GET ${path} HTTP/1.1\r\nHost: a\r\n${more}\r\n`;
   const echo = (target: string) => ({ status: 200, type: TEXT, keepSeconds: 3, body: utf8(`<${target}>`) });
 
-  test("answers GET, HEAD and OPTIONS for any origin, and nothing else", async () => {
+  test("serves GET, HEAD and OPTIONS to any origin, and rejects other methods", async () => {
     const { url } = await serving({ answer: echo });
     const ask = async (method: string) => {
       const response = await fetch(`${url}x`, { method });
@@ -104,7 +104,7 @@ describe("the server", () => {
     expect(await ask("PUT")).toMatchObject({ status: 405, allow: "GET, HEAD, OPTIONS", "cache-control": "no-store" });
   });
 
-  test("outlives a defect, bytes that are no request, and takes the longest question", async () => {
+  test("survives a handler exception and a malformed request, and accepts the longest valid URL", async () => {
     const errors: unknown[] = [];
     const answer = (target: string) => (target === "/bad" ? JSON.parse("") : echo(target));
     const { url, send } = await serving({ answer, onError: (error) => errors.push(error) });
@@ -113,7 +113,7 @@ describe("the server", () => {
     expect((await fetch(`${url}range?from=${"%FF".repeat(4_096)}&to=${"%FF".repeat(4_096)}`)).status).toBe(200);
   });
 
-  test("answers pipelined requests in order, and drops a flood of them unanswered", async () => {
+  test("answers pipelined requests in order, and disconnects a client that floods it with them", async () => {
     let answers = 0;
     const { send } = await serving({ answer: (target) => ({ ...echo(target), keepSeconds: ++answers }) });
     const few = await text(send(request("/1") + request("/2") + request("/3", "Connection: close\r\n")));
@@ -122,7 +122,7 @@ describe("the server", () => {
     expect(answers).toBeLessThan(100);
   });
 
-  test("drops the oldest reader that does not take its answer, when memory is short", async () => {
+  test("disconnects the oldest slow reader when unsent responses exceed the memory limit", async () => {
     const body = Buffer.alloc(48 * 1024 * 1024);
     const { send } = await serving({
       answer: (target) => ({ ...echo(target), body }),
@@ -142,7 +142,7 @@ describe("the server", () => {
     expect([old < body.length, young > body.length]).toEqual([true, true]);
   });
 
-  test("lets timers run between costly answers", async () => {
+  test("lets timers run between expensive responses", async () => {
     const events: string[] = [];
     const { send } = await serving({
       answer(target) {
@@ -158,7 +158,7 @@ describe("the server", () => {
   });
 });
 
-describe("the commands", () => {
+describe("mirror commands", () => {
   /** A folder with nothing but the cluster file. */
   function reader({ file }: Notary) {
     const folder = temporaryFolder();
@@ -168,7 +168,7 @@ describe("the commands", () => {
     return { views: `${path}.views`, run: (...args: string[]) => kv([...args, "--cluster", path, "--timeout", "1h"]) };
   }
 
-  test("kv get and kv range need only the cluster file", async () => {
+  test("kv get and kv range read from a mirror with only the cluster file", async () => {
     const store = new SignedStore(ENTRIES);
     const { run, views } = reader(store.notary);
     const from = ["--mirror", (await site(store.mirror())).url, "--max-age", "1h"];
@@ -181,7 +181,7 @@ describe("the commands", () => {
     expect(existsSync(views)).toBe(false);
   });
 
-  test("a false answer has exit code 4 and an old one 3, unless another mirror answers", async () => {
+  test("kv get exits with 4 on an invalid proof and 3 on a stale one, unless another mirror answers", async () => {
     const store = new SignedStore(ENTRIES);
     const { run } = reader(store.notary);
     const honest = store.mirror();
@@ -201,7 +201,7 @@ describe("the commands", () => {
     });
   });
 
-  test("views are kept beside the cluster file, so later commands refuse old keys", async () => {
+  test("kv get saves new views next to the cluster file and then rejects heads signed with replaced keys", async () => {
     const store = new SignedStore(ENTRIES);
     const { notary } = store;
     const { run, views } = reader(notary);
@@ -224,12 +224,12 @@ describe("the commands", () => {
     ["mirror --prefix pub/ --every 1500ms", "whole seconds"],
     ["mirror --prefix pub/ --listen 7300", "127.0.0.1:7300"],
     ["mirror --prefix pub/ --listen 127.0.0.1:0", "client.key does not exist"],
-  ])("kv %s is bad usage", async (line, message) => {
+  ])("kv %s exits with a usage error", async (line, message) => {
     const ran = await reader(new Notary()).run(...line.split(" "));
     expect(ran).toMatchObject({ code: 2, err: expect.stringContaining(message) });
   });
 
-  test("kv mirror names a port in use, and crash mode", async () => {
+  test("kv mirror reports a port in use, and refuses a cluster in crash mode", async () => {
     const listen = ["mirror", "--prefix", "pub/", "--listen", new URL((await site(() => undefined)).url).host];
     expect(await reader(new Notary()).run(...listen)).toMatchObject({
       code: 2,

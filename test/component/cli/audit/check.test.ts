@@ -27,7 +27,7 @@ async function threeFiles(): Promise<{ audited: Audited; file: (number: number) 
 }
 
 describe("kv audit check", () => {
-  it("prints what it has executed, and leaves nothing behind", async () => {
+  it("prints the verified range of an intact archive and leaves no temporary files", async () => {
     const { audited } = await threeFiles();
     const { code, out } = await kv(["audit", "check", audited.directory]);
     expect(code).toBe(0);
@@ -40,13 +40,13 @@ describe("kv audit check", () => {
     [1, ["missing", "gap", "unexecuted"]],
     [2, ["missing", "gap", "unexecuted"]],
     [3, ["missing"]],
-  ])("misses file %i of three", async (number, found) => {
+  ])("reports that log file %i of three is missing", async (number, found) => {
     const { audited, file } = await threeFiles();
     rmSync(file(number));
     expect(await audited.check()).toMatchObject({ code: 4, findings: found.map((type) => ({ type })) });
   });
 
-  it("lets the follower fetch lost last files again", async () => {
+  it("passes once the follower has fetched a lost last file again", async () => {
     const { audited, file } = await threeFiles();
     rmSync(file(3));
     await audited.once();
@@ -54,7 +54,7 @@ describe("kv audit check", () => {
     expect(await audited.check()).toMatchObject({ code: 0, changes: 10 });
   });
 
-  it("finds every changed byte of a file", async () => {
+  it("detects a single corrupted byte anywhere in a log file", async () => {
     const { audited, file } = await threeFiles();
     const whole = readFileSync(file(2));
     for (let at = 0; at < whole.length; at += at < 40 || at > whole.length - 20 ? 1 : 37) {
@@ -64,26 +64,26 @@ describe("kv audit check", () => {
     expect(await audited.findings()).toEqual(["damage"]);
   });
 
-  const harms: Record<string, [(path: string) => void, string[]]> = {
-    cut: [(path) => truncateSync(path, readFileSync(path).length - 100), ["gap", "unexecuted"]],
+  const corruptions: Record<string, [(path: string) => void, string[]]> = {
+    truncated: [(path) => truncateSync(path, readFileSync(path).length - 100), ["gap", "unexecuted"]],
     emptied: [(path) => truncateSync(path, 0), ["damage", "gap", "unexecuted"]],
-    "given other line ends": [
+    "converted to CRLF line endings": [
       (path) => writeFileSync(path, readFileSync(path, "latin1").replaceAll("\n", "\r\n"), "latin1"),
       ["damage", "gap", "unexecuted"],
     ],
-    "replaced by the first": [
+    "overwritten with the first log file": [
       (path) => copyFileSync(path.replace("2.qlog", "1.qlog"), path),
       ["damage", "gap", "unexecuted"],
     ],
   };
 
-  it.each(Object.entries(harms))("names a file that was %s", async (_, [harm, found]) => {
+  it.each(Object.entries(corruptions))("reports a log file that was %s", async (_, [corrupt, found]) => {
     const { audited, file } = await threeFiles();
-    harm(file(2));
+    corrupt(file(2));
     expect(await audited.findings()).toEqual(found);
   });
 
-  it("executes no batch without a certificate, none of another history, and skips none", async () => {
+  it("rejects batches that lack a certificate, skip an instance or belong to another history", async () => {
     const { audited, file } = await threeFiles();
     const whole = readFileSync(file(3));
     const added = async (message: Parameters<typeof encodeMessage>[0]) => {
@@ -100,7 +100,7 @@ describe("kv audit check", () => {
     expect(await added(segment(puts(History.of(audited.keys), 15, "other"), 10))).toMatchObject(found("contradiction"));
   });
 
-  it("does not print an end that a last file merely names", async () => {
+  it("reports a last log file whose header claims a wrong history digest as damaged", async () => {
     const { audited, file } = await threeFiles();
     const { chain, keys } = audited.history;
     const start = { number: 4, instance: 8, digest: crypto.sha256(utf8("other")), snapshot: null };
@@ -108,7 +108,7 @@ describe("kv audit check", () => {
     expect(await audited.findings()).toEqual(["damage"]);
   });
 
-  it("does not let a true certificate of repeated instances vouch for an end that old keys have forged", async () => {
+  it("detects a log tail forged with replaced keys, despite a valid certificate for repeated instances", async () => {
     const audited = await Audited.create();
     const { keys, chain } = audited.history;
     const common = puts(audited.history, 1);
@@ -128,7 +128,7 @@ describe("kv audit check", () => {
     expect(await audited.findings("--cluster", keys.clusterPath)).toEqual(["former"]);
   });
 
-  it("does not execute the log with an edited cluster file, which could give other rights", async () => {
+  it("refuses to replay the log with an edited cluster file, which could grant different rights", async () => {
     const { audited, file } = await threeFiles();
     const { chain, keys } = audited.history;
     const start = { number: 1, instance: 0, digest: keys.cluster.genesis, snapshot: null };
@@ -139,7 +139,7 @@ describe("kv audit check", () => {
     await expect(audited.check("--cluster", keys.clusterPath)).rejects.toThrow("was made with another cluster file");
   });
 
-  it("names a snapshot that is missing, damaged or another one", async () => {
+  it("reports a snapshot that is missing, truncated or replaced by another", async () => {
     const audited = await Audited.create();
     audited.logFirst = 2;
     await audited.once(puts(audited.history, 2));
@@ -153,7 +153,7 @@ describe("kv audit check", () => {
     expect(await audited.findings()).toEqual(["missing", "unexecuted"]);
   });
 
-  it("refuses a folder that is no archive", async () => {
+  it("refuses a folder that is not an archive", async () => {
     const audited = await Audited.create();
     expect(await kv(["audit", "check", audited.directory])).toMatchObject({
       code: 2,
@@ -166,7 +166,7 @@ describe("kv audit check", () => {
   });
 });
 
-describe("a receipt", () => {
+describe("kv audit check with receipts", () => {
   /** The time of a step. Step 2 is the six instances that raise the level. */
   const at = (step: number): number => START_MS + 1_000 * (step > 2 ? step + 5 : step);
 
@@ -238,7 +238,7 @@ describe("a receipt", () => {
     return { audited, old, one, two, deleted, keys, changes, head, signed, verdicts };
   }
 
-  it("is true if the log had its content at its revision and time", async () => {
+  it("confirms a receipt whose content matches the log at its revision and time", async () => {
     const { old, one, two, deleted, keys, changes, head, verdicts } = await setUp();
     const newest = { ...two, modRevision: 4, timeMs: at(6), version: 2, valueHash: crypto.sha256(utf8("3")) };
     const notes = [
@@ -254,7 +254,7 @@ describe("a receipt", () => {
     expect(await verdicts(...notes)).toEqual([0, ...notes.map(() => "true")]);
   });
 
-  it("of Q old keys of one view cannot pass the audit", async () => {
+  it("reports a receipt that contradicts the log as false, although a quorum signed it", async () => {
     const { old, one, two, deleted, keys, changes, head, verdicts } = await setUp();
     const notes = [
       keys(2, at(4), { ...one, valueHash: old.valueHash }, old),
@@ -270,7 +270,7 @@ describe("a receipt", () => {
     expect(await verdicts(...notes)).toEqual([4, ...notes.map(() => "false")]);
   });
 
-  it("is outside an archive that ends before it or begins after it", async () => {
+  it("reports a receipt from before or after the archived range as outside", async () => {
     const { old, one, two, deleted, keys, changes, head, verdicts } = await setUp(9);
     const newest = { ...two, modRevision: 4, timeMs: at(6), version: 2, valueHash: crypto.sha256(utf8("3")) };
     const notes = [
@@ -291,18 +291,21 @@ describe("a receipt", () => {
   });
 
   it.each([
-    ["the founding", null, 0, "true"],
-    ["a snapshot of the same keys", 9, 1, "outside"],
-  ])("of replaced keys, in an archive that begins with %s", async (_, snapshotAfter, code, verdict) => {
-    const { audited, old, one, keys, signed } = await setUp(snapshotAfter);
-    const rotated = audited.history.rotate(0, 1, 2);
-    await audited.once(rotated.decide([]));
-    rotated.publishViews();
-    const checked = await audited.check(signed(keys(2, at(3), one, old)), "--cluster", audited.keys.clusterPath);
-    expect(checked).toMatchObject({ code, whole: true, receipts: [{ verdict }] });
-  });
+    ["genesis", null, 0, "true"],
+    ["a snapshot certified by those keys", 9, 1, "outside"],
+  ])(
+    "judges a receipt signed with since-replaced keys when the archive starts at %s",
+    async (_, snapshotAfter, code, verdict) => {
+      const { audited, old, one, keys, signed } = await setUp(snapshotAfter);
+      const rotated = audited.history.rotate(0, 1, 2);
+      await audited.once(rotated.decide([]));
+      rotated.publishViews();
+      const checked = await audited.check(signed(keys(2, at(3), one, old)), "--cluster", audited.keys.clusterPath);
+      expect(checked).toMatchObject({ code, whole: true, receipts: [{ verdict }] });
+    },
+  );
 
-  it("needs a quorum, and may have other line ends", async () => {
+  it("accepts a receipt with CRLF line endings, and rejects one without a quorum of signatures", async () => {
     const { audited, old, keys, signed } = await setUp();
     const mailed = signed(keys(1, at(3), old));
     writeFileSync(mailed, readFileSync(mailed, "utf8").replaceAll("\n", "\r\n"));

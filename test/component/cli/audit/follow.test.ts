@@ -8,11 +8,11 @@ import { provenBatches } from "../../../../server/snapshot/history-proof.ts";
 import { Audited, type Behaviour, puts, segment } from "../../../unit/cli/audit/audited.ts";
 import { kv } from "../../../unit/cli/streams.ts";
 
-const PATIENT = { timeout: 100_000, interval: 10 };
+const LONG_WAIT = { timeout: 100_000, interval: 10 };
 const OTHER_HISTORY = { exitCode: 4, message: expect.stringContaining("[OTHER_HISTORY]") };
 
 describe("kv audit follow", () => {
-  it("keeps every acknowledged write, through restarts, new files and changes of the view", async () => {
+  it("archives every acknowledged write across restarts, file rotation and view changes", async () => {
     const audited = await Audited.create();
     audited.fileBytes = 4_000;
     await audited.once(puts(audited.history, 7));
@@ -29,11 +29,11 @@ describe("kv audit follow", () => {
   const lies: Record<string, (audited: Audited) => Behaviour> = {
     "is silent": () => ({ silent: true }),
     "refuses the client": () => ({ status: 401 }),
-    "says that the log is gone": () => ({ offer: { logFirst: 1_000, decided: 2_000 } }),
-    "says that nothing is decided": () => ({ offer: { decided: 0 } }),
+    "claims that its log is truncated": () => ({ offer: { logFirst: 1_000, decided: 2_000 } }),
+    "claims that nothing is decided": () => ({ offer: { decided: 0 } }),
     "claims instances that it never sends": () => ({ offer: { decided: 2 ** 50 }, send: () => null }),
-    "sends other instances": ({ history }) => ({ send: (from) => segment(history, from === 1 ? 3 : 1) }),
-    "sends batches that it has signed alone": ({ history }) => ({
+    "sends the wrong instances": ({ history }) => ({ send: (from) => segment(history, from === 1 ? 3 : 1) }),
+    "sends batches that only it has signed": ({ history }) => ({
       send(from) {
         const invented = segment(puts(history.put("key/13", "forged", { voters: [0] }), 20), from);
         const certificate = invented.proof?.certificate as Certificate;
@@ -44,12 +44,12 @@ describe("kv audit follow", () => {
         return { ...invented, proof };
       },
     }),
-    "puts its own batch under a true certificate": ({ history }) => ({
+    "sends a different batch under a valid certificate": ({ history }) => ({
       send: (from) => ({ ...segment(history, Math.min(from, 12)), batches: [history.record(12).batch] }),
     }),
   };
 
-  it.each(Object.keys(lies))("has no gap and no false batch if a member %s", async (lie) => {
+  it.each(Object.keys(lies))("archives the correct log without a gap if one member %s", async (lie) => {
     const audited = await Audited.create();
     audited.history = puts(audited.history, 12);
     audited.members.set(0, (lies[lie] as (audited: Audited) => Behaviour)(audited));
@@ -64,23 +64,23 @@ describe("kv audit follow", () => {
     expect(audited.files).toEqual(["00000001.qlog"]);
   });
 
-  it("does not keep the newest batch, which a new leader may still replace", async () => {
+  it("does not archive the newest batch, which a new leader may still replace", async () => {
     const audited = await Audited.create();
     await audited.once(puts(audited.history, 1));
     expect(await audited.check()).toMatchObject({ code: 0, instance: 1 });
   });
 
-  it("takes the new part of an answer that comes late", async () => {
+  it("archives the new instances of a response that arrives late", async () => {
     const audited = await Audited.create();
     const history = puts(audited.history, 2);
-    const late = vi.waitFor(() => statSync(join(audited.directory, "00000001.qlog")), PATIENT);
+    const late = vi.waitFor(() => statSync(join(audited.directory, "00000001.qlog")), LONG_WAIT);
     audited.members.set(0, { send: (from) => late.then(() => segment(audited.history, from)) });
     for (const id of [1, 2, 3]) audited.members.set(id, { send: (from) => (from === 1 ? segment(history, 1) : null) });
     await audited.once(history);
     expect(await audited.check()).toMatchObject({ code: 0, instance: 2, changes: 2 });
   });
 
-  it("takes the log from the only member that has it", async () => {
+  it("fetches the log from the only member that still has it", async () => {
     const audited = await Audited.create();
     await audited.once(puts(audited.history, 1));
     for (const id of [0, 1, 2]) audited.members.set(id, { offer: { logFirst: 12 } });
@@ -88,7 +88,7 @@ describe("kv audit follow", () => {
     expect(await audited.check()).toMatchObject({ code: 0, changes: 13 });
   });
 
-  it("lets no member put off the snapshot by sending a little of a log that the others have cut", async () => {
+  it("falls back to a snapshot after the grace period even if one member trickles a log that others truncated", async () => {
     const audited = await Audited.create();
     await audited.once(puts(audited.history, 1));
     for (const id of [0, 1, 2]) audited.members.set(id, { offer: { logFirst: 15 } });
@@ -96,7 +96,7 @@ describe("kv audit follow", () => {
     expect(audited.events).toMatchObject([{ type: "snapshot" }]);
   });
 
-  it("lets no member make it search its old files while the cluster grows", async () => {
+  it("does not fetch old instances from a member that claims to be behind while the cluster progresses", async () => {
     const audited = await Audited.create();
     const send = vi.fn((from: number) => segment(audited.history, from));
     await audited.following(async (follower) => {
@@ -109,7 +109,7 @@ describe("kv audit follow", () => {
     expect(send).not.toHaveBeenCalled();
   });
 
-  it("records no gap while only f members say that the log is gone, and the others are down", async () => {
+  it("records no gap while only f members report a truncated log and the others are down", async () => {
     const audited = await Audited.create();
     await audited.once(puts(audited.history, 1));
     audited.members.set(0, { offer: { logFirst: 5 } });
@@ -119,7 +119,7 @@ describe("kv audit follow", () => {
     expect(audited.files).toEqual(["00000001.qlog"]);
   });
 
-  it("records a gap when the log is gone, but first waits for a member that is down", async () => {
+  it("records a gap when the log is truncated, but first waits for a member that is down", async () => {
     const audited = await Audited.create();
     await audited.once(puts(audited.history, 2));
     audited.logFirst = 6;
@@ -140,7 +140,7 @@ describe("kv audit follow", () => {
     expect(log.out.trim().split("\n")).toHaveLength(3);
   });
 
-  it("begins a new archive with a snapshot, and without a gap, if the log is cut", async () => {
+  it("starts a new archive from a snapshot, without a gap, if the log is truncated", async () => {
     const audited = await Audited.create();
     audited.logFirst = 3;
     await audited.once(puts(audited.history, 4));
@@ -150,13 +150,13 @@ describe("kv audit follow", () => {
     expect((await kv(["audit", "log", audited.directory])).err).toContain("the archive begins after revision 4");
   });
 
-  it("says which right it lacks", async () => {
+  it("fails with NOT_PERMITTED when the replicas refuse its key", async () => {
     const audited = await Audited.create();
     for (const id of [0, 1, 2]) audited.members.set(id, { status: 401 });
     await expect(audited.once()).rejects.toMatchObject({ code: "NOT_PERMITTED" });
   });
 
-  it("refuses a second follower, another cluster and crash mode", async () => {
+  it("refuses to run twice on one archive, on another cluster's archive, or in crash mode", async () => {
     const [audited, other, crashing] = [
       await Audited.create(),
       await Audited.create(),
@@ -177,8 +177,8 @@ describe("kv audit follow", () => {
   });
 });
 
-describe("a follower's crash", () => {
-  it("may cut the last write anywhere, or leave zeros", async () => {
+describe("kv audit follow after crashes and disk faults", () => {
+  it("truncates a torn or zero-filled last write and resumes", async () => {
     const audited = await Audited.create();
     const path = join(audited.directory, "00000001.qlog");
     await audited.once(puts(audited.history, 1));
@@ -196,7 +196,7 @@ describe("a follower's crash", () => {
     expect(await audited.check()).toMatchObject({ code: 0, changes: 2, remarks: [] });
   });
 
-  it("is told from damage, which stays as it is", async () => {
+  it("distinguishes corruption from a torn write and leaves the corrupted file untouched", async () => {
     const audited = await Audited.create();
     const path = join(audited.directory, "00000001.qlog");
     await audited.once(puts(audited.history, 1));
@@ -212,7 +212,7 @@ describe("a follower's crash", () => {
     expect(await audited.check()).toMatchObject({ code: 0, changes: 7 });
   });
 
-  it("is not caused by a disk that refuses writes for a while", async () => {
+  it("retries while the disk refuses writes, and resumes without damage", async () => {
     const audited = await Audited.create();
     const path = join(audited.directory, "00000001.qlog");
     await audited.once(puts(audited.history, 1));
@@ -223,11 +223,11 @@ describe("a follower's crash", () => {
       mkdirSync(path);
       audited.history = puts(audited.history, 4);
       const running = follower.follow(5, stop.signal);
-      await vi.waitFor(() => expect(audited.said.join()).toMatch(/cannot be written.*trying again/), PATIENT);
+      await vi.waitFor(() => expect(audited.said.join()).toMatch(/cannot be written.*trying again/), LONG_WAIT);
       expect(archive.last.instance).toBe(1);
       rmSync(path, { recursive: true });
       renameSync(audited.in("away"), path);
-      await vi.waitFor(() => expect(archive.last.instance).toBe(6), PATIENT);
+      await vi.waitFor(() => expect(archive.last.instance).toBe(6), LONG_WAIT);
       stop.abort();
       await running;
     });
@@ -235,24 +235,27 @@ describe("a follower's crash", () => {
   });
 });
 
-describe("all operators, with older disks", () => {
-  it.each([0, 2, 3, 4, 10])("cannot pass an audit that has the lost writes, after %i other writes", async (count) => {
-    const audited = await Audited.create();
-    const older = puts(audited.history, 2);
-    await audited.once(puts(older, 4, "lost"));
-    const kept = readFileSync(join(audited.directory, "00000001.qlog"));
-    await expect(audited.once(puts(older, count, "other"))).rejects.toMatchObject(OTHER_HISTORY);
-    expect(readFileSync(join(audited.directory, "00000001.qlog"))).toEqual(kept);
-    const [proof] = (await readLogFile(join(audited.directory, "other-history.qlog"))).histories;
-    const other = historyIn(proof as Uint8Array);
-    const last = other && provenBatches(crypto, older.chain, other).at(-1);
-    expect(last?.digest).toBe(audited.history.record(last?.instance ?? 0).digest);
-    expect(await audited.check()).toMatchObject({ code: 4, changes: 6, findings: [{ type: "contradiction" }] });
-    const again = await kv(["audit", "follow", audited.directory, "--cluster", audited.keys.clusterPath]);
-    expect(again).toMatchObject({ code: 4, err: OTHER_HISTORY.message });
-  });
+describe("kv audit when all replicas are rolled back to older disks", () => {
+  it.each([0, 2, 3, 4, 10])(
+    "detects the loss of archived writes after %i new writes, and saves the proof",
+    async (count) => {
+      const audited = await Audited.create();
+      const older = puts(audited.history, 2);
+      await audited.once(puts(older, 4, "lost"));
+      const kept = readFileSync(join(audited.directory, "00000001.qlog"));
+      await expect(audited.once(puts(older, count, "other"))).rejects.toMatchObject(OTHER_HISTORY);
+      expect(readFileSync(join(audited.directory, "00000001.qlog"))).toEqual(kept);
+      const [proof] = (await readLogFile(join(audited.directory, "other-history.qlog"))).histories;
+      const other = historyIn(proof as Uint8Array);
+      const last = other && provenBatches(crypto, older.chain, other).at(-1);
+      expect(last?.digest).toBe(audited.history.record(last?.instance ?? 0).digest);
+      expect(await audited.check()).toMatchObject({ code: 4, changes: 6, findings: [{ type: "contradiction" }] });
+      const again = await kv(["audit", "follow", audited.directory, "--cluster", audited.keys.clusterPath]);
+      expect(again).toMatchObject({ code: 4, err: OTHER_HISTORY.message });
+    },
+  );
 
-  it("are found before they reach the archive's end again", async () => {
+  it("detects the rollback before the cluster reaches the archive's last instance again", async () => {
     const audited = await Audited.create();
     const older = puts(audited.history, 2);
     await audited.once(puts(older, 30, "lost"));
@@ -260,7 +263,7 @@ describe("all operators, with older disks", () => {
     expect(audited.history.last).toBeLessThan(10);
   });
 
-  it("cannot hide behind a gap", async () => {
+  it("detects the rollback even across a gap in the archive", async () => {
     const audited = await Audited.create();
     let older = puts(audited.history, 1);
     await audited.once(puts(older, 3, "lost"));
@@ -271,8 +274,8 @@ describe("all operators, with older disks", () => {
   });
 });
 
-describe("Q old keys of one view", () => {
-  it("add nothing to the archive of a follower that knows the next view", async () => {
+describe("kv audit against a quorum of stolen keys from a former view", () => {
+  it("archives no forged batches if the follower knows the next view", async () => {
     const audited = await Audited.create();
     const common = puts(audited.history, 2);
     const forged = puts(common.rotate(0).withChain(common.chain), 20, "forged");
@@ -284,10 +287,10 @@ describe("Q old keys of one view", () => {
   });
 
   it.each([
-    ["beyond the end of their view", 6, false],
-    ["within their view", 1, false],
-    ["with a change of the view of their own", 1, true],
-  ])("that have deceived a follower %s are found when it learns the next view", async (_, count, rotates) => {
+    ["that extend beyond the keys' view", 6, false],
+    ["within the keys' view", 1, false],
+    ["that include a forged view change", 1, true],
+  ])("detects archived forged batches %s once the follower learns the next view", async (_, count, rotates) => {
     const audited = await Audited.create();
     const common = puts(audited.history, 1);
     const forged = puts(common, count, "forged");
@@ -296,7 +299,7 @@ describe("Q old keys of one view", () => {
     expect(audited.files).toEqual(["00000001.qlog", "other-history.qlog"]);
   });
 
-  it("that have led a follower beyond the end of their view are found by the view link alone", async () => {
+  it("detects forged batches beyond the end of the keys' view from the view link alone", async () => {
     const audited = await Audited.create();
     const common = puts(audited.history, 1);
     await audited.once(puts(common, 4, "forged"));
@@ -308,7 +311,7 @@ describe("Q old keys of one view", () => {
     [1, ["former"]],
     [3, ["contradiction", "unexecuted", "former"]],
     [9, ["unproven", "former"]],
-  ])("cannot pass the audit with an archive of %i forged writes", async (count, found) => {
+  ])("fails an archive of %i forged writes when checked against the current views", async (count, found) => {
     const audited = await Audited.create();
     const common = puts(audited.history, 1);
     await audited.once(puts(common, count, "forged"));
@@ -317,7 +320,7 @@ describe("Q old keys of one view", () => {
     expect(await audited.findings("--cluster", audited.keys.clusterPath)).toEqual(found);
   });
 
-  it("cannot go on certifying a log that has ended their view", async () => {
+  it("rejects batches that the old keys certify after the view change in the same log", async () => {
     const audited = await Audited.create();
     const common = puts(audited.history, 1);
     await audited.once(puts(common.rotate(0).withChain(common.chain), 2, "forged"));

@@ -1,4 +1,4 @@
-/** Completion, asked of real shells; a shell that is not installed is skipped. */
+/** Shell completion, tested in real shells. Shells that are not installed are skipped. */
 import { execFileSync, spawnSync } from "node:child_process";
 import { writeFileSync } from "node:fs";
 import { afterAll, beforeAll, expect, test } from "vitest";
@@ -13,7 +13,7 @@ beforeAll(async () => {
 });
 afterAll(() => folder.remove());
 
-const isHere = (shell: string): boolean => spawnSync(shell, ["-c", "true"]).status === 0;
+const isInstalled = (shell: string): boolean => spawnSync(shell, ["-c", "true"]).status === 0;
 
 const CASES = [
   ["kv cl", ["client", "client-key"]],
@@ -27,20 +27,20 @@ const CASES = [
   ["kv put --if-", ["--if-absent", "--if-revision"]],
 ] as const;
 
-test.each(CASES)("bash: %s", (line, expected) => {
+test.each(CASES)("bash: completes the command line %s", (line, expected) => {
   const words = line.split(" ");
   const script = `source ${folder.in("bash")}; COMP_WORDS=(${line}); COMP_CWORD=${words.length - 1}; _kv; echo "\${COMPREPLY[@]}"`;
   const found = execFileSync("bash", ["-c", script], { encoding: "utf8" }).trim().split(/\s+/);
   expect(found.sort()).toEqual([...expected].sort());
 });
 
-test.skipIf(!isHere("fish")).each(CASES)("fish: %s", (line, expected) => {
+test.skipIf(!isInstalled("fish")).each(CASES)("fish: completes the command line %s", (line, expected) => {
   const script = `source ${folder.in("fish")}; complete -C '${line}'`;
   const found = execFileSync("fish", ["--no-config", "-c", script], { encoding: "utf8" }).trim().split("\n");
   expect(found.map((each) => each.split("\t")[0]).sort()).toEqual([...expected].sort());
 });
 
-test.skipIf(!isHere("zsh"))("zsh takes the script", () => {
+test.skipIf(!isInstalled("zsh"))("zsh loads the completion script and registers it for kv", () => {
   const script = `source ${folder.in("zsh")}; print $_comps[kv]`;
   expect(execFileSync("zsh", ["-f", "-c", script], { encoding: "utf8" })).toContain("_kv");
 });

@@ -16,12 +16,12 @@ test("kv dev creates no cluster if one of its ports is taken", async () => {
     const { code, err } = await kv(dev);
     expect({ code, err }).toEqual({ code: 2, err: expect.stringMatching(/in use; .*others with --base-port \[PORT/) });
     expect(readdirSync(folder.path)).toEqual([]);
-    // Such as a volume that a container brings.
+    // An existing empty directory, such as a container volume.
     mkdirSync(dir);
     expect((await kv(dev)).code).toBe(2);
     expect(readdirSync(dir)).toEqual([]);
 
-    // One that is there stays, and says that it keeps its ports.
+    // An existing cluster is kept, and the error says that its ports do not change.
     expect((await kv(["init", ...dev.slice(1)])).code).toBe(0);
     const again = await kv([...dev.slice(0, -1), "9000"]);
     expect(again).toMatchObject({

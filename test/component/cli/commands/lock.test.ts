@@ -19,7 +19,7 @@ afterEach(() => {
 
 const ABORTED = new QuorateError("ABORTED", "aborted by the caller's signal");
 
-/** A client that gets the lock when `free` resolves. `over` takes the lock away. */
+/** A client that acquires the lock when `free` resolves. Aborting `over` simulates losing the lock. */
 function client(free: Promise<void> | null = null) {
   const over = new AbortController();
   const released = vi.fn(async () => {});
@@ -52,8 +52,8 @@ function run(script: string, { kv }: ReturnType<typeof client>, task: Partial<Lo
 const written = (): string => (existsSync(folder.in("out")) ? readFileSync(folder.in("out"), "utf8") : "");
 const until = (text: string) => vi.waitFor(() => expect(written()).toContain(text), { timeout: 20_000 });
 
-describe("the command", () => {
-  test("gets the fencing number, and the condition for writes of the holder", async () => {
+describe("kv lock running a command", () => {
+  test("passes the fencing number and a lock-held transaction condition in environment variables", async () => {
     const it = client();
     const { ended } = run(`printf '%s\\n%s' "$KV_FENCING_NUMBER" "$KV_LOCK_HELD" >"$OUT"; exit 3`, it);
     expect(await ended).toBe(3);
@@ -65,7 +65,7 @@ describe("the command", () => {
     expect(conditions).toEqual([{ of: key, target: "createRevision", relation: "=", operand: 17n }]);
   });
 
-  test("that does not exist: exit code 127, and the lock is released", async () => {
+  test("exits with 127 and releases the lock if the command does not exist", async () => {
     const it = client();
     const { io, ended } = run("", it, { words: ["no-such-program"] });
     expect(await ended).toBe(127);
@@ -73,26 +73,29 @@ describe("the command", () => {
     expect(it.released).toHaveBeenCalledOnce();
   });
 
-  test.each([false, true])("is ended when the lock may be lost (terminal: %s)", async (terminal) => {
-    const it = client();
-    const { ended } = run(
-      `trap 'echo ended >>"$OUT"; exit 0' TERM; echo begun >"$OUT"; while :; do sleep 0.01; done 2>/dev/null`,
-      it,
-      {},
-      terminal,
-    );
-    const refused = expect(ended).rejects.toMatchObject({
-      exitCode: 4,
-      message:
-        "the lock may have been lost, so the command was terminated: no renewal succeeded in time [LEASE_NOT_FOUND]",
-    });
-    await until("begun");
-    it.over.abort(new QuorateError("LEASE_NOT_FOUND", "no renewal succeeded in time"));
-    await refused;
-    expect(written()).toBe("begun\nended\n");
-  });
+  test.each([false, true])(
+    "terminates the command when the lock may have been lost (terminal: %s)",
+    async (terminal) => {
+      const it = client();
+      const { ended } = run(
+        `trap 'echo ended >>"$OUT"; exit 0' TERM; echo begun >"$OUT"; while :; do sleep 0.01; done 2>/dev/null`,
+        it,
+        {},
+        terminal,
+      );
+      const refused = expect(ended).rejects.toMatchObject({
+        exitCode: 4,
+        message:
+          "the lock may have been lost, so the command was terminated: no renewal succeeded in time [LEASE_NOT_FOUND]",
+      });
+      await until("begun");
+      it.over.abort(new QuorateError("LEASE_NOT_FOUND", "no renewal succeeded in time"));
+      await refused;
+      expect(written()).toBe("begun\nended\n");
+    },
+  );
 
-  test("is ended by force if it goes on, together with what it started", async () => {
+  test("kills the command and its children if they ignore SIGTERM after the lock is lost", async () => {
     const it = client();
     const { ended } = run(
       `trap 'echo asked >>"$OUT"' TERM; sh -c 'trap "" TERM; echo $$ >"$OUT"; exec sleep 600' & while :; do sleep 0.01; done 2>/dev/null`,
@@ -100,19 +103,19 @@ describe("the command", () => {
     );
     const refused = expect(ended).rejects.toMatchObject({ exitCode: 4 });
     await until("\n");
-    const below = Number(written());
+    const childPid = Number(written());
     it.over.abort(new QuorateError("LEASE_NOT_FOUND", "lost"));
     await until("asked");
     const now = performance.now.bind(performance);
     vi.spyOn(performance, "now").mockImplementation(() => now() + 5_000);
     await refused;
-    expect(isRunning(below)).toBe(false);
+    expect(isRunning(childPid)).toBe(false);
   });
 
   test.each([
     ["in the background", "sleep 60", true],
-    ["without its environment", "env -i sleep 60", false],
-  ])("leaves nothing running when the lock is released: a program %s", async (_, program, terminal) => {
+    ["with an empty environment", "env -i sleep 60", false],
+  ])("ends a child process started %s before releasing the lock", async (_, program, terminal) => {
     const it = client();
     it.released.mockImplementation(async () => expect(isRunning(Number(written()))).toBe(false));
     const { io, ended } = run(`${program} & echo $! >"$OUT"; sleep 0.2`, it, {}, terminal);
@@ -121,11 +124,11 @@ describe("the command", () => {
   });
 
   test.skipIf(process.platform !== "linux").each([
-    ["survives its exit", "exit 0", false, 0],
-    ["survives its exit in a terminal", "exit 0", true, 0],
-    ["survives its failure", "exit 7", false, 7],
-    ["ends if a signal kills it", "kill -KILL $$", false, 137],
-  ])("has a daemon, which %s", async (_, last, terminal, code) => {
+    ["keeps running after the command exits", "exit 0", false, 0],
+    ["keeps running after the command exits in a terminal", "exit 0", true, 0],
+    ["keeps running after the command fails", "exit 7", false, 7],
+    ["is killed if a signal kills the command", "kill -KILL $$", false, 137],
+  ])("a daemon started with setsid %s", async (_, last, terminal, code) => {
     const daemon = `setsid sh -c 'echo $$; exec sleep 60 >/dev/null' &`;
     const { ended } = run(`daemon=$(${daemon}); sleep 60 & echo $daemon $! >"$OUT"; ${last}`, client(), {}, terminal);
     expect(await ended).toBe(code);
@@ -137,7 +140,7 @@ describe("the command", () => {
   });
 
   test.skipIf(process.platform !== "linux").each(["nohup", "env _=/usr/bin/nohup"])(
-    "leaves a daemon of %s running",
+    "leaves a daemon started with %s running",
     async (start) => {
       const daemon = `${start} sh -c 'echo $$; exec sleep 60 >/dev/null' &`;
       expect(await run(`echo $(${daemon}) >"$OUT"`, client()).ended).toBe(0);
@@ -146,7 +149,7 @@ describe("the command", () => {
     },
   );
 
-  test("gets the signals of kv, which waits for it", async () => {
+  test("forwards SIGTERM to the command and waits for it to exit", async () => {
     const it = client();
     const before = process.listenerCount("SIGTERM");
     const { ended } = run(`trap 'exit 9' TERM; echo begun >"$OUT"; while :; do sleep 0.01; done 2>/dev/null`, it);
@@ -158,8 +161,8 @@ describe("the command", () => {
   });
 });
 
-describe("waiting for the lock", () => {
-  test("Ctrl-C ends it", async () => {
+describe("kv lock waiting for the lock", () => {
+  test("stops on Ctrl-C without running the command", async () => {
     const { ended } = run('echo begun >"$OUT"', client(never));
     process.emit("SIGINT");
     expect([await ended, written()]).toEqual([null, ""]);
@@ -168,7 +171,7 @@ describe("waiting for the lock", () => {
   test.each([
     [0, "another client has the lock"],
     [30, "another client still has the lock after 30 ms"],
-  ])("--wait %i limits it, but a free lock is taken", async (ms, message) => {
+  ])("gives up on a held lock after --wait %i ms, but acquires a free one", async (ms, message) => {
     await expect(run('echo begun >"$OUT"', client(never), waitOf(ms)).ended).rejects.toMatchObject({
       exitCode: 3,
       message,
@@ -177,14 +180,14 @@ describe("waiting for the lock", () => {
     expect(await run("exit 7", client(), waitOf(ms)).ended).toBe(7);
   });
 
-  test("--wait does not blame another client for an outage", async () => {
+  test("reports an outage during --wait as QUORUM_UNAVAILABLE, not as a held lock", async () => {
     const it = client(never);
     it.kv.tryLock = () => Promise.reject(new QuorateError("QUORUM_UNAVAILABLE", "nobody is there"));
     await expect(run("", it, waitOf(30)).ended).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE" });
   });
 });
 
-test("a lock that cannot be released is reported, and the exit code stays that of the command", async () => {
+test("kv lock reports a failed release and still exits with the command's code", async () => {
   const it = client();
   it.released.mockRejectedValue(new QuorateError("TIMEOUT", "no answer\u001b"));
   const { io, ended } = run("exit 5", it);

@@ -1,4 +1,4 @@
-/** `kv recover`: nothing is deleted, nothing moves under a running server, nobody is surprised. */
+/** `kv recover` deletes nothing, moves nothing while the server runs, and asks for confirmation. */
 import { spawn } from "node:child_process";
 import { once } from "node:events";
 import { chownSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
@@ -24,14 +24,14 @@ beforeEach(async () => {
   }
 });
 afterEach(async () => {
-  for (const id of [...servers.keys()]) await silence(id);
+  for (const id of [...servers.keys()]) await stopServing(id);
 });
 
 const recover = (...flags: string[]) =>
   kv(["recover", "--replica", "1", "--cluster", folder.in("c/cluster.json"), ...flags]);
 
-/** From now on the admin ports of these replicas, by id, say that they are in these states. */
-async function answering(states: Readonly<Record<number, string>>, view = 0): Promise<void> {
+/** Starts fake admin ports that report the given state for each replica id. */
+async function serveStates(states: Readonly<Record<number, string>>, view = 0): Promise<void> {
   const path = folder.in("c/cluster.json");
   const file = parseClusterFile(readFileSync(path, "utf8"), path);
   const place = { view, regency: 0, leader: 0, decided: 1, executed: 1, revision: "1", historyDigest: "" };
@@ -48,15 +48,15 @@ async function answering(states: Readonly<Record<number, string>>, view = 0): Pr
   writeFileSync(path, clusterFileText(file));
 }
 
-async function silence(replica: number): Promise<void> {
+async function stopServing(replica: number): Promise<void> {
   const server = servers.get(replica);
   server?.closeAllConnections();
   await new Promise((resolve) => server?.close(resolve) ?? resolve(null));
   servers.delete(replica);
 }
 
-test("moves the stores aside, every time to a new place, and says how to go on", async () => {
-  await answering({ 0: "voting", 2: "voting", 3: "voting" });
+test("kv recover moves the stores to a new folder each time and prints the next step", async () => {
+  await serveStates({ 0: "voting", 2: "voting", 3: "voting" });
   const { code, out, err } = await recover("--yes");
   expect({ code, err }).toEqual({ code: 0, err: "" });
   expect(out).toContain(`journal, state moved to ${data("aside/recover-1")}\n`);
@@ -69,8 +69,8 @@ test("moves the stores aside, every time to a new place, and says how to go on",
   expect((await recover("--yes")).err).toMatch(/contains no data; start the replica, and it will fetch everything: /);
 });
 
-test("needs no file if variables describe the replica", async () => {
-  await answering({ 0: "voting", 2: "voting", 3: "voting" });
+test("kv recover needs no node.yaml if environment variables configure the replica", async () => {
+  await serveStates({ 0: "voting", 2: "voting", 3: "voting" });
   const files = {
     QUORATE_CLUSTER: folder.in("c/cluster.json"),
     QUORATE_KEY_FILE: folder.in("c/replica-1/replica.key"),
@@ -84,7 +84,7 @@ test("needs no file if variables describe the replica", async () => {
   });
 });
 
-test("the next start reports kv recover and the journal's new place once, and not for a later loss", async () => {
+test("the first start after kv recover reports where the journal was moved, and later starts do not", async () => {
   for (const store of ["journal", "state"]) rmSync(data(store), { recursive: true });
   const { cluster, dataDir } = loadServerConfig(folder.in("c/replica-1/node.yaml"), { env: {} });
   const founding = { cluster: cluster.id, replica: 1, genesis: cluster.genesis };
@@ -104,56 +104,59 @@ test("the next start reports kv recover and the journal's new place once, and no
   expect(await repairs()).toEqual([{ store: "journal", reason: missing, setAside: null }]);
 });
 
-test.skipIf(process.getuid?.() !== 0)("what root sets aside can be read by the user who runs the replica", async () => {
-  const nobody = 65_534;
-  chownSync(data(), nobody, nobody);
-  expect((await recover("--yes")).code).toBe(0);
-  for (const path of ["aside", "aside/recover-1", `aside/recover-1/${NOT_REPORTED}`]) {
-    expect(statSync(data(path)).uid, path).toBe(nobody);
-  }
-});
+test.skipIf(process.getuid?.() !== 0)(
+  "kv recover run as root leaves the moved files owned by the replica's user",
+  async () => {
+    const nobody = 65_534;
+    chownSync(data(), nobody, nobody);
+    expect((await recover("--yes")).code).toBe(0);
+    for (const path of ["aside", "aside/recover-1", `aside/recover-1/${NOT_REPORTED}`]) {
+      expect(statSync(data(path)).uid, path).toBe(nobody);
+    }
+  },
+);
 
-test("asks on a terminal only, and needs --yes elsewhere", async () => {
+test("kv recover requires --yes when not run on a terminal", async () => {
   expect(await recover()).toMatchObject({ code: 2, out: "", err: expect.stringContaining("add --yes") });
   expect(existsSync(data("journal"))).toBe(true);
 });
 
-test("the help says that --wait has no time limit by default", async () => {
+test("kv recover --help says that --wait has no time limit by default", async () => {
   expect((await kv(["recover", "--help"])).out).toContain("--wait has no time limit unless --timeout is given");
 });
 
-test("refuses the configuration of another replica", async () => {
+test("kv recover refuses the configuration of another replica", async () => {
   const { code, err } = await recover("--yes", "--config", folder.in("c/replica-2/node.yaml"));
   expect(code).toBe(2);
   expect(err).toMatch(/belongs to replica 2, not to replica 1/);
 });
 
-test("refuses while the replica answers, and with --wait waits until it votes", async () => {
-  await answering({ 1: "voting" });
+test("kv recover refuses while the replica is running, and --wait times out if it does not vote again", async () => {
+  await serveStates({ 1: "voting" });
   expect(await recover("--yes")).toMatchObject({
     code: 2,
     err: "kv: replica 1 is running (pid 77); stop it first, then run this again\n",
   });
   expect(existsSync(data("journal"))).toBe(true);
-  await silence(1);
+  await stopServing(1);
   const waited = await recover("--yes", "--wait", "--timeout", "600ms");
   expect(waited).toMatchObject({ code: 3, err: expect.stringContaining("replica 1 is not voting yet: waiting") });
 });
 
-describe("the other replicas must be a quorum", () => {
+describe("kv recover's check that the other replicas form a quorum", () => {
   const short =
     "the other replicas do not form a quorum without replica 1: 2 of 3 are voting, 3 are needed (replica 3: forgotten)";
 
-  test("--yes is refused without --force while they report no quorum", async () => {
-    await answering({ 0: "voting", 2: "voting", 3: "forgotten" });
+  test("requires --force if the other replicas report no quorum", async () => {
+    await serveStates({ 0: "voting", 2: "voting", 3: "forgotten" });
     const refused = await recover("--yes");
     expect(refused).toEqual({ code: 3, out: "", err: `kv: ${short}; start them first, or add --force\n` });
     expect(existsSync(data("journal"))).toBe(true);
     expect(await recover("--yes", "--force")).toMatchObject({ code: 0, err: `kv: warning: ${short}\n` });
   });
 
-  test("--yes is refused without --force if they are in an unknown view", async () => {
-    await answering({ 0: "voting", 2: "voting", 3: "voting" }, 2);
+  test("requires --force if the other replicas are in an unknown view", async () => {
+    await serveStates({ 0: "voting", 2: "voting", 3: "voting" }, 2);
     const unknown =
       "the other replicas are in view 2, but the newest locally known view is 0, so kv cannot check whether they form a quorum without replica 1";
     const refused = await recover("--yes");
@@ -163,8 +166,8 @@ describe("the other replicas must be a quorum", () => {
     expect(await recover("--yes", "--force")).toMatchObject({ code: 0, err: `kv: warning: ${unknown}\n` });
   });
 
-  test("on a terminal the warning comes before the question", async () => {
-    await answering({ 0: "voting", 2: "voting", 3: "forgotten" });
+  test("prints its warning before the confirmation prompt on a terminal", async () => {
+    await serveStates({ 0: "voting", 2: "voting", 3: "forgotten" });
     const asked = (stdin: string) =>
       kv(["recover", "--replica", "1", "--cluster", folder.in("c/cluster.json")], { stdin, terminal: true });
     const { code, err } = await asked("n\n");
@@ -174,8 +177,8 @@ describe("the other replicas must be a quorum", () => {
     expect((await asked("y\n")).code).toBe(0);
   });
 
-  test("unreachable admin ports cause only a warning", async () => {
-    await answering({ 2: "voting", 3: "voting" });
+  test("only warns if admin ports are unreachable", async () => {
+    await serveStates({ 2: "voting", 3: "voting" });
     const { code, err } = await recover("--yes");
     expect({ code, err }).toEqual({
       code: 0,
@@ -184,7 +187,7 @@ describe("the other replicas must be a quorum", () => {
   });
 });
 
-test("refuses while another process has LevelDB open, and touches nothing", async () => {
+test("kv recover refuses and moves nothing while another process has LevelDB open", async () => {
   folder.remove();
   mkdirSync(folder.path);
   await kv(["init", "--dir", folder.in("c"), "--base-port", "47100"]);

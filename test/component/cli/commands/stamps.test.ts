@@ -1,4 +1,4 @@
-/** Writer and time on the command line, on fake replicas with the real service. */
+/** Stamps (writer and time) on the command line, over fake replicas with the real service. */
 import { writeFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { stampCells, stampFields } from "../../../../cli/terminal/stamp-text.ts";
@@ -40,7 +40,7 @@ async function newCluster(level: number) {
   return { kv, timeMs, writer: hex(id), out: async (line: string) => (await kv(line)).out };
 }
 
-test("JSON has stamps, and text has them only with --stamps", async () => {
+test("kv get, history and range show the writer and time in JSON, and in text only with --stamps", async () => {
   const { kv, out, timeMs, writer } = await newCluster(LEVEL_6);
   const cells = `${new Date(timeMs).toISOString()}\tbob/app (${writer.slice(0, 8)})`;
   for (const line of ["get a", "history a", "range --stamps"]) {
@@ -64,13 +64,13 @@ test("JSON has stamps, and text has them only with --stamps", async () => {
   expect(await kv("get a --stamps -o raw")).toMatchObject({ code: 2, out: "" });
 });
 
-test("the command of a watch gets the stamp in variables", async () => {
+test("kv watch --stamps passes the writer and time to its command in environment variables", async () => {
   const { kv, timeMs, writer } = await newCluster(LEVEL_6);
   const script = `test "$KV_TIME_MS $KV_WRITER $KV_WRITER_NAME" = "${timeMs} ${writer} bob/app" && exit 42`;
   expect(await kv("watch --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
 });
 
-test("below level 6 the commands work without stamps", async () => {
+test("kv get, history and watch work below level 6 and show no writer or time", async () => {
   const { kv, out } = await newCluster(LEVEL_5);
   expect(await out("get a -o json")).toBe(
     '{"key":"a","value":"1","createRevision":"1","modRevision":"1","version":1}\n',
@@ -80,7 +80,7 @@ test("below level 6 the commands work without stamps", async () => {
   expect(await kv("watch --stamps --from-revision 1 -- sh -c", script)).toMatchObject({ code: 42 });
 });
 
-test("the end of a lease has a time and no writer, and a time that is no date is shown as a number", () => {
+test("a lease expiry is shown with a time but no writer, and an out-of-range time as a number", () => {
   expect(stampFields({ timeMs: 5, writer: null })).toEqual({ timeMs: 5, writer: null });
   expect(stampCells({ timeMs: 2 ** 53 - 1, writer: null })).toEqual(["9007199254740991", "(lease ended)"]);
 });

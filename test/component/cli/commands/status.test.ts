@@ -1,4 +1,4 @@
-/** `kv status`: what replicas say is shown, what they should not say is contained. */
+/** `kv status`: displays the replicas' reports, and withstands malformed or malicious ones. */
 
 import { writeFileSync } from "node:fs";
 import { createServer, type Server } from "node:http";
@@ -73,12 +73,12 @@ afterEach(async () => {
   }
 });
 
-/** With time for every answer that comes. */
+/** The timeout is long enough for every response that is sent. */
 const status = (...flags: string[]) =>
   kv(["status", "--cluster", folder.in("c/cluster.json"), "--timeout", "20s", ...flags]);
 
 describe("kv status", () => {
-  test("a line of sizes, then a row per replica with its lag", async () => {
+  test("prints the cluster's sizes, then one row per replica with its lag", async () => {
     const { code, out, err } = await status();
     expect({ code, err }).toEqual({ code: 0, err: "" });
     const lines = out.trimEnd().split("\n");
@@ -89,7 +89,7 @@ describe("kv status", () => {
     expect(lines[5]?.split(/ +/)).toEqual(["3", "yes", "0", "0", "0", "12", "9", "9007199254740991", "3", "voting"]);
   });
 
-  test("with leaders in turn: the fault model, the end of the turn, and the last failed leader", async () => {
+  test("shows the fault model, the end of the leader's turn and replicas on probation with rotating leaders", async () => {
     const malicious: ClusterFile = { ...file, faultModel: "malicious", rotation: 5, signedRequests: true };
     writeFileSync(folder.in("c/cluster.json"), clusterFileText(malicious));
     answer = (replica) => good(replica, { leader: 2, onProbation: [0, 3], decided: replica === 1 ? 13 : 12 });
@@ -104,7 +104,7 @@ describe("kv status", () => {
     });
   });
 
-  test("how much history is kept, and the watches of each replica, if the replicas say so", async () => {
+  test("shows the retained history and each replica's watch count when they are reported", async () => {
     const most = { seconds: 3600, changes: 1_000_000, bytes: 1024 * MIB };
     const history = { oldest: "12", changes: 300, bytes: 2 * MIB, most };
     answer = (replica) => good(replica, replica === 3 ? {} : { history, watches: 5 + replica });
@@ -116,7 +116,7 @@ describe("kv status", () => {
     expect(JSON.parse((await status("-o", "json")).out).replicas[1]).toMatchObject({ history, watches: 6 });
   });
 
-  test("version and commit: one line, or one for each build while the replicas differ", async () => {
+  test("prints one version line, or one per build if the replicas differ", async () => {
     const today = { version: "0.2.0", commit: "1a2b3c4d" };
     answer = (replica) => good(replica, today);
     expect((await status()).out).toMatch(/voting\nversion 0\.2\.0\+1a2b3c4d\n$/);
@@ -131,7 +131,7 @@ describe("kv status", () => {
     expect(replicas.slice(0, 2)).toMatchObject([today, { version: "0.1.0", commit: null }]);
   });
 
-  test("round trips: the extremes in one line, every link with -o table, and only links between members", async () => {
+  test("shows the range of round-trip times, and every link between members with -o table", async () => {
     const peersOf = (from: number) =>
       [0, 1, 2, 9].map((replica) => ({ replica, connected: true, roundTripMs: 0.254 + 40 * from * replica }));
     answer = (replica) => good(replica, replica === 3 ? {} : { peers: peersOf(replica) });
@@ -149,14 +149,14 @@ describe("kv status", () => {
     ]);
   });
 
-  test("json keeps its shape", async () => {
+  test("-o json prints a stable set of fields", async () => {
     const { out } = await status("-o", "json");
     const parsed = JSON.parse(out);
     expect(Object.keys(parsed)).toEqual(["mode", "n", "f", "quorum", "rotation", "reachable", "replicas"]);
     expect(parsed.replicas[1]).toMatchObject({ replica: 1, reachable: true, lag: 1, revision: "9007199254740991" });
   });
 
-  test("a replica with closed ports runs if f+1 others have a link to it, as during a transfer", async () => {
+  test("shows a replica with closed ports as running if f+1 others are connected to it", async () => {
     await new Promise((resolve) => servers[3]?.close(resolve));
     const linkedTo =
       (count: number): Answer =>
@@ -173,7 +173,7 @@ describe("kv status", () => {
     expect((await status()).out).toMatch(/3 +no .*not running/);
   });
 
-  test("one down is fine, two are no quorum: exit 3", async () => {
+  test("exits with 0 if one of four replicas is down, and with 3 if two are", async () => {
     answer = (replica) => (replica === 3 ? { code: 503, body: "" } : good(replica));
     const one = await status();
     expect(one.code).toBe(0);
@@ -187,22 +187,22 @@ describe("kv status", () => {
   });
 
   test.each([
-    ["have lost their disks", { state: "forgotten" }, "2 of 4 replicas vote"],
-    ["have full disks", { state: "disk full" }, "2 of 4 replicas vote"],
-    ["find no leader", { state: "synchronizing", votes: false }, "2 of 4 replicas vote"],
+    ["a lost disk", { state: "forgotten" }, "2 of 4 replicas vote"],
+    ["a full disk", { state: "disk full" }, "2 of 4 replicas vote"],
+    ["no leader", { state: "synchronizing", votes: false }, "2 of 4 replicas vote"],
     [
-      "are cut off",
+      "too few connected peers",
       { peers: [false, false, true].map((connected) => ({ connected })) },
       "2 of 4 replicas reach enough others",
     ],
-  ])("one replica of those that %s is fine, two are no quorum", async (_what, trouble, why) => {
+  ])("reports a quorum if one of four replicas has %s, and none if two do", async (_what, trouble, why) => {
     answer = (replica) => good(replica, replica === 3 ? trouble : {});
     expect(await status()).toMatchObject({ code: 0, err: "" });
     answer = (replica) => good(replica, replica >= 2 ? trouble : {});
     expect(await status()).toMatchObject({ code: 3, err: `kv: no quorum: ${why}, 3 are needed\n` });
   });
 
-  test("a replica that is not there, or answers for another one", async () => {
+  test("reports a replica that is not running or that answers with another replica's id", async () => {
     servers[0]?.closeAllConnections();
     await new Promise((resolve) => servers[0]?.close(resolve));
     answer = () => good(1);
@@ -210,7 +210,7 @@ describe("kv status", () => {
     expect(answers.map(({ problem }) => problem)).toEqual(["not running", null, "is replica 1", "is replica 1"]);
   });
 
-  test("replicas of another cluster on the same ports do not count: exit 3", async () => {
+  test("does not count replicas of another cluster on the same ports, and exits with 3", async () => {
     answer = (replica) => good(replica, replica === 0 ? {} : { cluster: "ab".repeat(32) });
     const { code, out, err } = await status();
     expect({ code, err }).toEqual({ code: 3, err: "kv: no quorum: 1 of 4 replicas answer, 3 are needed\n" });
@@ -225,7 +225,7 @@ describe("kv status", () => {
     });
   });
 
-  test("malformed and oversized answers are named, and control characters escaped", async () => {
+  test("reports malformed and oversized responses, and escapes control characters", async () => {
     const bodies = [
       "not json",
       JSON.stringify({ replica: 1, view: "0" }),
@@ -242,7 +242,7 @@ describe("kv status", () => {
   });
 });
 
-describe("a replica that recovers", () => {
+describe("kv status with a recovering replica", () => {
   const recovering = {
     state: "transferring",
     recovery: {
@@ -272,7 +272,7 @@ describe("a replica that recovers", () => {
     answer = (replica) => good(replica, replica === 3 ? recovering : {});
   });
 
-  test("its state, progress and alarms; more columns with -o table", async () => {
+  test("shows the state, transfer progress and alarms, with more columns under -o table", async () => {
     const { out } = await status();
     expect(out).toMatch(/\n3 .* transferring 43%\n/);
     expect(out).toContain(`\n${progress}\n`);
@@ -286,7 +286,7 @@ describe("a replica that recovers", () => {
     expect(replicas[0]).not.toHaveProperty("recovery");
   });
 
-  test("--watch: lines in a log, a redrawn table on a terminal, then an end", async () => {
+  test("--watch prints log lines, or redraws the table on a terminal, and stops after --count", async () => {
     const often = ["--watch", "--interval", "100ms", "--count", "2"];
     const watch = ["status", "--cluster", folder.in("c/cluster.json"), "--timeout", "20s", ...often];
     const log = await kv(watch);
@@ -308,7 +308,7 @@ describe("a replica that recovers", () => {
     expect(dead).toMatchObject({ code: 3, err: "kv: no quorum: 0 of 4 replicas answer, 3 are needed\n" });
   });
 
-  test("--watch ends with 0 on Ctrl-C, and leaves no listener", async () => {
+  test("--watch exits with 0 on Ctrl-C and removes its signal listener", async () => {
     const before = process.listenerCount("SIGINT");
     const running = status("--watch", "--interval", "1h");
     await vi.waitFor(() => expect(process.listenerCount("SIGINT")).toBe(before + 1), { timeout: 20_000 });
@@ -317,7 +317,7 @@ describe("a replica that recovers", () => {
     expect(process.listenerCount("SIGINT")).toBe(before);
   });
 
-  test("the options of --watch are refused without it", async () => {
+  test("rejects --count without --watch, and an --interval below 100 ms", async () => {
     expect(await status("--count", "2")).toMatchObject({ code: 2, out: "" });
     expect(await status("--watch", "--interval", "10ms")).toMatchObject({
       code: 2,
@@ -326,7 +326,7 @@ describe("a replica that recovers", () => {
   });
 });
 
-test("table and JSON of a cluster in which no replica answers", () => {
+test("kv status renders its table and JSON when no replica answers", () => {
   const replicas = [{ replica: 0, host: "h", adminPort: 1, status: null, problem: "not running" }];
   const cluster = { mode: "bft" as const, n: 1, f: 0, quorum: 1, rotation: 0, reachable: 0, replicas };
   expect(statusTable(cluster)).toContain("not running\n");
@@ -335,12 +335,12 @@ test("table and JSON of a cluster in which no replica answers", () => {
   ]);
 });
 
-test("admin addresses of IPv6 hosts are bracketed", () => {
+test("admin URLs put IPv6 hosts in brackets", () => {
   expect(adminUrl({ host: "::1", adminPort: 7002 }, "/status")).toBe("http://[::1]:7002/status");
 });
 
-describe("ports", () => {
-  test("the first taken one is named", async () => {
+describe("startup checks of kv dev", () => {
+  test("firstTaken returns the first port that is in use", async () => {
     const [member] = file.members;
     const taken = { host: "127.0.0.1", port: member?.adminPort ?? 0 };
     expect(await firstTaken([{ host: "127.0.0.1", port: 0 }, taken])).toEqual({ ...taken, code: "EADDRINUSE" });
@@ -348,13 +348,13 @@ describe("ports", () => {
     expect(addressesOf(file)).toHaveLength(12);
   });
 
-  test("kv dev reports a taken one at once, and starts nothing", async () => {
+  test("kv dev reports a port in use and exits with 2", async () => {
     const { code, err } = await kv(["dev", "--dir", folder.in("c")]);
     expect(code).toBe(2);
     expect(err).toMatch(/^kv: port \d+ on 127\.0\.0\.1 is in use; [^\n]+\n$/);
   });
 
-  test("kv dev keeps an existing cluster's size", async () => {
+  test("kv dev refuses to change the size or fault model of an existing cluster", async () => {
     const { code, err } = await kv(["dev", "--dir", folder.in("c"), "--replicas", "7"]);
     expect(code).toBe(2);
     expect(err).toMatch(/holds a cluster of 4 replicas, not 7/);

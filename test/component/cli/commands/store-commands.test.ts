@@ -1,4 +1,4 @@
-/** The commands that need level 2, from their arguments to replicas, which are fake ones with the real service. */
+/** The commands that need level 2, run end to end against fake replicas with the real service. */
 import { readFileSync, writeFileSync } from "node:fs";
 import { describe, expect, test, vi } from "vitest";
 import type { Network } from "../../../../client/admin/network.ts";
@@ -17,7 +17,7 @@ import { serveWatches } from "../../../unit/client/fake-watches.ts";
 const folder = folderPerTest();
 
 /** The service at level 2. */
-class RaisedService extends KvService {
+class Level2Service extends KvService {
   onBatch: () => void = () => undefined;
 
   constructor(state: ServiceState) {
@@ -34,9 +34,9 @@ class RaisedService extends KvService {
 function commandsOn(level: 0 | 2) {
   const clock = systemClock();
   if (level === 0) return commandsFor(new FakeCluster({ clock, n: 4 }));
-  const services: RaisedService[] = [];
+  const services: Level2Service[] = [];
   const service = (state: ServiceState): Service => {
-    const raised = new RaisedService(state);
+    const raised = new Level2Service(state);
     services.push(raised);
     return raised;
   };
@@ -74,7 +74,7 @@ test.each([
   [["lock", "name", "--", "no-such-program"]],
   [["watch"]],
   [["watch", "--", "no-such-program"]],
-])("below level 2, kv %j says so", async (argv) => {
+])("kv %j fails with LEVEL_TOO_LOW below level 2", async (argv) => {
   const kv = commandsOn(0);
   expect(await kv(argv, { stdin: "put k v" })).toEqual({
     code: 4,
@@ -83,8 +83,8 @@ test.each([
   });
 });
 
-describe("at level 2", () => {
-  test("the past can be read, counted and forgotten", async () => {
+describe("kv store commands at level 2", () => {
+  test("get, range, count and history read past revisions, and compact discards them", async () => {
     const kv = commandsOn(2);
     for (const value of ["1", "2"]) await kv(["put", "a", value]);
     await kv(["put", "b", "3"]);
@@ -118,7 +118,7 @@ describe("at level 2", () => {
     );
   });
 
-  test("keys are deleted by prefix", async () => {
+  test("kv delete --prefix deletes the matching keys, and exits with 1 if there are none", async () => {
     const kv = commandsOn(2);
     for (const key of ["a/1", "a/2", "b"]) await kv(["put", key, "x"]);
     expect((await kv(["delete", "--prefix", "YS8=", "--base64"])).out).toBe("deleted 2 revision 4\n");
@@ -130,7 +130,7 @@ describe("at level 2", () => {
     expect((await kv(["range", "--keys-only"])).out).toBe("b\n");
   });
 
-  test("a transaction is executed, and its exit code tells whether the conditions held", async () => {
+  test("kv txn runs a transaction and reports by exit code whether its conditions held", async () => {
     const kv = commandsOn(2);
     const stdin = "if seat missing\nput seat Ada\nelse\nget seat";
     expect(await kv(["txn"], { stdin })).toEqual({ code: 0, out: "succeeded revision 1\nput\tseat\t1\n", err: "" });
@@ -146,7 +146,7 @@ describe("at level 2", () => {
     });
   });
 
-  test("a key lives as long as its lease", async () => {
+  test("kv lease grants, renews, lists and revokes a lease, which deletes its keys", async () => {
     const kv = commandsOn(2);
     const { out: id } = await kv(["lease", "grant", "60", "-o", "raw"]);
     expect(id).toMatch(/^[0-9a-f]{16}$/);
@@ -162,7 +162,7 @@ describe("at level 2", () => {
     });
   });
 
-  test("a lease is kept until Ctrl-C, which ends the command with 0", async () => {
+  test("kv lease keep runs until Ctrl-C and then exits with 0", async () => {
     const kv = commandsOn(2);
     const { out: id } = await kv(["lease", "grant", "3600", "-o", "raw"]);
     const renewed = vi.spyOn(Kv.prototype, "renewLease");
@@ -173,7 +173,7 @@ describe("at level 2", () => {
     expect(await kept).toEqual({ code: 0, out: `lease ${id} seconds 3600\n`, err: "" });
   });
 
-  test("a command runs with the lock, which is free afterwards", async () => {
+  test("kv lock runs a command under the lock and releases it afterwards", async () => {
     const kv = commandsOn(2);
     for (const code of [3, 0]) {
       const script = `test "$KV_FENCING_NUMBER" -gt 0 && test "$KV_CLUSTER" = "$1" && exit ${code}`;
@@ -183,7 +183,7 @@ describe("at level 2", () => {
     }
   });
 
-  test("two commands that want the same lock run one after the other", async () => {
+  test("two kv lock commands on the same lock run one after the other", async () => {
     const kv = commandsOn(2);
     const script = `echo begin >>"$1"; sleep 0.05; echo end >>"$1"`;
     const argv = ["lock", "name", "--", "sh", "-c", script, "sh", folder.in("out")];
@@ -192,7 +192,7 @@ describe("at level 2", () => {
     expect(readFileSync(folder.in("out"), "utf8")).toBe("begin\nend\nbegin\nend\n");
   });
 
-  test("a watch with nothing after -- does not begin", async () => {
+  test("kv watch rejects -- without a command after it", async () => {
     for (const argv of [["--"], ["--prefix", "a/", "--"], ["key", "--"]]) {
       expect(await commandsOn(2)(["watch", ...argv])).toEqual({
         code: 2,
@@ -202,7 +202,7 @@ describe("at level 2", () => {
     }
   });
 
-  test("changes are handed over one after the other, from a revision on", async () => {
+  test("kv watch runs its command once per change, in order, from the given revision", async () => {
     const kv = commandsOn(2);
     for (const argv of ["put a/1 x", "put b x", "put a/2 y", "delete a/1"]) await kv(argv.split(" "));
     // The command fails at the deletion, which ends the watch.

@@ -25,7 +25,7 @@ const handleChanges = async (kv: Watcher, options: Omit<Parameters<typeof handle
   (await interruptible(({ asked }) => handleUntil(kv, { ...options, asked }))) ?? 0;
 const deletion = (key: string): ShownChange => ({ type: "delete", keyBytes: utf8(key), revision: 16n });
 
-/** Tells these changes, and then nothing until it is aborted. */
+/** Yields these changes, then waits until it is aborted. */
 function watcher(changes: readonly ShownChange[], onIdle: () => void = () => {}): Watcher & { asked: object[] } {
   const asked: object[] = [];
   return {
@@ -44,13 +44,13 @@ function watcher(changes: readonly ShownChange[], onIdle: () => void = () => {})
   };
 }
 
-describe("a change", () => {
-  test("is one line that cannot control a terminal", () => {
+describe("kv watch output", () => {
+  test("prints each change on one line with control characters escaped", () => {
     expect(changeLine(put("a", "x\ty\n\u001b[2J"))).toBe("15\tput\ta\tx\\ty\\n\\x1b[2J");
     expect(changeLine(deletion("a\nb"))).toBe("16\tdelete\ta\\nb");
   });
 
-  test("loses nothing in JSON", () => {
+  test("prints all fields of a change as JSON, with binary keys and values in base64", () => {
     expect(JSON.parse(changeJson(put("a", "x")))).toEqual({
       type: "put",
       key: "a",
@@ -65,8 +65,8 @@ describe("a change", () => {
   });
 });
 
-describe("the watch", () => {
-  test("ends with 0 on Ctrl-C, and leaves no listener", async () => {
+describe("kv watch termination", () => {
+  test("exits with 0 on Ctrl-C and removes its signal listener", async () => {
     const before = process.listenerCount("SIGINT");
     const seen: bigint[] = [];
     const kv = watcher([put("a", "1", 3n), put("b", "2", 4n)], () => process.emit("SIGINT"));
@@ -83,7 +83,7 @@ describe("the watch", () => {
     expect(process.listenerCount("SIGINT")).toBe(before);
   });
 
-  test("ends with the exit code of a command that fails, before the next change", async () => {
+  test("exits with a failed command's exit code before handling the next change", async () => {
     const io = testIo();
     const seen: bigint[] = [];
     const handle = async ({ revision }: ShownChange): Promise<number> => {
@@ -95,7 +95,7 @@ describe("the watch", () => {
     expect(io.err()).toBe("kv: the command exited with code 7 for a change at revision 3\n");
   });
 
-  test("ends with 0 and without a word when Ctrl-C also ended the command", async () => {
+  test("exits silently with 0 when Ctrl-C also ended the command", async () => {
     const io = testIo();
     const handle = async (): Promise<number> => {
       process.emit("SIGINT");
@@ -105,7 +105,7 @@ describe("the watch", () => {
     expect(io.err()).toBe("");
   });
 
-  test("ends with every other error", async () => {
+  test("propagates a watch error such as COMPACTED", async () => {
     const compacted = new QuorateError("COMPACTED", "gone");
     const kv: Watcher = {
       // biome-ignore lint/correctness/useYield: it fails at once
@@ -117,7 +117,7 @@ describe("the watch", () => {
   });
 });
 
-describe("a command for a change", () => {
+describe("the command that kv watch runs for a change", () => {
   const run = async (change: ShownChange, script: string, terminal = false) => {
     const io = testIo({ terminal, env: { ...process.env, OUT: folder.in("out"), KV_VERSION: "inherited" } });
     const words = ["sh", "-c", script];
@@ -134,7 +134,7 @@ describe("a command for a change", () => {
     expect(written()).toBe(`delete $(id) 16  none ${resolve("other/cluster.json")}\n`);
   });
 
-  test("gets a key that no variable can hold with escapes, and exactly as base64", async () => {
+  test("gets a binary key escaped in KV_KEY and unaltered in KV_KEY_BASE64", async () => {
     const script = `printf '%s %s' "$KV_KEY" "$KV_KEY_BASE64" >"$OUT"`;
     for (const [key, shown] of [
       [Uint8Array.of(0x61, 0xff), "a\\xff"],
@@ -146,16 +146,16 @@ describe("a command for a change", () => {
     }
   });
 
-  test("may end without reading a large value", async () => {
+  test("may exit without reading a large value from standard input", async () => {
     expect((await run(put("a", "x".repeat(1024 * 1024)), "exec true")).code).toBe(0);
   });
 
-  test("cannot control a terminal with what it copies from the store", async () => {
+  test("has control characters in its output escaped on a terminal", async () => {
     const { io } = await run(put("a", "é\u001b[2J\n"), "cat; cat >&2 </dev/null; printf 'e\\033c\\303' >&2", true);
     expect({ out: io.out(), err: io.err() }).toEqual({ out: "é\\x1b[2J\n", err: "e\\x1bc\ufffd" });
   });
 
-  test("tells with its exit code how it ended", async () => {
+  test("has its exit code returned, or 128 plus the number of the signal that killed it", async () => {
     expect((await run(put("a", ""), "exit 3")).code).toBe(3);
     expect((await run(put("a", ""), "kill -TERM $$")).code).toBe(143);
   });
@@ -164,9 +164,12 @@ describe("a command for a change", () => {
     [false, "no-such-program\u001b", 127, /^kv: the command no-such-program\\x1b was not found\n/],
     [true, "no-such-program", 127, /was not found/],
     [false, "/", 126, /^kv: the command \/ cannot be started \(EACCES\)\n/],
-  ])("that cannot be started ends the watch (terminal: %s, %s)", async (terminal, word, code, line) => {
-    const io = testIo({ terminal, env: process.env });
-    expect(await runFor(put("a", "x"), { words: [word], io, globals: {} })).toBe(code);
-    expect(io.err()).toMatch(line);
-  });
+  ])(
+    "yields an error and exit code 126 or 127 if it cannot start (terminal: %s, %s)",
+    async (terminal, word, code, line) => {
+      const io = testIo({ terminal, env: process.env });
+      expect(await runFor(put("a", "x"), { words: [word], io, globals: {} })).toBe(code);
+      expect(io.err()).toMatch(line);
+    },
+  );
 });

@@ -1,4 +1,4 @@
-/** Commands that are printed to be pasted: a shell takes each name for what it is, whatever it holds. */
+/** Commands printed for copy and paste: a shell must read every argument literally, whatever it contains. */
 import { execFileSync } from "node:child_process";
 import { join } from "node:path";
 import fc from "fast-check";
@@ -9,7 +9,7 @@ import { knownAddresses } from "../../../../client/files/known-cluster.ts";
 import { shellPath, shellWord } from "../../../../protocol/config/shell-words.ts";
 import { folderPerTest, kv, testIo } from "../../../unit/cli/streams.ts";
 
-/** What the programs named in these commands are called with, in a shell that has pasted them. */
+/** Runs the commands in bash with stub programs, and returns the arguments of each call. */
 function pasted(commands: string): string[][] {
   const programs = ["kv", "kv-server", "npx", "rm", "chmod", "words"];
   const shown = programs.map((name) => `${name}() { printf '%s\\0' ${name} "$@"; printf '\\0'; }`).join("\n");
@@ -25,14 +25,14 @@ const commandsIn = (out: string): string => (out.match(/^ {2}\S.*$/gm) ?? []).jo
 
 const folder = folderPerTest();
 
-describe("a word", () => {
-  test("is plain where it can be", () => {
+describe("shell quoting", () => {
+  test("leaves a safe word unquoted, quotes an empty one, and prefixes a path that starts with a dash", () => {
     expect(shellWord("/srv/kv/cluster.json")).toBe("/srv/kv/cluster.json");
     expect(shellWord("")).toBe("''");
     expect(shellPath("-rf")).toBe("./-rf");
   });
 
-  test("comes back from a shell as it was", () => {
+  test("round-trips arbitrary strings through bash", () => {
     const text = fc.string({ unit: fc.constantFrom(..."ab '\"\\$`!*?~#&;|<>()\n\t\u001b\u009bé世-=") });
     const texts = fc.sample(text, 300).concat("~", "~root", "a b", "it's", "$(id)", "\\x41\n");
     const words = pasted(`words ${texts.map(shellWord).join(" ")}`);
@@ -41,8 +41,8 @@ describe("a word", () => {
   });
 });
 
-describe("what is printed", () => {
-  test("by kv init", async () => {
+describe("commands printed for copy and paste", () => {
+  test("kv init quotes paths with spaces, quotes and wildcards correctly", async () => {
     const dir = folder.in("it's a store");
     const { out } = await kv(["init", "--dir", dir, "--replicas", "1"]);
     expect(pasted(commandsIn(out))).toEqual([
@@ -62,7 +62,7 @@ describe("what is printed", () => {
     expect(pasted(commandsIn(keys.out))).toEqual([["kv", "view", "rotate-key", join(dir, "replica-0/rotate.json")]]);
   });
 
-  test("by kv view set-addresses: a whole command for each replica that has moved", async () => {
+  test("kv view set-addresses prints a complete command for each replica that moved", async () => {
     const cluster = folder.in("a store/cluster.json");
     await kv(["init", "--dir", folder.in("a store"), "--replicas", "4"]);
     const flags = ["--cluster", cluster, "--admin-key", folder.in("a store/admin.key")];

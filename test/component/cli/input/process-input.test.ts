@@ -1,4 +1,4 @@
-/** What a process is given: whether its standard input is meant for it, and the bytes of its arguments. In real shells. */
+/** Whether a process shares its standard input, and the exact bytes of its arguments. Tested in real shells. */
 import { execFileSync } from "node:child_process";
 import { chmodSync, writeFileSync } from "node:fs";
 import { buildSync } from "esbuild";
@@ -37,35 +37,35 @@ function shell(script: string): string {
   return execFileSync("bash", ["-c", script], { cwd: folder.path, env, encoding: "utf8", input: "" }).trim();
 }
 
-describe.skipIf(process.platform !== "linux")("standard input", () => {
+describe.skipIf(process.platform !== "linux")("detection of shared standard input", () => {
   test.each([
     ["a pipe", "date | look"],
     ["a file", "look <list"],
-    ["a text in the script", "look <<<text"],
-    ["a pipe through programs that only start another one", "date | timeout 9 look; date | node npx-cli.js"],
-    ["a pipe within a loop", "while read -r k; do date | look; done <list"],
+    ["a here-string", "look <<<text"],
+    ["a pipe through a wrapper such as timeout or npx", "date | timeout 9 look; date | node npx-cli.js"],
+    ["its own pipe inside a read loop", "while read -r k; do date | look; done <list"],
     ["a pipe or a file through a script", "date | bash -c 'look; true'; bash -c 'look; true' <list"],
-    ["a pipe that a loop reads, which looks the same", "cat list | while read -r k; do look; done"],
-    ["nothing", "look </dev/null; look <&-"],
-  ])("stdin is the command's own with %s", (_, script) => {
+    ["a pipe that a read loop also consumes, which is undetectable", "cat list | while read -r k; do look; done"],
+    ["/dev/null or a closed descriptor", "look </dev/null; look <&-"],
+  ])("treats stdin as unshared with %s", (_, script) => {
     expect(new Set(shell(script).split("\n"))).toEqual(new Set(["own"]));
   });
 
   test.each([
-    ["the list that a loop reads, from a file", "while read -r k; do look; done <list"],
-    ["the same through npx", "while read -r k; do node npx-cli.js; done <list"],
-  ])("stdin is shared with %s", (_, script) => {
+    ["a shell loop that reads a file", "while read -r k; do look; done <list"],
+    ["a shell loop that reads a file, when started through npx", "while read -r k; do node npx-cli.js; done <list"],
+  ])("detects that stdin is shared with %s", (_, script) => {
     expect(new Set(shell(script).split("\n"))).toEqual(new Set(["shared"]));
   });
 });
 
-describe("arguments", () => {
-  test.skipIf(process.platform !== "linux")("keep every byte", () => {
+describe("command-line arguments", () => {
+  test.skipIf(process.platform !== "linux")("keep every byte, even if they are not valid UTF-8", () => {
     const words = "$'caf\\xe9' $'caf\\xe8' café '' $'\\xef\\xbf\\xbd' $'\\xed\\xa0\\x80' $'a\\xf0\\x9f\\x98\\x80\\xff'";
     expect(shell(`look ${words} </dev/null`)).toBe("own 636166e9 636166e8 636166c3a9  efbfbd eda080 61f09f9880ff");
   });
 
-  test("whose bytes the system has lost are refused, not changed", () => {
+  test("are rejected with a hint to use --base64 if the system has lost their original bytes", () => {
     const [text = "", plain] = exactArguments(["caf\ufffd", "café"], () => {
       throw new Error("no /proc");
     });
@@ -75,7 +75,7 @@ describe("arguments", () => {
     expect(() => argumentBytes(others[0] ?? "")).toThrow(/--base64/);
   });
 
-  test("other than keys and values must be UTF-8, so that no file name is changed", async () => {
+  test("must be UTF-8 unless they are keys or values, so that no file name is altered", async () => {
     const wrong = "caf\udce9";
     for (const argv of [
       ["snapshot", "save", wrong],

@@ -1,4 +1,4 @@
-/** A kv-server child process: what it says on stdout is heard, whatever it says first. */
+/** Detecting from its stdout that a kv-server child process has retired. */
 import { writeFileSync } from "node:fs";
 import { pathToFileURL } from "node:url";
 import { expect, test } from "vitest";
@@ -11,8 +11,8 @@ test.each([
   ["ready replica=0 clients=a:1\\nretired replica=0: no longer a member\\n", true],
   ["ready replica=0 clients=a:1\\n", false],
   ["", false],
-])("a replica that prints %j counts as retired: %s", async (said, retired) => {
-  writeFileSync(folder.in("server.mjs"), `process.stdout.write("${said}");`);
+])("a replica that prints %j counts as retired: %s", async (output, retired) => {
+  writeFileSync(folder.in("server.mjs"), `process.stdout.write("${output}");`);
   const replica = startReplica({ config: "", log: folder.in("log"), program: pathToFileURL(folder.in("server.mjs")) });
   expect(await replica.exited).toEqual({ code: 0, signal: null });
   expect(await replica.retired).toBe(retired);

@@ -9,7 +9,7 @@ import { folderPerTest } from "../../../unit/cli/streams.ts";
 
 const folder = folderPerTest();
 
-test("the folder is removed when the task has ended or failed", async () => {
+test("a scratch folder is removed when its task finishes or fails", async () => {
   const during = await inScratchFolder(folder.path, async (path) => [path, existsSync(path)] as const);
   expect(during).toEqual([expect.stringContaining(folder.in(".quorate-tmp-")), true]);
   const failed = inScratchFolder(folder.path, () => Promise.reject(new Error("failed")));
@@ -18,7 +18,7 @@ test("the folder is removed when the task has ended or failed", async () => {
   expect(process.listenerCount("SIGINT")).toBe(0);
 });
 
-test("the folder is removed at an exit and at a signal, which still ends the process", async () => {
+test("a scratch folder is removed on exit, SIGTERM and SIGINT, and by the next run after SIGKILL", async () => {
   const module = new URL("../../../../cli/local/scratch-folder.ts", import.meta.url).href;
   const script = `
     import { writeFileSync } from "node:fs";
@@ -53,7 +53,7 @@ test("the folder is removed at an exit and at a signal, which still ends the pro
   expect(readdirSync(folder.path)).toEqual([]);
 });
 
-test("the folders of running processes stay, and those of another machine until they are old", async () => {
+test("scratch folder cleanup keeps folders of running processes, and those of other machines until they are old", async () => {
   const [recent, old, unrelated] = [
     ".quorate-tmp-00000000-1-aaaaaa",
     ".quorate-tmp-00000000-1-bbbbbb",

@@ -1,4 +1,4 @@
-/** Snapshot files: what is saved verifies, whatever is changed in it does not, and a cluster can be founded from it. */
+/** Snapshot files: a saved one verifies, a modified one does not, and a cluster can be founded from one. */
 import { execFileSync } from "node:child_process";
 import { createHash } from "node:crypto";
 import {
@@ -93,7 +93,7 @@ async function write(change: (parts: Contents) => void = () => {}): Promise<void
 const verify = () => kv(["snapshot", "verify", path]);
 
 describe("kv snapshot verify", () => {
-  test("a valid snapshot: shows the state after its log, and who signed it", async () => {
+  test("shows the final state and the signers of a valid snapshot", async () => {
     await write();
     const { code, out, err } = await kv(["snapshot", "verify", path, "-o", "json"]);
     expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -128,7 +128,7 @@ describe("kv snapshot verify", () => {
     expect(readdirSync(folder.path)).toEqual(["s.qsnap"]);
   });
 
-  test("two signatures at the checkpoint itself need no log", async () => {
+  test("accepts a snapshot without a log if f+1 members signed the checkpoint's root", async () => {
     await write((parts) => {
       parts.log = [];
       parts.roots = [truth.rootBy(0, A), truth.rootBy(3, A)];
@@ -136,14 +136,14 @@ describe("kv snapshot verify", () => {
     expect(JSON.parse((await kv(["snapshot", "verify", path, "-o", "json"])).out)).toMatchObject({ instance: A });
   });
 
-  test("one liar among the signers is named and changes nothing", async () => {
+  test("accepts a snapshot and names the faulty member if one signed a different root", async () => {
     await write((parts) => parts.roots.push(truth.rootBy(3, 8, digestOf("a lie"))));
     const { code, out } = await verify();
     expect(code).toBe(0);
     expect(out).toContain("not by     replica 3 at 8: signed a different root, so it is faulty");
   });
 
-  test("with --cluster it must be of that cluster", async () => {
+  test("rejects a snapshot that does not match the given cluster file", async () => {
     await write();
     writeFileSync(folder.in("cluster.json"), clusterFileText(clusterFile));
     const own = await kv(["snapshot", "verify", path, "--cluster", folder.in("cluster.json")]);
@@ -154,47 +154,59 @@ describe("kv snapshot verify", () => {
   });
 
   test.each<[string, (parts: Contents) => void, RegExp]>([
-    ["too few signed", (parts) => parts.roots.splice(1), /signed by 1 of the 2 members required/],
-    ["one member twice", (parts) => parts.roots.splice(1, 2, truth.rootBy(0, END)), /signed by 1 of the 2/],
+    ["too few signed roots", (parts) => parts.roots.splice(1), /signed by 1 of the 2 members required/],
     [
-      "a lie instead of a root",
+      "two roots signed by the same member",
+      (parts) => parts.roots.splice(1, 2, truth.rootBy(0, END)),
+      /signed by 1 of the 2/,
+    ],
+    [
+      "a wrong root in place of a required one",
       (parts) => parts.roots.splice(1, 2, truth.rootBy(1, END, digestOf("a lie"))),
       /signed by 1 of the 2 .*; replica 1 signed a different state at instance 9/,
     ],
-    ["a root beyond the log", (parts) => parts.roots.splice(1, 2, truth.rootBy(1, END + 1)), /signed by 1 of the 2/],
     [
-      "a signature of another",
+      "a required root beyond the end of its log",
+      (parts) => parts.roots.splice(1, 2, truth.rootBy(1, END + 1)),
+      /signed by 1 of the 2/,
+    ],
+    [
+      "a signature attributed to the wrong member",
       (parts) => parts.roots.splice(1, 1, { ...truth.rootBy(2, 6), replica: 3 }),
       /the signature of replica 3 on its state root at instance 6 is invalid/,
     ],
     [
-      "a stranger",
+      "a root signed by a non-member",
       (parts) => parts.roots.push({ ...truth.rootBy(1, 5), replica: 9 }),
       /replica 9, which is not a member/,
     ],
     [
-      "another chunk",
+      "a chunk that does not match the manifest",
       (parts) => parts.chunks.splice(0, 1, parts.chunks[1] as Uint8Array),
       /chunk 1 of \d+ does not match its manifest/,
     ],
-    ["a link that leads nowhere", (parts) => parts.links.push(utf8("a link")), /view links do not form a chain/],
-    ["a chunk less", (parts) => parts.chunks.pop(), /it contains \d+ of \d+ chunks/],
+    ["an invalid view link", (parts) => parts.links.push(utf8("a link")), /view links do not form a chain/],
+    ["a missing chunk", (parts) => parts.chunks.pop(), /it contains \d+ of \d+ chunks/],
     [
-      "another manifest",
+      "the manifest of another checkpoint",
       (parts) => {
         parts.manifest = truth.checkpoint(5).manifest;
       },
       /manifest does not match its header/,
     ],
     [
-      "another header",
+      "a wrong history digest in its header",
       (parts) => {
         parts.header = encode(imageHeaderSchema, { ...truth.checkpoint(A).header, digest: digestOf("a lie") });
       },
       /its log does not continue at instance 5/,
     ],
-    ["a gap in the log", (parts) => parts.log.shift(), /its log does not continue at instance 5/],
-    ["a segment twice", (parts) => parts.log.push(truth.history(7, END)), /its log does not continue at instance 10/],
+    ["a gap in its log", (parts) => parts.log.shift(), /its log does not continue at instance 5/],
+    [
+      "a duplicate log segment",
+      (parts) => parts.log.push(truth.history(7, END)),
+      /its log does not continue at instance 10/,
+    ],
     [
       "a log without a certificate",
       (parts) => {
@@ -203,7 +215,7 @@ describe("kv snapshot verify", () => {
       /log from instance 5 on is not certified/,
     ],
     [
-      "a certificate of a vote twice",
+      "a certificate that repeats one vote",
       ({ log }) => {
         const proof = log[0]?.proof;
         if (proof)
@@ -215,20 +227,20 @@ describe("kv snapshot verify", () => {
       /log from instance 5 on is not certified/,
     ],
     [
-      "a batch that the certificate does not reach",
+      "a batch that its certificate does not cover",
       (parts) => {
         parts.log = [truth.history(A + 1, LAST)];
       },
       /log from instance 5 on is not certified/,
     ],
     [
-      "a cluster file that is none",
+      "an invalid cluster file",
       (parts) => {
         parts.clusterFile.f = -1;
       },
       /f: /,
     ],
-  ])("%s is refused", async (_, change, why) => {
+  ])("rejects a snapshot with %s", async (_, change, why) => {
     await write((parts) => {
       parts.clusterFile = structuredClone(parts.clusterFile);
       parts.log = structuredClone(parts.log);
@@ -241,7 +253,7 @@ describe("kv snapshot verify", () => {
     expect(readdirSync(folder.path)).toEqual(["s.qsnap"]);
   });
 
-  test("every truncation and every flipped byte is found", async () => {
+  test("detects truncation or a flipped bit at offsets across the file, and trailing data", async () => {
     await write();
     const whole = readFileSync(path);
     const check = async () => {
@@ -262,7 +274,7 @@ describe("kv snapshot verify", () => {
     expect((await verify()).err).toContain("it has extra data after its end");
   });
 
-  test("a file that is not there, and a directory", async () => {
+  test("reports a path that does not exist or is a directory", async () => {
     expect(await verify()).toMatchObject({ code: 2, err: expect.stringMatching(/does not exist; specify a file/) });
     path = folder.path;
     const err = `kv: snapshot ${path} is a directory; specify a file that kv snapshot save wrote [SNAPSHOT_INVALID]\n`;
@@ -290,8 +302,8 @@ class FakeStaged implements StagedState {
   async close(): Promise<void> {}
 }
 
-describe("founding", () => {
-  test("kv init --from-snapshot verifies, names the origin, and gives every replica a copy of its own", async () => {
+describe("founding a cluster from a snapshot", () => {
+  test("kv init --from-snapshot verifies the file, records the origin and gives each replica its own copy", async () => {
     await write();
     const { code, out, err } = await kv(["init", "--dir", folder.in("new"), "--from-snapshot", path, "-o", "json"]);
     expect({ code, err }).toMatchObject({ code: 0, err: expect.stringContaining("valid snapshot of cluster") });
@@ -317,7 +329,7 @@ describe("founding", () => {
     expect(genesis).not.toBe(clusterOf(nodeCrypto, elsewhere).genesis);
   });
 
-  test("the cluster that was named must be the snapshot's, or nothing is founded", async () => {
+  test("kv init --from-snapshot creates nothing if the snapshot is not from the specified cluster", async () => {
     await write();
     writeFileSync(folder.in("own.json"), clusterFileText(clusterFile));
     await kv(["init", "--dir", folder.in("other")]);
@@ -337,14 +349,14 @@ describe("founding", () => {
     expect(own.code).toBe(0);
   });
 
-  test("a snapshot that is not valid founds nothing", async () => {
+  test("kv init --from-snapshot creates nothing if the snapshot is invalid", async () => {
     await write((parts) => parts.roots.splice(1));
     const { code } = await kv(["init", "--dir", folder.in("new"), "--from-snapshot", path]);
     expect(code).toBe(2);
     expect(existsSync(folder.in("new"))).toBe(false);
   });
 
-  test("a founder keeps the entries, raises the revision, drops clients; and refuses another file", async () => {
+  test("a replica imports the keys at a higher revision, drops the client table, and checks the file's hash", async () => {
     await write();
     await kv(["init", "--dir", folder.in("new"), "--from-snapshot", path]);
     const founded = clusterOf(nodeCrypto, parseClusterFile(readFileSync(folder.in("new/cluster.json"), "utf8"), ""));
@@ -371,12 +383,12 @@ describe("founding", () => {
   });
 });
 
-describe("a founder whose copy of the snapshot is damaged", () => {
+describe("a founding replica with a damaged copy of the snapshot", () => {
   const logged: string[] = [];
   const note = (_detail: object, message: string) => void logged.push(message);
   const logger = { info: note, warn: note };
 
-  /** A replica with nothing in its state, and so many instances in its journal; `lost`: it has no journal any more. */
+  /** A replica with an empty state and `last` instances in its journal, or with no journal if `lost`. */
   async function found(journal: { last?: number; lost?: boolean }): Promise<string> {
     await write();
     await kv(["init", "--dir", folder.in("new"), "--from-snapshot", path]);
@@ -394,7 +406,7 @@ describe("a founder whose copy of the snapshot is damaged", () => {
     return await foundOrigin({ directory, cluster: founded, crypto: nodeCrypto, storage, logger });
   }
 
-  test("does not start if it has never run, because every founder verifies its own copy", async () => {
+  test("refuses to start if it has never run, because every founder must verify its own copy", async () => {
     const message = /; copy another founder's data\/snapshot here, or remove it: the state is then fetched once /;
     await expect(found({})).rejects.toMatchObject({ code: "SNAPSHOT_INVALID", message });
   });
@@ -425,7 +437,7 @@ describe("kv snapshot save", () => {
     ];
     const ports: number[] = [];
     for (const replica of [0, 1, 2, 3]) {
-      // The address is part of what a cluster is founded on, so the real ports go into a file of their own.
+      // Addresses are part of the cluster's genesis, so the real ports go into a separate cluster file.
       const admin = await openAdmin({
         listen: { host: "127.0.0.1", port: 0 },
         routes: {
@@ -457,7 +469,7 @@ describe("kv snapshot save", () => {
     for (const admin of admins) await admin.close();
   });
 
-  /** The fixture's history is of the cluster with its own ports: ask at the real ones, prove for the former. */
+  /** Requests go to the real ports, while proofs are checked against the fixture's cluster file with its own ports. */
   async function save(options: { fresh?: boolean; waitMs?: number; to?: string; orderBatch?: () => void } = {}) {
     const { AdminClient } = await import("../../../../cli/snapshot/admin-client.ts");
     const { saveSnapshot } = await import("../../../../cli/snapshot/save.ts");
@@ -495,7 +507,7 @@ describe("kv snapshot save", () => {
     return { summary, troubles, phases: [...phases], out: io.outBytes() };
   }
 
-  test("takes the donor's checkpoint and the log up to the first root of another member", async () => {
+  test("saves the donor's checkpoint and the log up to the first root signed by another member", async () => {
     const { summary, troubles, phases } = await save();
     expect(summary).toMatchObject({ checkpoint: A, instance: 7, contradictedBy: [] });
     expect(summary.signedBy.map(({ replica }) => replica)).toEqual([0, 1]);
@@ -505,7 +517,7 @@ describe("kv snapshot save", () => {
     expect(readdirSync(folder.path).sort()).toEqual(["client.key", "s.qsnap"]);
   });
 
-  test("a cluster that has executed nothing is made to order a batch", async () => {
+  test("has the cluster order a batch first if it has executed nothing yet", async () => {
     const later = sources;
     sources = later.map((source) => ({
       ...source,
@@ -520,7 +532,7 @@ describe("kv snapshot save", () => {
     expect((await save({ orderBatch, waitMs: 20_000 })).summary).toMatchObject({ checkpoint: A });
   });
 
-  test("- is stdout; a pipe is written into and a link is followed, and neither is replaced", async () => {
+  test("writes to stdout for -, into a named pipe, and through a symlink without replacing either", async () => {
     const { out } = await save({ to: "-" });
     await save();
     expect(out.equals(readFileSync(path))).toBe(true);
@@ -539,7 +551,7 @@ describe("kv snapshot save", () => {
     expect(readdirSync(folder.path).sort()).toEqual(["client.key", "latest", "older", "pipe", "s.qsnap"]);
   });
 
-  test("a member that lies about its root costs one more try", async () => {
+  test("retries once and reports the member that signed a wrong root", async () => {
     sources[1] = truth.source(1, { checkpoint: 0, roots: [truth.rootBy(1, 6, digestOf("a lie"))] });
     const { summary, troubles } = await save();
     expect(summary).toMatchObject({ instance: END, contradictedBy: [{ replica: 1, instance: 6 }] });
@@ -548,7 +560,7 @@ describe("kv snapshot save", () => {
     ]);
   });
 
-  test("a donor that sends wrong chunks is left for the next one", async () => {
+  test("saves from another donor if one serves corrupt chunks", async () => {
     sources[0] = {
       ...(sources[0] as SnapshotSource),
       chunk: async (at, index) => ({ type: "CHUNK", view: 0, regency: 0, ...at, index, chunk: utf8("wrong") }),
@@ -578,12 +590,12 @@ describe("kv snapshot save", () => {
     expect(new Set(asked)).toEqual(new Set([0, LAST]));
   });
 
-  test("includes everything decided before the command, unless it may be stale", async () => {
+  test("requires a snapshot that covers all decided instances, unless a stale one is allowed", async () => {
     await expect(save({ fresh: true })).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE" });
     expect((await save()).summary.instance).toBeLessThan(LAST);
   });
 
-  test("without a provable checkpoint it says why, and leaves no file", async () => {
+  test("fails with the reason and leaves no file if no checkpoint can be proven", async () => {
     sources = sources.map((_, replica) => truth.source(replica, { checkpoint: 0, roots: [] }));
     await expect(save()).rejects.toMatchObject({
       code: "QUORUM_UNAVAILABLE",
@@ -592,7 +604,7 @@ describe("kv snapshot save", () => {
     expect(readdirSync(folder.path)).toEqual(["client.key"]);
   });
 
-  test("reports another service once a weak quorum of donors shows it", async () => {
+  test("reports that the cluster runs another service only if f+1 donors show it", async () => {
     const counter = new FakeHistory();
     counter.becomeForeign(A);
     sources = [0, 1, 2, 3].map((replica) =>
@@ -609,26 +621,22 @@ describe("kv snapshot save", () => {
   test.each([
     ["a directory", "there", /^kv: \S+\/there is a directory; specify a file in it, like \S+\/there\/backup\.qsnap\n$/],
     [
-      "a file in a folder that is not there",
+      "a file in a missing folder",
       "gone/s.qsnap",
       /^kv: the directory \S+\/gone does not exist; create it first, or [^\n]+\n$/,
     ],
+    ["a missing folder", "gone/", /^kv: the directory \S+\/gone does not exist; create it first, or [^\n]+\n$/],
     [
-      "a folder that is not there",
-      "gone/",
-      /^kv: the directory \S+\/gone does not exist; create it first, or [^\n]+\n$/,
-    ],
-    [
-      "a file as a folder",
+      "a path below a regular file",
       "client.key/s.qsnap",
       /^kv: the directory \S+\/client.key does not exist; create it first, or [^\n]+\n$/,
     ],
-  ])("%s is refused as a destination before any replica is asked", async (_, name, said) => {
+  ])("rejects %s as the destination before contacting any replica", async (_, name, message) => {
     mkdirSync(folder.in("there"));
-    // The cluster file is not even looked for.
+    // The cluster file is not even read.
     const { code, out, err } = await kv(["snapshot", "save", folder.in(name), "--cluster", folder.in("none.json")]);
     expect({ code, out }).toEqual({ code: 2, out: "" });
-    expect(err).toMatch(said);
+    expect(err).toMatch(message);
     expect(readdirSync(folder.path).sort()).toEqual(["client.key", "there"]);
   });
 
@@ -637,7 +645,7 @@ describe("kv snapshot save", () => {
     return kv(["snapshot", "save", path, "--cluster", folder.in("cluster.json"), "--timeout", timeout]);
   };
 
-  test("a client that may not read every key is told at once, even with a replica down", async () => {
+  test("fails at once with NOT_PERMITTED for a client without full read access, even with a replica down", async () => {
     clients = [];
     await admins[3]?.close();
     const { code, out, err } = await run("1m");
@@ -647,7 +655,7 @@ describe("kv snapshot save", () => {
     );
   });
 
-  test("fewer than W refusals may be lies: it waits, then lists each replica's answer on one line", async () => {
+  test("keeps waiting if fewer than f+1 replicas refuse the client, then lists their responses", async () => {
     clients = [];
     for (const admin of admins.slice(1)) await admin.close();
     const { code, out, err } = await run("1s");
@@ -656,7 +664,7 @@ describe("kv snapshot save", () => {
     expect(err).toContain("replica 0: rejected this client");
   });
 
-  test("a key file is judged by its own mode, not by its folder's", async () => {
+  test("checks the permissions of the key file, not those of its folder", async () => {
     clients = [];
     chmodSync(folder.path, 0o755);
     expect(await run("1m")).toMatchObject({ code: 4, err: expect.stringContaining("[NOT_PERMITTED]") });

@@ -1,4 +1,4 @@
-/** Who is warned and who is asked before a change that would stop the cluster, on fake replicas. */
+/** Warnings and confirmation prompts before a change that would stop the cluster, on fake replicas. */
 import { writeFileSync } from "node:fs";
 import { beforeEach, expect, test } from "vitest";
 import type { Network } from "../../../../client/admin/network.ts";
@@ -32,25 +32,25 @@ const kv = (line: string, answer?: string) =>
 const WARNING = /warning: this change would stop the cluster.*Absent: replica 3 /;
 
 test.each([
-  ["a script is warned", "--yes", undefined, 1],
-  ["a terminal is asked despite --yes", "--yes", "no", 0],
-  ["a terminal may confirm", "--yes", "yes", 1],
-  ["--force alone still asks", "--force", "no", 0],
-  ["--yes --force does not ask", "--yes --force", "no", 1],
-])("%s", async (_, flags, answer, view) => {
+  ["proceeds with --yes in a script", "--yes", undefined, 1],
+  ["prompts on a terminal despite --yes", "--yes", "no", 0],
+  ["proceeds once confirmed on a terminal", "--yes", "yes", 1],
+  ["prompts with --force alone", "--force", "no", 0],
+  ["proceeds without a prompt with --yes --force", "--yes --force", "no", 1],
+])("a view change that would stop the cluster warns and %s", async (_, flags, answer, view) => {
   const { code, err } = await kv(`view set-f 0 ${flags}`, answer);
   expect(err).toMatch(WARNING);
   expect([code, cluster.view.id]).toEqual([view === 1 ? 0 : 2, view]);
 });
 
-test("--dry-run has the warning, also in JSON", async () => {
+test("--dry-run warns that a view change would stop the cluster, also in JSON", async () => {
   expect((await kv("view set-f 0 --dry-run")).out).toMatch(WARNING);
   expect(JSON.parse((await kv("view set-f 0 --dry-run -o json")).out).warnings).toMatchObject([
     { code: "STOPS_CLUSTER" },
   ]);
 });
 
-test("kv sign checks again, because a member may have stopped since --sign-only", async () => {
+test("kv sign warns if a member has stopped since --sign-only and the change would stop the cluster", async () => {
   const file = folder.in("change.json");
   cluster.replica(3).down = false;
   expect((await kv(`view set-f 0 --yes --sign-only ${file}`)).err).not.toContain("warning");
@@ -59,12 +59,12 @@ test("kv sign checks again, because a member may have stopped since --sign-only"
   expect(cluster.view.id).toBe(0);
 });
 
-test("a change of the absent member itself needs no extra confirmation", async () => {
+test("changing the address of the member that is down needs no extra confirmation", async () => {
   const { code, err } = await kv("view set-address 3 --client-port 7090 --yes", "no");
   expect([code, err]).toEqual([0, expect.not.stringContaining("would stop")]);
 });
 
-test("kv leader move asks if a quorum runs, but too few members for a leader change", async () => {
+test("kv leader move asks for confirmation if a quorum is up but too few members for a leader change", async () => {
   await kv("view set-f 0 --yes");
   const { code, err } = await kv("leader move 1", "no");
   expect([code, err]).toEqual([2, expect.stringMatching(WARNING)]);

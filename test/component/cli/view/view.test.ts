@@ -1,4 +1,4 @@
-/** `kv view` and what `kv init` prepares for it, on fake replicas that order, and fake admin ports. */
+/** `kv view`, and the files that `kv init` prepares for it, on fake replicas and fake admin ports. */
 import { chmodSync, existsSync, mkdirSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { beforeEach, describe, expect, test } from "vitest";
@@ -20,11 +20,11 @@ import { crypto, FakeCluster } from "../../../unit/client/fake-replicas.ts";
 
 const folder = folderPerTest();
 let cluster: FakeCluster;
-/** Invitations by the admin port they came to. */
+/** Invitations by the admin port that received them. */
 let invitations: Map<number, Member[]>;
 /** What GET /ready answers, by admin port. */
 let readies: Map<number, () => Response>;
-/** And GET /status. */
+/** What GET /status answers, by admin port. */
 let statuses: Map<number, object>;
 let path: string;
 
@@ -61,9 +61,9 @@ const network: Network = {
 };
 
 const kv = (...argv: string[]) => run(["--cluster", path, "--timeout", "20s", ...argv], { network });
-const waiting = (...argv: string[]) => inVirtualTime(() => kv(...argv));
+const kvInVirtualTime = (...argv: string[]) => inVirtualTime(() => kv(...argv));
 
-/** A replica that `kv init --join` prepared, started, and is ready. */
+/** Prepares a replica with `kv init --join` and fakes its READY endpoint. Returns the path of its join file. */
 async function prepared(id: number, ready: { status?: number } = {}): Promise<string> {
   const dir = folder.in(`replica-${id}`);
   const made = await kv("init", "--join", "--id", `${id}`, "--dir", dir, "--base-port", `${7000 + 10 * id}`);
@@ -99,7 +99,7 @@ function duringWait(happen: () => void): void {
 const ids = () => cluster.view.members.map(({ id }) => id);
 
 describe("kv view show", () => {
-  test("members, sizes and connections; the newest view, whatever the cluster file says", async () => {
+  test("shows the members, sizes and connections of the newest view, even with an outdated cluster file", async () => {
     cluster.reconfigure((view) => cluster.world.replacing(view, 0, 4));
     const { code, out, err } = await kv("view", "show");
     expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -108,12 +108,12 @@ describe("kv view show", () => {
     const json = JSON.parse((await kv("view", "show", "-o", "json")).out);
     expect(json).toMatchObject({ view: 1, mode: "bft", n: 4, f: 1, quorum: 3, administrators: { threshold: 1 } });
     expect(json.members.map(({ id }: { id: number }) => id)).toEqual([1, 2, 3, 4]);
-    // What was followed is kept beside the cluster file.
+    // The views that were learned are saved next to the cluster file.
     expect(existsSync(`${path}.views`)).toBe(true);
   });
 });
 
-test("kv status asks the current members, whatever the cluster file says, and needs no client key", async () => {
+test("kv status queries the current members even with an outdated cluster file, and needs no client key", async () => {
   rmSync(folder.in("client.key"));
   const members = async () => {
     const { replicas } = JSON.parse((await kv("status", "-o", "json")).out) as { replicas: { replica: number }[] };
@@ -125,7 +125,7 @@ test("kv status asks the current members, whatever the cluster file says, and ne
 });
 
 describe("kv view add, replace, remove, set-f", () => {
-  test("a replica is invited, waited for, and added; members and clients know it then", async () => {
+  test("add invites the new replica, waits until it is ready and adds it to the view", async () => {
     const file = await prepared(4);
     const { code, out, err } = await kv("view", "add", file, "--yes");
     expect({ code, out }).toEqual({ code: 0, out: "view 1: n=5 f=1 quorum=4\n" });
@@ -146,7 +146,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect(ids()).toEqual([0, 1, 2, 3, 4]);
   });
 
-  test("grows from four to seven, raises f in a step of its own, and removes a member", async () => {
+  test("grows a cluster from four to seven, changes f separately, and removes a member only if f allows it", async () => {
     for (const id of [4, 5, 6]) expect((await kv("view", "add", await prepared(id), "--yes")).code).toBe(0);
     const set = await kv("view", "set-f", "2", "--yes", "-o", "json");
     expect(JSON.parse(set.out)).toEqual({
@@ -167,7 +167,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect(err).toMatch(/NOT_A_MEMBER/);
   });
 
-  test("kv dev runs the members of the newest view whose folders are there", async () => {
+  test("kv dev selects the members of the newest view that have a local folder", async () => {
     expect((await kv("view", "add", await prepared(4), "--yes")).code).toBe(0);
     expect((await kv("view", "remove", "0", "--yes")).code).toBe(0);
     for (const id of [0, 1, 3]) {
@@ -181,26 +181,33 @@ describe("kv view add, replace, remove, set-f", () => {
     expect({ code, err }).toMatchObject({ code: 2, err: expect.stringContaining("a cluster of 4 replicas, not 5") });
   });
 
-  test("a replica replaces another in one step", async () => {
+  test("replace swaps a member for a new replica in one view change", async () => {
     const { code, out } = await kv("view", "replace", "2", await prepared(4), "--yes");
     expect({ code, out }).toEqual({ code: 0, out: "view 1: n=4 f=1 quorum=3\n" });
     expect(ids()).toEqual([0, 1, 3, 4]);
   });
 
-  test("a replica that is not ready in time: its last answer is shown, and nothing is changed", async () => {
-    const fetching = await waiting("view", "add", await prepared(4, { status: 404 }), "--yes", "--wait", "100ms");
+  test("add shows the last response and changes nothing if the new replica is not ready in time", async () => {
+    const fetching = await kvInVirtualTime(
+      "view",
+      "add",
+      await prepared(4, { status: 404 }),
+      "--yes",
+      "--wait",
+      "100ms",
+    );
     expect(fetching).toMatchObject({ code: 3, out: "" });
     expect(fetching.err).toMatch(/\nkv: replica 4 is not ready: it is fetching the state; [^\n]+\n$/);
     const file = await prepared(5);
     readies.delete(7052);
-    const silent = await waiting("view", "add", file, "--yes", "--wait", "2s");
+    const silent = await kvInVirtualTime("view", "add", file, "--yes", "--wait", "2s");
     expect(silent.err).toMatch(
       /kv: waiting for replica 5: it is not responding at 127.0.0.1 \(client port 7050: .+; admin port 7052: .+\); its client/,
     );
     expect([silent.code, cluster.view.id]).toEqual([3, 0]);
   });
 
-  test("a terminal shows the progress of a replica that fetches the state", async () => {
+  test("add shows the new replica's state transfer progress on a terminal only", async () => {
     const place = { view: 0, regency: 0, leader: 0, decided: 0, executed: 0, revision: "0", historyDigest: "" };
     const recovery = { phase: "checkpoint", donor: 1, sources: [], instance: 9, bytes: 43, bytesTotal: 100 };
     const pace = { bytesPerSecond: 0, secondsLeft: null, startedMs: 1 };
@@ -211,31 +218,31 @@ describe("kv view add, replace, remove, set-f", () => {
     expect(code).toBe(3);
     expect(err).toContain("kv: waiting for replica 4: it is fetching the state\n\r\x1b[Kcheckpoint · 43% ·");
     expect(err).toContain("\r\x1b[Kkv: replica 4 is not ready: it is fetching the state; ");
-    // Elsewhere it would fill a log.
+    // Without a terminal, progress lines would flood a log.
     expect((await inVirtualTime(() => run(argv, { network }))).err).not.toContain("43%");
   });
 
-  test("the wait ends with ID_USED if another change takes the replica's id", async () => {
+  test("replace stops waiting with ID_USED if another change takes the new replica's id", async () => {
     const file = await prepared(4, { status: 404 });
     duringWait(() => cluster.reconfigure((view) => cluster.world.replacing(view, 2, 4)));
-    const { code, out, err } = await waiting("view", "replace", "1", file, "--yes", "--wait", "1m");
+    const { code, out, err } = await kvInVirtualTime("view", "replace", "1", file, "--yes", "--wait", "1m");
     expect({ code, out }).toEqual({ code: 4, out: "" });
     expect(err).toMatch(/\nkv: the change is refused: the id was used before[^\n]*\(ID_USED\) \[REFUSED\]\n$/);
     expect((await kv("view", "replace", "1", file, "--yes")).err).toBe(err.split("\n").slice(-2).join("\n"));
   });
 
-  test("after a compatible change during the wait, the plan is shown again and applied", async () => {
+  test("add shows its plan again and applies it after a compatible concurrent view change", async () => {
     const file = await prepared(4, { status: 404 });
     duringWait(() => {
       cluster.reconfigure(() => ({ type: "setF", f: 0 }));
       becomeReady(parseJoinFile(readFileSync(file, "utf8"), "").member);
     });
-    const { out, err } = await waiting("view", "add", file, "--yes", "-o", "json");
+    const { out, err } = await kvInVirtualTime("view", "add", file, "--yes", "-o", "json");
     expect(err).toMatch(/view 0 -> 1\n[\s\S]*view 1 -> 2\n/);
     expect(JSON.parse(out)).toMatchObject({ applied: true, before: { view: 1, f: 0 }, after: { view: 2, n: 5 } });
   });
 
-  test("a READY of another replica, for another view, or by other keys does not count", async () => {
+  test("add ignores a READY from another replica, for another view, or signed with other keys", async () => {
     const file = await prepared(4);
     const { member } = parseJoinFile(readFileSync(file, "utf8"), "");
     const { view, world } = cluster;
@@ -243,12 +250,12 @@ describe("kv view add, replace, remove, set-f", () => {
     const forged = world.ready(view, member, { instance: 0, identity: newIdentity(crypto) });
     for (const lie of [{ replica: 3 }, { view: crypto.sha256(new Uint8Array(1)) }, { ready: forged }]) {
       readies.set(7042, () => new Response(readyText({ ...good, ...lie })));
-      const { code, err } = await waiting("view", "add", file, "--yes", "--wait", "50ms");
+      const { code, err } = await kvInVirtualTime("view", "add", file, "--yes", "--wait", "50ms");
       expect(code).toBe(3);
       expect(err).toMatch(/its answer is for another view, or is not signed with its keys/);
     }
     readies.set(7042, () => new Response("hello"));
-    expect((await waiting("view", "add", file, "--yes", "--wait", "50ms")).err).toContain(
+    expect((await kvInVirtualTime("view", "add", file, "--yes", "--wait", "50ms")).err).toContain(
       "it sent an unexpected response",
     );
     expect(cluster.view.id).toBe(0);
@@ -256,7 +263,7 @@ describe("kv view add, replace, remove, set-f", () => {
 });
 
 describe("kv view set-administrators", () => {
-  test("takes keys from files or digits, shows the effects, and the old key loses its rights", async () => {
+  test("accepts keys as files or hex, shows the effects, and revokes the old key", async () => {
     const made = await kv("admin-key", folder.in("a.key"), "-o", "json");
     const a = JSON.parse(made.out) as { signKey: string };
     writeFileSync(folder.in("a.pub"), made.out);
@@ -280,7 +287,7 @@ describe("kv view set-administrators", () => {
     [["0".repeat(64)], /this key is not safe/],
     [["client.key"], /client\.key does not contain an administrator's key/],
     [["no-such.pub"], /cannot be read/],
-  ])("%j are refused as administrators", async (names, reason) => {
+  ])("rejects the invalid key list %j", async (names, reason) => {
     const files = names.map((name) => (name.includes(".") ? folder.in(name) : name));
     expect(await kv("view", "set-administrators", ...files, "--yes")).toMatchObject({
       code: 2,
@@ -289,7 +296,7 @@ describe("kv view set-administrators", () => {
     expect(cluster.view.id).toBe(0);
   });
 
-  test("an unreachable threshold is refused, and a single key gets a warning", async () => {
+  test("rejects a threshold above the number of keys, and warns about a single key", async () => {
     const key = hex(newIdentity(crypto).signKey);
     const few = await kv("view", "set-administrators", key, "--threshold", "2", "--yes");
     expect(few).toMatchObject({ code: 4, err: expect.stringContaining("(THRESHOLD)") });
@@ -301,7 +308,7 @@ describe("kv view set-administrators", () => {
 describe("kv view set-addresses", () => {
   const list = (...args: string[]) => kv("view", "set-addresses", ...args, "-o", "json");
 
-  test("signs a list without a quorum; members are then reached at its addresses, and the view stays", async () => {
+  test("signs an address list without a quorum, which overrides addresses without a view change", async () => {
     for (const replica of cluster.replicas) replica.down = true;
     const { code, out, err } = await kv("view", "set-addresses", "0=10.1.0.1", "3=10.1.0.4,8000,8001,8002");
     expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -317,7 +324,7 @@ describe("kv view set-addresses", () => {
     expect((await knownView(choice)).digest).toBe(cluster.view.digest);
   });
 
-  test("a later list keeps what it does not name, and takes the place of the one before", async () => {
+  test("replaces the previous list but keeps the addresses that are not given again", async () => {
     const first = JSON.parse((await list("0=10.1.0.1", "1=10.1.0.2")).out);
     const second = JSON.parse((await list("1=10.2.0.2")).out);
     expect(second.number).toBeGreaterThan(first.number);
@@ -332,17 +339,17 @@ describe("kv view set-addresses", () => {
     [["0=10.1.0.1", "0=10.1.0.2"], /replica 0 is given twice/],
     [["0=127.0.0.1,7010,7011,7012"], /port that another replica uses/],
     [["0=10.1.0.1,1,2,70000"], /ports up to 65535/],
-  ])("%j: a usage error, and nothing is written", async (places, reason) => {
+  ])("rejects %j with a usage error and writes nothing", async (places, reason) => {
     expect(await list(...places)).toMatchObject({ code: 2, err: expect.stringMatching(reason) });
     expect(existsSync(`${path}.addresses`)).toBe(false);
   });
 
-  test("a list that cannot be written is reported in one line", async () => {
+  test("reports in one line that the list cannot be written", async () => {
     mkdirSync(`${path}.addresses`);
     expect(await list("0=10.1.0.1")).toMatchObject({ code: 2, err: expect.stringMatching(/^kv: cannot write .*\n$/) });
   });
 
-  test("needs the keys of administrators", async () => {
+  test("requires an administrator's key", async () => {
     const stranger = folder.in("stranger.key");
     writeFileSync(stranger, keyFileText("admin", newIdentity(crypto)), { mode: 0o600 });
     const refused = await list("0=10.1.0.1", "--admin-key", stranger);
@@ -351,7 +358,7 @@ describe("kv view set-addresses", () => {
 });
 
 describe("kv view set-address and rotate-key", () => {
-  test("only the named parts of an address change", async () => {
+  test("set-address changes only the given parts of an address, and rejects a host with a port", async () => {
     const { code } = await kv("view", "set-address", "2", "--host", "localhost", "--admin-port", "9999", "--yes");
     expect(code).toBe(0);
     expect(memberOf(cluster.view, 2)).toMatchObject({
@@ -385,7 +392,7 @@ describe("kv view set-address and rotate-key", () => {
     ]);
   });
 
-  test("the next keys are made on the replica's machine, and put in force when it signs with them", async () => {
+  test("rotate-key installs the keys from kv init --rotate-key once the replica signs a READY with them", async () => {
     const home = folder.in("replica-1");
     mkdirSync(home, { mode: 0o700 });
     writeFileSync(
@@ -416,8 +423,8 @@ describe("kv view set-address and rotate-key", () => {
   });
 });
 
-describe("before anything is changed", () => {
-  test("--dry-run shows what it would mean, and does nothing", async () => {
+describe("kv view checks and failures", () => {
+  test("--dry-run shows the effect of a change without applying it", async () => {
     const { code, out, err } = await kv("view", "remove", "1", "--dry-run", "-o", "json");
     expect({ code, out }).toEqual({ code: 4, out: "" });
     expect(err).toMatch(/SIZES/);
@@ -428,7 +435,7 @@ describe("before anything is changed", () => {
     expect(json).toMatchObject({ applied: false, after: { view: 1, f: 0 } });
   });
 
-  test("the user is asked; without a terminal --yes is needed", async () => {
+  test("asks for confirmation, and requires --yes without a terminal", async () => {
     const nobody = await kv("view", "set-f", "0");
     expect([nobody.code, nobody.out]).toEqual([2, ""]);
     expect(nobody.err).toMatch(/\nkv: cannot ask for confirmation without a terminal; add --yes [^\n]+\n$/);
@@ -440,7 +447,7 @@ describe("before anything is changed", () => {
     expect(cluster.view.f).toBe(0);
   });
 
-  test("an administrator's key is needed, and as many as the threshold says", async () => {
+  test("rejects a key that is missing or is not an administrator's", async () => {
     writeFileSync(folder.in("other.key"), keyFileText("admin", newIdentity(crypto)), { mode: 0o600 });
     const stranger = await kv("view", "set-f", "0", "--yes", "--admin-key", folder.in("other.key"));
     expect([stranger.code, stranger.out]).toEqual([4, ""]);
@@ -452,7 +459,7 @@ describe("before anything is changed", () => {
     expect(cluster.view.id).toBe(0);
   });
 
-  test("the administrator's key file is judged by its own mode, not by its folder's", async () => {
+  test("checks the permissions of the administrator's key file, not those of its folder", async () => {
     chmodSync(folder.path, 0o755);
     expect(await kv("view", "set-f", "0", "--dry-run")).toMatchObject({ code: 0 });
     chmodSync(folder.in("admin.key"), 0o644);
@@ -460,7 +467,7 @@ describe("before anything is changed", () => {
     expect(loose).toMatchObject({ code: 2, out: "", err: expect.stringContaining("[KEY_FILE_PERMISSIONS]") });
   });
 
-  test("foreign, invalid and missing files are refused", async () => {
+  test("rejects a join or rotation file that is missing, invalid or from another cluster", async () => {
     const file = await prepared(4);
     const other = new FakeCluster({ clock: systemClock() });
     writeFileSync(path, clusterFileText(other.file));
@@ -471,14 +478,14 @@ describe("before anything is changed", () => {
     expect(await kv("view", "rotate-key", folder.in("none"), "--yes")).toMatchObject({ code: 2 });
   });
 
-  test("a cluster that does not answer: exit 3, nothing signed", async () => {
+  test("exits with 3 if no quorum is reachable", async () => {
     for (const id of [0, 1]) cluster.replica(id).down = true;
-    const { code, err } = await waiting("--timeout", "3s", "view", "set-f", "0", "--yes");
+    const { code, err } = await kvInVirtualTime("--timeout", "3s", "view", "set-f", "0", "--yes");
     expect(code).toBe(3);
     expect(err).toMatch(/^kv: 2 of the 3 required replicas are connected[^\n]*\n$/);
   });
 
-  test("if the replies are lost, the new view shows that the change was made", async () => {
+  test("reports success from the new view if the replies to the change are lost", async () => {
     let lost = 0;
     for (const replica of cluster.replicas) {
       replica.behaviour = (honest, request) => {
@@ -487,12 +494,12 @@ describe("before anything is changed", () => {
         return null;
       };
     }
-    const { code, out } = await waiting("--timeout", "2s", "view", "set-f", "0", "--yes");
+    const { code, out } = await kvInVirtualTime("--timeout", "2s", "view", "set-f", "0", "--yes");
     expect({ code, out }).toEqual({ code: 0, out: "view 1: n=4 f=0 quorum=3\n" });
     expect(lost).toBeGreaterThan(0);
   });
 
-  test("a change that is ordered too late is refused with EXPIRED", async () => {
+  test("fails with EXPIRED if the change is ordered after --valid-for has passed", async () => {
     cluster.aheadMs = 60_000;
     const { code, err } = await kv("view", "set-f", "0", "--yes", "--valid-for", "30s");
     expect(code).toBe(4);
@@ -546,7 +553,7 @@ describe("kv init --join", () => {
     [["--join", "--fault-model", "plain"], /--fault-model is for a new cluster/],
     [["--rotate-key", "node.yaml", "--signed-requests"], /--signed-requests is for a new cluster, but --rotate-key/],
     [["--rotate-key", "no-such/node.yaml"], /node\.yaml/],
-  ])("%j is refused and leaves nothing", async (flags, reason) => {
+  ])("rejects the flags %j and creates no files", async (flags, reason) => {
     const before = readdirSync(folder.path);
     const { code, out, err } = await kv("init", "--dir", folder.in("c"), ...flags);
     expect({ code, out }).toEqual({ code: 2, out: "" });
@@ -568,7 +575,7 @@ describe("kv init --join", () => {
     expect((await join("c", "--host", "10.0.0.9", "--base-port", "7040")).code).toBe(0);
   });
 
-  test("an existing directory is refused", async () => {
+  test("refuses an existing directory", async () => {
     const taken = dirname(await prepared(4));
     const { code, err } = await kv("init", "--join", "--dir", taken, "--base-port", "8000");
     expect([code, err]).toEqual([2, expect.stringContaining("already exists")]);

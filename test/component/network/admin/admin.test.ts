@@ -12,8 +12,8 @@ import { AdminAccess, type AdminAccessOptions } from "../../../../server/network
 import { freeBasePort } from "../../../support/ports.ts";
 import { until } from "../links/tcp-harness.ts";
 
-/** How long something may take that takes a moment, on a machine that stands still now and then. */
-const PATIENCE_MS = 20_000;
+/** A generous timeout for quick operations, because the machine may stall. */
+const TIMEOUT_MS = 20_000;
 const GOOD: Health = { ok: true, checks: [{ name: "journal", ok: true, detail: "synced" }] };
 const BAD: Health = {
   ok: false,
@@ -23,7 +23,7 @@ const BAD: Health = {
   ],
 };
 
-describe("admin", () => {
+describe("admin port", () => {
   let admin: Admin;
   let health: Health;
   let metrics: () => Promise<string>;
@@ -49,14 +49,14 @@ describe("admin", () => {
     return { response, status: response.status, text: await response.text() };
   };
 
-  test("healthy: 200 and ok, with every check when verbose", async () => {
+  test("health endpoints return 200 when healthy, and list every check with ?verbose", async () => {
     for (const path of ["/livez", "/readyz", "/health"]) {
       expect(await get(path)).toMatchObject({ status: 200, text: "ok\n" });
     }
     expect((await get("/readyz?verbose")).text).toBe("[+]journal ok\n    synced\nreadyz passed\n");
   });
 
-  test("not ready: 503 and what failed, while it lives", async () => {
+  test("/readyz and /health return 503 with the failed checks while /livez returns 200", async () => {
     health = BAD;
     const failed = "[-]quorum failed\n    2 of 4 connected\nreadyz failed\n";
     expect(await get("/readyz")).toMatchObject({ status: 503, text: failed });
@@ -74,7 +74,7 @@ describe("admin", () => {
     expect((await get("/livez")).text).toBe("ok\n");
   });
 
-  test("metrics are text, status is JSON, nothing is cached", async () => {
+  test("serves metrics as text and status as JSON, both uncacheable", async () => {
     const metricsAnswer = await get("/metrics");
     expect(metricsAnswer.text).toBe("quorate_view 0\n");
     expect(metricsAnswer.response.headers.get("content-type")).toBe("text/plain; version=0.0.4; charset=utf-8");
@@ -86,7 +86,7 @@ describe("admin", () => {
     }
   });
 
-  test("other paths are 404, other methods 405", async () => {
+  test("returns 404 for unknown paths and 405 for unsupported methods", async () => {
     for (const path of ["/", "/livez/", "/readyz/x", "/metrics%20", "/__proto__"]) {
       expect((await get(path)).status, path).toBe(404);
     }
@@ -96,7 +96,7 @@ describe("admin", () => {
     }
   });
 
-  test("snapshots: bytes as they are, with their status; nothing without the route", async () => {
+  test("relays the snapshot handler's bytes and status, and returns 404 without a handler", async () => {
     expect((await get("/snapshot/offer")).status).toBe(404);
     await admin.close();
     const body = Uint8Array.from({ length: 3_000_000 }, (_, index) => index);
@@ -150,7 +150,7 @@ describe("admin", () => {
         knows: ({ signKey }) => sameBytes(signKey, client.signKey),
         ...rules,
       });
-      if (remote !== undefined) comeFrom(access, remote);
+      if (remote !== undefined) fakeRemoteAddress(access, remote);
       const routes: AdminRoutes = {
         livez: () => GOOD,
         readyz: () => GOOD,
@@ -161,8 +161,8 @@ describe("admin", () => {
       admin = await openAdmin({ listen: { host: "127.0.0.1", port: 0 }, routes, access });
     }
 
-    /** Lets every request of the test count as one from another machine. */
-    function comeFrom(access: AdminAccess, remote: string): void {
+    /** Makes every request appear to come from `remote`. */
+    function fakeRemoteAddress(access: AdminAccess, remote: string): void {
       const status = access.refusesStatus.bind(access);
       const snapshot = access.refusesSnapshot.bind(access);
       access.refusesStatus = (request) => status({ ...request, remote });
@@ -173,16 +173,16 @@ describe("admin", () => {
       adminGet({ ...address, adminPort: admin.port }, path, {
         asker: as && { cluster, keys: as, sign: nodeCrypto.signer(as.signSeed) },
         secret,
-        timeoutMs: PATIENCE_MS,
+        timeoutMs: TIMEOUT_MS,
         bytesMax: 4_000_000,
       });
 
-    test("this machine reads everything without a key", async () => {
+    test("lets local requests read everything without a key", async () => {
       await openWith({});
       for (const path of ["/status", "/metrics", "/snapshot/offer"]) expect((await get(path)).status).toBe(200);
     });
 
-    test("a proxy on this machine does not make its callers local", async () => {
+    test("does not treat requests forwarded by a local proxy as local", async () => {
       await openWith({});
       for (const name of ["forwarded", "x-forwarded-for", "x-real-ip"]) {
         const answer = await fetch(`http://127.0.0.1:${admin.port}/status`, { headers: { [name]: "192.0.2.9" } });
@@ -190,7 +190,7 @@ describe("admin", () => {
       }
     });
 
-    test("from elsewhere only health checks answer everybody; the others need a known key, or the token", async () => {
+    test("requires a known key or the token for remote requests, except health checks", async () => {
       await openWith({ token: "0123456789abcdef" }, "10.0.0.9");
       for (const path of ["/livez", "/readyz", "/health"]) expect((await get(path)).status).toBe(200);
       for (const path of ["/status", "/metrics", "/snapshot/offer"]) expect((await get(path)).status).toBe(403);
@@ -204,7 +204,7 @@ describe("admin", () => {
       expect(await asked("/status", null)).toMatchObject({ status: 403 });
     });
 
-    test("a snapshot comes encrypted, and never in plain to a client that was told that the replica cannot encrypt", async () => {
+    test("encrypts snapshots, and refuses plaintext on a downgraded request or if encryption is required", async () => {
       await openWith({ access: "all" }, "10.0.0.9");
       const chunk = await asked("/snapshot/chunk?index=1", client, true);
       expect(chunk.problem === null && chunk.bytes.length).toBe(3_000_000);
@@ -215,7 +215,7 @@ describe("admin", () => {
       expect(await asked("/snapshot/chunk?index=1", client, true)).toMatchObject({ problem: null });
     });
 
-    test("a replica that does not know encrypted requests gets a signed one, which says that it is not encrypted", async () => {
+    test("the client falls back to a signed request marked unsealed if the replica lacks encryption", async () => {
       await admin.close();
       const seen: string[] = [];
       const snapshot: AdminRoutes["snapshot"] = async ({ query, authorization }) => {
@@ -229,7 +229,7 @@ describe("admin", () => {
       expect(seen).toEqual(["index=1&unsealed", "unsealed"]);
     });
 
-    test("garbage and requests for another replica are refused", async () => {
+    test("rejects encrypted requests that are malformed, altered or meant for another replica", async () => {
       await openWith({});
       const post = (body: Uint8Array) =>
         fetch(`http://127.0.0.1:${admin.port}/sealed`, { method: "POST", body }).then(({ status }) => status);
@@ -245,7 +245,7 @@ describe("admin", () => {
     });
   });
 
-  test("a route that throws is a 500 without the reason, which goes to onError", async () => {
+  test("returns 500 without details when a route throws, and passes the error to onError", async () => {
     metrics = () => Promise.reject(new Error("secret detail"));
     const answer = await get("/metrics");
     expect(answer.status).toBe(500);
@@ -254,7 +254,7 @@ describe("admin", () => {
     expect((await get("/livez")).status).toBe(200);
   });
 
-  test("a caller that leaves before the answer harms nobody", async () => {
+  test("keeps serving when a client disconnects before its response", async () => {
     let answer: (text: string) => void = () => undefined;
     let asked: () => void = () => undefined;
     const waiting = new Promise<void>((resolve) => {
@@ -277,15 +277,15 @@ describe("admin", () => {
     expect(errors).toEqual([]);
   });
 
-  test("connections are bounded, and there is room again when some go", async () => {
+  test("limits the number of connections, and accepts new ones after others close", async () => {
     await admin.close();
     const routes: AdminRoutes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}) };
-    let turnedAway = 0;
+    let rejected = 0;
     admin = await openAdmin({
       listen: { host: "127.0.0.1", port: 0 },
       routes,
       socketsMax: 3,
-      onFull: () => turnedAway++,
+      onFull: () => rejected++,
     });
     let closed = 0;
     const silent = Array.from({ length: 8 }, () => connect({ host: "127.0.0.1", port: admin.port }));
@@ -295,17 +295,17 @@ describe("admin", () => {
         .on("error", () => undefined)
         .on("close", () => closed++);
     await until(() => closed === 5, "the others to be closed");
-    expect(turnedAway).toBe(5);
+    expect(rejected).toBe(5);
     for (const socket of silent) socket.destroy();
     const answered = () =>
       get("/livez").then(
         ({ status }) => status,
         () => 0,
       );
-    await expect.poll(answered, { timeout: PATIENCE_MS }).toBe(200);
+    await expect.poll(answered, { timeout: TIMEOUT_MS }).toBe(200);
   });
 
-  test("a port in use is PORT_IN_USE, and closing frees it", async () => {
+  test("fails with PORT_IN_USE if the port is taken, and frees the port on close", async () => {
     const port = await freeBasePort();
     const listen = { host: "127.0.0.1", port };
     const routes = { livez: () => GOOD, readyz: () => GOOD, metrics, status: async () => ({}) };

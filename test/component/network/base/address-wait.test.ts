@@ -1,4 +1,4 @@
-/** Addresses that are not there at boot (docs/operating/deploy.md). */
+/** Listen addresses that are not yet available at boot (docs/operating/deploy.md). */
 import { createServer } from "node:net";
 import { expect, test } from "vitest";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
@@ -12,7 +12,7 @@ const setting = "peerPort of replica 0";
 const lines: string[] = [];
 const logger = { warn: (_fields: object, message: string) => void lines.push(message) };
 
-test("an address that this machine does not have yet is waited for, and the log says so once", async () => {
+test("AddressWait retries until a listen address becomes available, and logs the wait once", async () => {
   lines.length = 0;
   const wait = new AddressWait(logger, { retryMs: 1 });
   let tries = 0;
@@ -25,7 +25,7 @@ test("an address that this machine does not have yet is waited for, and the log 
   ]);
 });
 
-test.each(["ENOTFOUND", "EAI_AGAIN"])("a name that is not known yet is waited for: %s", async (code) => {
+test.each(["ENOTFOUND", "EAI_AGAIN"])("AddressWait retries a host name whose lookup fails with %s", async (code) => {
   const wait = new AddressWait(logger, { retryMs: 1 });
   let tries = 0;
   const opened = wait.until(async () => {
@@ -35,7 +35,7 @@ test.each(["ENOTFOUND", "EAI_AGAIN"])("a name that is not known yet is waited fo
   expect(await opened).toBe(2);
 });
 
-test("what waiting does not cure is thrown at once, and whoever waits can be stopped", async () => {
+test("AddressWait throws a permanent error at once, and a pending wait can be aborted", async () => {
   const wait = new AddressWait(logger);
   const taken = listenError({ listen: NOWHERE, setting, cause: { code: "EADDRINUSE" } });
   await expect(wait.until(() => Promise.reject(taken))).rejects.toBe(taken);

@@ -1,4 +1,4 @@
-/** The certificate for wss: what is wrong with its files, and how it is replaced while the replica runs. */
+/** The TLS certificate for wss: errors in its files, and reloading while the replica runs. */
 import { chmodSync, mkdtempSync, rmSync, unlinkSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -44,7 +44,7 @@ function opened(): Certificate {
   return certificate;
 }
 
-test("each fault of the files has its own message", () => {
+test("each problem with the TLS certificate or key file has its own error message", () => {
   const fault = (): string => {
     try {
       loadCertificate(files);
@@ -69,13 +69,13 @@ test("each fault of the files has its own message", () => {
   expect(fault()).toMatch(/used\.key does not exist/);
 });
 
-test("a new certificate replaces the old one; a bad one does not, and raises an alarm until the files are right", () => {
+test("a valid new TLS certificate is reloaded, and an invalid one raises an alarm until it is fixed", () => {
   const certificate = opened();
   const before = certificate.pem;
   expect([before !== null, certificate.alarm]).toEqual([true, null]);
   put({ cert: second.cert, key: first.key });
   certificate.look();
-  // The other file may just be on its way.
+  // No alarm yet: the other file may be about to be replaced too.
   expect([certificate.pem, certificate.alarm]).toEqual([before, null]);
   certificate.look();
   certificate.look();
@@ -91,7 +91,7 @@ test("a new certificate replaces the old one; a bad one does not, and raises an 
   expect(certificate.alarm).toBeNull();
 });
 
-test("an expired certificate does not replace one that is valid", () => {
+test("an expired TLS certificate does not replace a valid one", () => {
   put(second);
   const certificate = opened();
   const before = certificate.pem;
@@ -103,7 +103,7 @@ test("an expired certificate does not replace one that is valid", () => {
   expect(certificate.alarm?.detail).toMatch(/used\.crt expired on \d{4}-\d\d-\d\d; the previous certificate/);
 });
 
-test("the alarm comes before a certificate expires", () => {
+test("an alarm is raised before the TLS certificate expires", () => {
   const certificate = opened();
   nowMs += 89 * DAY_MS;
   certificate.look();
@@ -116,7 +116,7 @@ test("the alarm comes before a certificate expires", () => {
   expect(certificate.alarm?.detail).toMatch(/ expired on /);
 });
 
-test("without a usable certificate at the start there is an alarm, and the next good one is used", () => {
+test("a TLS certificate missing at startup raises an alarm, and is loaded once it appears", () => {
   unlinkSync(files.certFile);
   const certificate = opened();
   expect(certificate.pem).toBeNull();

@@ -1,4 +1,4 @@
-/** The suite that every carrier of the client gateway must pass (server/network/base/contract.ts, client-session.ts). */
+/** The suite that every client gateway implementation must pass (server/network/base/contract.ts, client-session.ts). */
 
 import { once } from "node:events";
 import { connect as dialTcp, type Socket } from "node:net";
@@ -41,7 +41,7 @@ const CLUSTER = latin1(new Uint8Array(32).fill(9)) as Digest;
 const REPLICA = 3;
 const VIEW = 5;
 
-/** What the gateway reported; requests copied, and answered by the same bytes when `echo` is on. */
+/** Records what the gateway reports. With `echo`, it replies to each request with the same bytes. */
 class Server implements GatewayEvents {
   readonly requests: { connection: ClientConnection; envelope: string; request: string }[] = [];
   readonly closed: ClientConnection[] = [];
@@ -53,10 +53,10 @@ class Server implements GatewayEvents {
   echo = false;
   chain: readonly Uint8Array[] = [];
   hint: CollectorHint = { view: VIEW, regency: 0, collects: false, direct: false, full: false };
-  turnedAway = 0;
+  rejected = 0;
 
   onFull(): void {
-    this.turnedAway++;
+    this.rejected++;
   }
 
   timeMs(): number {
@@ -103,19 +103,19 @@ class Server implements GatewayEvents {
 
 type Greeting = Hello & { readonly encrypted: boolean };
 
-/** A client that speaks by hand. */
+/** A client that sends hand-made frames. */
 class Client {
   readonly #encrypts: boolean;
   readonly socket: WebSocket;
   readonly frames: Buffer[] = [];
-  /** What arrived, as an observer on the way sees it. */
+  /** The raw bytes received, as an eavesdropper sees them. */
   readonly seen: Buffer[] = [];
   /** Sends bytes as they are, also when the connection is encrypted. */
   readonly sendRaw: (bytes: Uint8Array) => void;
   closeCode: number | null = null;
   closeReason = "";
 
-  /** `replica`: its keys, if this client can encrypt. */
+  /** Pass the replica's keys as `replica` to make this client encrypt. */
   constructor(port: number, path = "/", replica: Identity | null = null, ca: string | null = null) {
     const url = `${ca === null ? "ws" : "wss"}://127.0.0.1:${port}${path}`;
     this.socket = new WebSocket(url, { perMessageDeflate: true, ...(ca === null ? {} : { ca }) });
@@ -190,8 +190,8 @@ function together(connection: ClientConnection, send: () => void): void {
 }
 
 /**
- * `encrypted`: the clients can encrypt, as the gateway can. Otherwise they are of the first release. `certificate`: of the gateway, to
- * which the clients connect with TLS. `threaded`: the sockets are on a thread of their own.
+ * `encrypted`: the clients encrypt; otherwise they act like those of the first release. `certificate`: the gateway's TLS
+ * certificate; clients then connect with TLS. `threaded`: the sockets run on a worker thread.
  */
 export function gatewayContract(
   implementation: "uws" | "ws",
@@ -201,12 +201,12 @@ export function gatewayContract(
     threaded = false,
   }: { encrypted?: boolean; threaded?: boolean; certificate?: MadeCertificate | null } = {},
 ): void {
-  const clientsAre = encrypted ? "encrypted" : "clients of the first release";
+  const clientsAre = encrypted ? "encrypting clients" : "unencrypted legacy clients";
   const ca = certificate?.cert ?? null;
   const overTls = certificate ? { tls: () => certificate } : {};
   const failures: Error[] = [];
   const onThread = threaded ? { thread: { failed: (error: Error) => failures.push(error) } } : {};
-  /** Room for 4 MiB. Without TLS, the system takes the beginning at once. With TLS, everything waits until it is encrypted. */
+  /** Room for 4 MiB. Without TLS the kernel takes the first bytes at once; with TLS all are queued until encrypted. */
   const fourFrames = (certificate ? 5 : 4) * 1024 * 1024;
   describe(`gateway: ${implementation}, ${clientsAre}${certificate ? ", with TLS" : ""}${threaded ? ", on a thread" : ""}`, () => {
     const replica = newIdentity(nodeCrypto);
@@ -251,7 +251,7 @@ export function gatewayContract(
       await client.welcome();
       return client;
     };
-    /** The gateway notices the end of a socket later than the client that ended it. */
+    /** Retries, because the gateway notices a closed socket later than the client that closed it. */
     const loginWhenThereIsRoom = async (session: number): Promise<void> => {
       const isGreeted = async (): Promise<boolean> => {
         const client = open();
@@ -282,7 +282,7 @@ export function gatewayContract(
       expect(gateway.connections).toBe(2);
     });
 
-    test("a client that asks for frames of a later release, by the path, is served with those of today", async () => {
+    test("serves the current protocol to a client whose URL path asks for a future version", async () => {
       server.echo = true;
       const [today, later] = [await open().hello(), await open("/frames/5,6?of=later").hello()];
       expect({ ...later, nonce: null }).toEqual({ ...today, nonce: null });
@@ -292,7 +292,7 @@ export function gatewayContract(
       expect(String(client.frames[2])).toBe("r");
     });
 
-    test("requests and replies are readable on the way only if the client cannot encrypt", async () => {
+    test("hides payloads from an eavesdropper unless the client cannot encrypt", async () => {
       server.echo = true;
       const client = await login(7);
       client.socket.send(request("secret"));
@@ -301,22 +301,19 @@ export function gatewayContract(
     });
 
     const wrongFrames: [string, (frames: Uint8Array[]) => Uint8Array[]][] = [
-      ["a repeated frame", ([a = new Uint8Array()]) => [a, a]],
+      ["a replayed frame", ([a = new Uint8Array()]) => [a, a]],
       ["a skipped frame", ([a = new Uint8Array(), , c = new Uint8Array()]) => [a, c]],
-      ["a cut frame", ([a = new Uint8Array(), b = new Uint8Array()]) => [a, b.subarray(0, -1)]],
+      ["a truncated frame", ([a = new Uint8Array(), b = new Uint8Array()]) => [a, b.subarray(0, -1)]],
       [
-        "a changed frame",
+        "a modified frame",
         ([a = new Uint8Array(), b = new Uint8Array()]) => [a, b.map((byte, at) => byte ^ +(at === 30))],
       ],
-      [
-        "a frame before the one that was sent earlier",
-        ([a = new Uint8Array(), b, c]) => [a, c, b].flatMap((x) => x ?? []),
-      ],
-      ["a frame that is not encrypted", ([a = new Uint8Array()]) => [a, request("b")]],
+      ["a reordered frame", ([a = new Uint8Array(), b, c]) => [a, c, b].flatMap((x) => x ?? [])],
+      ["a plaintext frame", ([a = new Uint8Array()]) => [a, request("b")]],
     ];
     if (encrypted)
       test.each(wrongFrames.flatMap(([name, change]) => [1, 2_000].map((bytes) => [name, bytes, change] as const)))(
-        "%s ends an encrypted connection, and is not heard; requests of %i bytes",
+        "closes an encrypted connection on %s without delivering it (%i-byte requests)",
         async (_name, bytes, change) => {
           const client = await login(7);
           // With its first answer, the gateway shows that it can open frames with AES-GCM.
@@ -335,7 +332,7 @@ export function gatewayContract(
       );
 
     if (encrypted)
-      test("a recorded handshake, a changed one and one for another replica are refused", async () => {
+      test("rejects a handshake that is replayed, truncated or meant for another replica", async () => {
         const recorded: Uint8Array[] = [];
         const first = open();
         const { sendRaw } = first;
@@ -362,14 +359,14 @@ export function gatewayContract(
       });
 
     if (encrypted)
-      test("somebody on the way cannot put the AUTH of a client that does not encrypt into a handshake", async () => {
+      test("rejects a plaintext client's AUTH that an attacker wraps in an encrypted handshake", async () => {
         const client = open();
         client.socket.send(authFor(alice, replica, { ...(await client.hello()), encrypted: false }, 1));
         expect(await client.closed()).toBe(CLOSE_CODES.UNAUTHENTICATED);
       });
 
     if (encrypted)
-      test("a handshake cannot be repeated or mixed with frames that are not encrypted", async () => {
+      test("rejects a handshake that is repeated or mixed with plaintext frames", async () => {
         const handshakeOf = async (client: Client, session: number): Promise<Uint8Array> => {
           const sent: Uint8Array[] = [];
           const { sendRaw } = client;
@@ -396,7 +393,7 @@ export function gatewayContract(
         expect(gateway.connections).toBe(0);
       });
 
-    test("if clients must encrypt, others are refused and told why; those that are connected are closed", async () => {
+    test("refuses and disconnects only plaintext clients once encryption is required", async () => {
       const [before, also] = [await login(1), await login(2)];
       expect(gateway.connectionOf(aliceId, 1)?.encrypted).toBe(encrypted);
       const stranger = open();
@@ -417,7 +414,7 @@ export function gatewayContract(
         expect(client.closeReason).toBe(PLAIN_REASON);
       }
       expect(server.codes()).toEqual(["PLAIN", "PLAIN", "PLAIN"]);
-      // Who has not said who it is may still be a client that encrypts.
+      // An unauthenticated connection stays open: it may still turn out to encrypt.
       expect(gateway.connections).toBe(1);
       server.plain = true;
       stranger.socket.send(authFor(alice, replica, await stranger.hello(), 4));
@@ -429,7 +426,7 @@ export function gatewayContract(
       expect(client.socket.extensions).toBe("");
     });
 
-    test("after AUTH requests arrive in order with their parts, and replies go back", async () => {
+    test("delivers requests and their envelopes in order after AUTH, and sends the replies back", async () => {
       server.echo = true;
       const client = await login(7);
       for (let index = 0; index < 200; index++) client.socket.send(request(`r${index}`, `e${index}`));
@@ -445,7 +442,7 @@ export function gatewayContract(
       expect(server.faults).toEqual([]);
     });
 
-    test("a large request and a large reply pass", async () => {
+    test("carries a 2 MiB request and reply", async () => {
       server.echo = true;
       const client = await login(7);
       const large = Buffer.alloc(2 * 1024 * 1024, 120);
@@ -454,7 +451,7 @@ export function gatewayContract(
       expect((client.frames[2] as Buffer).equals(large)).toBe(true);
     });
 
-    test("connectionOf knows clients and sessions apart, and forgets who left", async () => {
+    test("looks up connections by client and session, and forgets closed ones", async () => {
       const bob = newIdentity(nodeCrypto);
       const bobId = clientIdOf(nodeCrypto, bob);
       const one = await login(1);
@@ -472,7 +469,7 @@ export function gatewayContract(
       expect(gateway.connections).toBe(2);
     });
 
-    test("the newest connection of a session wins, the older is closed SUPERSEDED", async () => {
+    test("closes a session's older connection with SUPERSEDED when the session reconnects", async () => {
       const older = await login(1);
       const before = gateway.connectionOf(aliceId, 1);
       const newer = await login(1);
@@ -487,38 +484,48 @@ export function gatewayContract(
     });
 
     test.each<[string, (hello: Greeting) => Uint8Array, number, string]>([
-      ["a MAC by another key", (hello) => authFor(alice, newIdentity(nodeCrypto), hello, 1), 4401, "UNAUTHENTICATED"],
       [
-        "a MAC over another nonce",
+        "an AUTH with a MAC by the wrong key",
+        (hello) => authFor(alice, newIdentity(nodeCrypto), hello, 1),
+        4401,
+        "UNAUTHENTICATED",
+      ],
+      [
+        "an AUTH with a MAC over the wrong nonce",
         (hello) => authFor(alice, replica, { ...hello, nonce: new Uint8Array(32) }, 1),
         4401,
         "UNAUTHENTICATED",
       ],
       [
-        "somebody else's keys",
+        "an AUTH with another client's public keys",
         (hello) => authFor(newIdentity(nodeCrypto), replica, hello, 1, { keys: publicKeysBytes(alice) }),
         4401,
         "UNAUTHENTICATED",
       ],
       [
-        "a signing key of small order, with a MAC by the right box key",
+        "an AUTH with a small-order signing key and a valid MAC",
         (hello) => authFor({ ...alice, signKey: new Uint8Array(32) }, replica, hello, 1),
         4401,
         "UNAUTHENTICATED",
       ],
-      ["another session", (hello) => authFor(alice, replica, hello, 1, { session: 2 }), 4401, "UNAUTHENTICATED"],
       [
-        "keys of small order",
+        "an AUTH with a MAC for another session",
+        (hello) => authFor(alice, replica, hello, 1, { session: 2 }),
+        4401,
+        "UNAUTHENTICATED",
+      ],
+      [
+        "an AUTH with small-order keys",
         (hello) => authFor(alice, replica, hello, 1, { keys: new Uint8Array(64) }),
         4401,
         "UNAUTHENTICATED",
       ],
-      ["session 0", (hello) => authFor(alice, replica, hello, 0), 4400, "UNEXPECTED_AUTH"],
+      ["an AUTH for session 0", (hello) => authFor(alice, replica, hello, 0), 4400, "UNEXPECTED_AUTH"],
       ["a request before AUTH", () => request("x"), 4401, "UNAUTHENTICATED"],
-      ["an unknown frame", () => Uint8Array.of(99), 4400, "FRAME_TYPE"],
+      ["an unknown frame type", () => Uint8Array.of(99), 4400, "FRAME_TYPE"],
       ["an empty frame", () => new Uint8Array(0), 4400, "TRUNCATED"],
-      ["a cut AUTH", (hello) => authFor(alice, replica, hello, 1).subarray(0, 50), 4400, "TRUNCATED"],
-    ])("%s is refused with its code and counted", async (_name, frame, code, fault) => {
+      ["a truncated AUTH", (hello) => authFor(alice, replica, hello, 1).subarray(0, 50), 4400, "TRUNCATED"],
+    ])("rejects %s with the matching close code and reports a fault", async (_name, frame, code, fault) => {
       const other = await login(77);
       const client = open();
       client.socket.send(frame(await client.hello()));
@@ -532,7 +539,7 @@ export function gatewayContract(
       await until(() => server.requests.length === 1, "other client");
     });
 
-    test("links of the chain of views are for anybody, before AUTH and after, so many at a time", async () => {
+    test("serves view links in limited batches, both before and after AUTH", async () => {
       server.chain = Array.from({ length: LINKS_PER_ANSWER_MAX + 3 }, (_, view) => Uint8Array.of(view));
       const links = (frame: Buffer | undefined) => {
         const decoded = decodeGatewayFrame(frame as Buffer);
@@ -557,7 +564,7 @@ export function gatewayContract(
       expect(server.faults).toEqual([]);
     });
 
-    test("tells clients that ask who collects replies, and tells them again when that changes", async () => {
+    test("sends the reply collector hint only to clients that ask, and again when it changes", async () => {
       const hints = ({ frames }: Client) =>
         frames.slice(2).map((frame) => {
           const leader = decodeGatewayFrame(frame);
@@ -577,7 +584,7 @@ export function gatewayContract(
       expect(hints(asksNot), "nothing before it asked").toEqual([server.hint]);
     });
 
-    test("knows which clients accept large answers to watches", async () => {
+    test("records which clients accept large watch responses", async () => {
       const [accepts, acceptsNot] = [await login(1), await login(2)];
       accepts.socket.send(encodeSignal("CAN_LARGE_ANSWERS"));
       accepts.socket.send(request("first"));
@@ -588,7 +595,7 @@ export function gatewayContract(
       expect(accepts.frames.length, "no answer").toBe(2);
     });
 
-    test("who asks for links without end gets a few answers, and nobody else notices", async () => {
+    test("rate-limits a client that floods it with view link requests, without affecting others", async () => {
       server.chain = [Uint8Array.of(1)];
       const greedy = await login(1);
       const other = await login(2);
@@ -603,7 +610,7 @@ export function gatewayContract(
       expect(gateway.connections).toBe(2);
     });
 
-    test("parts are joined to a request; too many, or parts of another frame, end the connection", async () => {
+    test("reassembles a request from parts, and closes the connection on too many or nested parts", async () => {
       const [good, endless, nested] = [await login(1), await login(2), await login(3)];
       const texts = ["a".repeat(40_000), "b".repeat(2 * PART_BYTES - request("").length)];
       for (const part of texts.flatMap((text) => encodeParts(request(text)))) good.socket.send(part);
@@ -615,7 +622,7 @@ export function gatewayContract(
       expect(server.codes()).toEqual(["FRAME_PARTS", "FRAME_PARTS"]);
     });
 
-    test("a second AUTH, a text message and a malformed request end an authenticated connection", async () => {
+    test("closes an authenticated connection on a second AUTH, a text message or a malformed request", async () => {
       const again = await login(1);
       again.socket.send(authFor(alice, replica, await again.hello(), 1));
       expect(await again.closed()).toBe(CLOSE_CODES.BAD_FRAME);
@@ -629,10 +636,10 @@ export function gatewayContract(
       expect(server.closed.length).toBe(3);
     });
 
-    test("an administrator who is no client connects by signing the nonce; his public key alone opens nothing", async () => {
+    test("admits an administrator without a client grant only with a valid signature of the nonce", async () => {
       const admin = newIdentity(nodeCrypto);
       server.administrator = admin.signKey;
-      // Anybody can put his own box key beside an administrator's signing key.
+      // Anyone can pair their own box key with an administrator's public signing key.
       const thief = { ...newIdentity(nodeCrypto), signKey: admin.signKey };
       for (const [who, signer, code] of [
         [thief, null, CLOSE_CODES.NOT_A_CLIENT],
@@ -652,7 +659,7 @@ export function gatewayContract(
       }
     });
 
-    test("who is not granted is told so", async () => {
+    test("closes the connection of a client without a grant with NOT_A_CLIENT", async () => {
       server.refused = aliceId;
       const client = open();
       client.socket.send(authFor(alice, replica, await client.hello(), 1));
@@ -661,7 +668,7 @@ export function gatewayContract(
       expect(gateway.connectionOf(aliceId, 1)).toBeUndefined();
     });
 
-    test("a message above the limit ends the connection", async () => {
+    test("closes the connection on a message above the size limit", async () => {
       const client = await login(1);
       client.socket.send(Buffer.alloc(2 * 1024 * 1024 + 3 * 1024));
       await client.closed();
@@ -697,7 +704,7 @@ export function gatewayContract(
       );
     }
 
-    test("who does not authenticate in time is closed, who did stays", async () => {
+    test("closes a connection that does not authenticate in time, and keeps authenticated ones", async () => {
       fakeTimers("Interval", "performance");
       await openWith({ handshakeMs: 2_000 });
       const good = await login(1);
@@ -710,7 +717,7 @@ export function gatewayContract(
       await until(() => server.requests.length === 1, "request");
     });
 
-    test("too many connections: the oldest stranger gives way, then the newcomer", async () => {
+    test("at the connection limit, evicts an unauthenticated connection, or else refuses the new one", async () => {
       await openWith({ connectionsMax: 2 });
       await login(1);
       const stranger = open();
@@ -725,7 +732,7 @@ export function gatewayContract(
       await login(3);
     });
 
-    test("strangers have a bound of their own: the oldest gives way", async () => {
+    test("limits unauthenticated connections separately and evicts one to admit another", async () => {
       await openWith({ strangersMax: 2 });
       await login(1);
       const strangers = [open(), open()];
@@ -738,7 +745,7 @@ export function gatewayContract(
       expect(gateway.connectionOf(aliceId, 1)).toBeDefined();
     });
 
-    test("one client has a bound of its own; a session that comes back needs no room", async () => {
+    test("limits connections per client, but lets an existing session reconnect at the limit", async () => {
       await openWith({ connectionsPerClientMax: 2 });
       await login(1);
       await login(2);
@@ -752,7 +759,7 @@ export function gatewayContract(
       await other.welcome();
     });
 
-    test("when all are taken, the client that has most gives one up for a client that has fewer", async () => {
+    test("when full, evicts a connection of the client with the most to admit a client with fewer", async () => {
       await openWith({ connectionsMax: 20, strangersMax: 2 });
       const mine: Client[] = [];
       for (let session = 1; session <= 18; session++) mine.push(await login(session));
@@ -767,7 +774,7 @@ export function gatewayContract(
       expect(await more.closed(), "not for itself").toBe(CLOSE_CODES.TOO_MANY_CONNECTIONS);
     });
 
-    test("slow readers together have a bound: the slowest is closed", async () => {
+    test("closes the slowest reader when all send queues together exceed their limit", async () => {
       await openWith({ queueBytesMax: 64 * 1024 * 1024, queuesBytesMax: 24 * 1024 * 1024 });
       const [slowest, slow] = [await login(1), await login(2)];
       for (const client of [slowest, slow]) client.socket.pause();
@@ -782,7 +789,7 @@ export function gatewayContract(
       expect(gateway.queuedBytes).toBeLessThanOrEqual(24 * 1024 * 1024);
     });
 
-    test("a slow reader is closed TOO_SLOW, others are not", async () => {
+    test("closes a slow reader with TOO_SLOW without affecting other clients", async () => {
       await openWith({ queueBytesMax: fourFrames });
       const slow = await login(1);
       const good = await login(2);
@@ -804,7 +811,7 @@ export function gatewayContract(
       await until(() => good.frames.length === 3, "frame");
     });
 
-    test("frames sent together arrive in order, before what is sent later", async () => {
+    test("delivers batched frames in order and before frames sent later", async () => {
       const client = await login(1);
       const connection = gateway.connectionOf(aliceId, 1) as ClientConnection;
       const frames = Array.from({ length: 200 }, (_, index) => Buffer.alloc(index % 50 === 49 ? 40_000 : 200, index));
@@ -819,7 +826,7 @@ export function gatewayContract(
       expect(Buffer.from(client.frames.at(-1) as Uint8Array).toString()).toBe("later");
     });
 
-    test("a slow reader of frames sent together is closed TOO_SLOW, and sends nothing more", async () => {
+    test("closes a slow reader of batched frames with TOO_SLOW and sends it nothing more", async () => {
       await openWith({ queueBytesMax: fourFrames });
       const slow = await login(1);
       slow.socket.pause();
@@ -845,7 +852,7 @@ export function gatewayContract(
       expect(await slow.closed()).toBe(CLOSE_CODES.TOO_SLOW);
     });
 
-    test("a connection may be closed while it sends together", async () => {
+    test("allows closing a connection in the middle of a batched send", async () => {
       const client = await login(1);
       const connection = gateway.connectionOf(aliceId, 1) as ClientConnection;
       together(connection, () => {
@@ -857,7 +864,7 @@ export function gatewayContract(
       expect(client.frames.length).toBe(3);
     });
 
-    test("a reader that catches up may be slow again later", async () => {
+    test("frees a reader's queue allowance each time it catches up", async () => {
       await openWith({ queueBytesMax: fourFrames });
       const client = await login(1);
       const connection = gateway.connectionOf(aliceId, 1);
@@ -871,7 +878,7 @@ export function gatewayContract(
       expect(server.faults).toEqual([]);
     });
 
-    test("closing says GOING_AWAY to everybody, accepts nobody after, and frees the port at once", async () => {
+    test("on shutdown, closes all connections with GOING_AWAY, refuses new ones and frees the port", async () => {
       const port = await freeBasePort();
       await openWith({}, { port });
       const [one, two] = [await login(1), await login(2)];
@@ -887,7 +894,7 @@ export function gatewayContract(
       await login(1);
     });
 
-    test("a connection closed from within onRequest hears nothing more", async () => {
+    test("delivers no further requests from a connection that is closed inside onRequest", async () => {
       const client = await login(1);
       const take = server.onRequest.bind(server);
       server.onRequest = (connection, envelope, bytes) => {
@@ -902,13 +909,13 @@ export function gatewayContract(
       expect(server.closed.length).toBe(1);
     });
 
-    test("plain HTTP is told to upgrade", async () => {
+    test("answers plain HTTP with 426 Upgrade Required", async () => {
       const response = await fetch(`http://127.0.0.1:${gateway.port}/`);
       expect(response.status).toBe(426);
       await response.text();
     });
 
-    test("bytes that are no HTTP harm nobody", async () => {
+    test("drops a connection that sends non-HTTP bytes and keeps serving other clients", async () => {
       const client = await login(1);
       const socket = dialTcp({ host: "127.0.0.1", port: gateway.port });
       socket.on("error", () => undefined);
@@ -920,7 +927,7 @@ export function gatewayContract(
       await until(() => server.requests.length === 1, "request");
     });
 
-    test("connections that say nothing are bounded: more are closed, clients go on, and there is room again when some go", async () => {
+    test("limits idle sockets, keeps serving existing clients, and accepts new ones after others close", async () => {
       await openWith({}, { socketsMax: 4 });
       const client = await login(1);
       const closed = new Set<Socket>();
@@ -929,7 +936,7 @@ export function gatewayContract(
       for (const socket of silent) socket.resume();
       try {
         await until(() => closed.size === 7, "the others to be closed");
-        await expect.poll(() => server.turnedAway).toBe(7);
+        await expect.poll(() => server.rejected).toBe(7);
         client.socket.send(request("x"));
         await until(() => server.requests.length === 1, "request");
         for (const socket of silent) socket.destroy();
@@ -943,7 +950,7 @@ export function gatewayContract(
       }
     });
 
-    test("a port in use is PORT_IN_USE: two gateways never share one", async () => {
+    test("fails with PORT_IN_USE if another gateway listens on the port", async () => {
       const port = await freeBasePort();
       await openWith({}, { port });
       const error = await openWith({}, { port }).catch((caught: unknown) => caught);
@@ -951,7 +958,7 @@ export function gatewayContract(
       expect((error as Error).message).toContain(String(port));
     });
 
-    test("an address that is not ours is CONFIG_INVALID", async () => {
+    test("fails with CONFIG_INVALID if the listen address is not local", async () => {
       const listen = { host: "192.0.2.1", port: 0 };
       const ids = { cluster: CLUSTER, view: VIEW, replica: REPLICA };
       const options = { crypto: nodeCrypto, ...ids, identity: replica, listen, events: new Server(), implementation };

@@ -1,6 +1,6 @@
 /**
- * What only the gateway on a thread has to do (server/network/gateway/thread/). gateway-thread-contract.test.ts checks that it follows the
- * contract of all gateways.
+ * Behaviour specific to the gateway on a worker thread (server/network/gateway/thread/). gateway-thread-contract.test.ts
+ * runs the common gateway contract against it.
  */
 
 import { once } from "node:events";
@@ -47,7 +47,7 @@ function recordsOf(buffer: ArrayBuffer) {
   return records;
 }
 
-/** A relay with one connection. Its library writes down what it is told. */
+/** A relay with one connection, over a fake WebSocket library that records its calls. */
 function relayed({ room = Number.POSITIVE_INFINITY } = {}) {
   const loop = sharedNumber();
   const posted: Events[] = [];
@@ -91,8 +91,8 @@ function relayed({ room = Number.POSITIVE_INFINITY } = {}) {
   return { posted, library, receiver, order, ready, events };
 }
 
-describe("the thread", () => {
-  test("sends the next message only when the event loop has handled the last one", async () => {
+describe("the gateway's worker thread", () => {
+  test("posts the next batch of events only after the main thread has handled the previous one", async () => {
     const { posted, receiver, ready } = relayed();
     await nextTurn();
     for (const text of ["a", "b"]) {
@@ -110,13 +110,13 @@ describe("the thread", () => {
     ]);
   });
 
-  test("takes its orders in the middle of a long read", () => {
+  test("processes the main thread's commands in the middle of a long read", () => {
     const { posted, receiver, library } = relayed();
     for (let count = 1; count < WAITING_RECORDS_MAX; count++) receiver.received(new Uint8Array(0), true);
     expect([posted.length, library.ordersTaken]).toEqual([1, 1]);
   });
 
-  test("encrypts what follows the keys, and passes on nothing after a changed frame", async () => {
+  test("encrypts frames once it has the keys, and delivers nothing after a tampered frame", async () => {
     const { library, receiver, order, events } = relayed();
     const [send, receive] = [nodeCrypto.random(32), nodeCrypto.random(32)];
     const client = FrameCipher.encrypting(nodeCrypto, { send: receive, receive: send }, "unknown");
@@ -133,7 +133,7 @@ describe("the thread", () => {
     ]);
   });
 
-  test("counts bytes as unread until the library has none of them", async () => {
+  test("counts bytes as unread until the WebSocket library has flushed them", async () => {
     const { posted, library, order } = relayed();
     await nextTurn();
     const unread = posted[0]?.counters[0] as Int32Array;
@@ -145,7 +145,7 @@ describe("the thread", () => {
     await until(() => unread[0] === 0, "no unread bytes");
   });
 
-  test("ends a connection for which the library has no room, instead of leaving out a frame", async () => {
+  test("closes a connection whose send buffer is full instead of dropping a frame", async () => {
     const { library, order, events } = relayed({ room: 1 });
     order(...[1, 2, 3].map((length): [number, Uint8Array] => [ORDER.send, new Uint8Array(length)]));
     await nextTurn();
@@ -154,7 +154,7 @@ describe("the thread", () => {
   });
 });
 
-describe("a gateway with a thread", () => {
+describe("a gateway on a worker thread", () => {
   const cluster = latin1(new Uint8Array(32)) as Digest;
   const replica = newIdentity(nodeCrypto);
 
@@ -204,7 +204,7 @@ describe("a gateway with a thread", () => {
     return { socket, greeting };
   }
 
-  test("gives the event loop a bounded number of requests in each turn, and loses none", async () => {
+  test("delivers a bounded number of requests per event loop iteration, and loses none", async () => {
     const total = 10 * WAITING_RECORDS_MAX;
     const heard: number[] = [];
     let [inTurn, most] = [0, 0];
@@ -248,7 +248,7 @@ describe("a gateway with a thread", () => {
     expect(await trusts(first.cert)).toBe(false);
   });
 
-  test("reports a thread that has ended, and leaves nothing behind when it is closed", async () => {
+  test("reports the death of its thread, and removes its exit listener on close", async () => {
     const listeners = process.listenerCount("exit");
     const started = once(process, "worker");
     const { gateway, failures } = await opened({ implementation: "ws" });

@@ -1,4 +1,4 @@
-/** The port for clients with a certificate: the whole contract over TLS, and both kinds of connections on one port. */
+/** The client port with a certificate: the gateway contract over TLS, and ws: and wss: on one port. */
 import { mkdtempSync, rmSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
@@ -53,7 +53,7 @@ function hello(url: string, ca = ""): Promise<number | string> {
   });
 }
 
-test("one port accepts ws: and wss:, and a new certificate counts for new connections", async () => {
+test("the gateway accepts ws: and wss: on one port, and uses a new certificate for new connections", async () => {
   let pem = first;
   const port = await opened(() => pem);
   const [plain, secure] = [`ws://127.0.0.1:${port}/`, `wss://127.0.0.1:${port}/`];
@@ -66,13 +66,13 @@ test("one port accepts ws: and wss:, and a new certificate counts for new connec
   expect(await hello(secure, first.cert)).toBe("DEPTH_ZERO_SELF_SIGNED_CERT");
 });
 
-test("without a usable certificate ws: works, and wss: is closed", async () => {
+test("the gateway accepts ws: and refuses wss: if it has no usable certificate", async () => {
   const port = await opened(() => null);
   expect(await hello(`ws://127.0.0.1:${port}/`)).toBeGreaterThan(32);
   expect(typeof (await hello(`wss://127.0.0.1:${port}/`))).toBe("string");
 });
 
-test("a request may come byte by byte; who sends nothing, or garbage after the first byte of TLS, is closed", async () => {
+test("the TLS gateway accepts a fragmented HTTP request, and closes silent or malformed TLS connections", async () => {
   const pem = first;
   const port = await opened(() => pem, 1_000);
   const dial = (): Socket & { answer: string; ended: boolean } => {
@@ -96,7 +96,7 @@ test("a request may come byte by byte; who sends nothing, or garbage after the f
   await until(() => silent.ended && garbage.ended, "both connections to be closed");
 });
 
-test("connections that are reset at any moment harm nobody", async () => {
+test("the TLS gateway survives connection resets at any stage of the handshake", async () => {
   const pem = first;
   const port = await opened(() => pem);
   const beginnings = ["", "G", "GET / HTTP/1.1\r\n", "\x16", "\x16\x03\x01\x02\x00\x01"];

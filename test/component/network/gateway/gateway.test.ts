@@ -6,6 +6,7 @@ const noUws = await whyNoUws();
 if (noUws === null) {
   gatewayContract("uws");
   gatewayContract("uws", { encrypted: false });
-} else describe.skip(`gateway: uws, which does not run here: ${noUws}`, () => test("the contract", () => undefined));
+} else
+  describe.skip(`gateway: uws, which does not run here: ${noUws}`, () => test("passes the contract", () => undefined));
 gatewayContract("ws");
 gatewayContract("ws", { encrypted: false });

@@ -27,7 +27,7 @@ const [replica, client, administrator, stranger] = [0, 1, 2, 3].map(() => newIde
 const LIMITS = { timeoutMs: 30_000, bytesMax: FRAME_BYTES_MAX };
 const HEALTHY = { ok: true, checks: [] };
 
-/** /governance/echo answers with the body, /governance/bytes?n= with so many bytes, and /governance/never not at all. */
+/** /governance/echo returns the body, /governance/bytes?n= returns n bytes, and /governance/never hangs. */
 function answering(toldMs = () => Date.now()) {
   const seen = { signers: [] as string[], invitations: [] as string[], known: [client, administrator] };
   const options: Answering = {
@@ -102,12 +102,12 @@ function requestsOf(identity: Identity, clock = systemClock()): MemberRequests {
 
 const carriers: [string, Partial<GatewayOptions>][] = [
   ["ws", { implementation: "ws" }],
-  ["the thread", { thread: { failed: (error) => expect.unreachable(String(error)) } }],
+  ["threaded", { thread: { failed: (error) => expect.unreachable(String(error)) } }],
 ];
 if ((await whyNoUws()) === null) carriers.push(["uws", { implementation: "uws" }]);
 
 test.each(carriers)(
-  "%s carries the largest body and answer, and many requests on one connection",
+  "the %s gateway carries sealed requests and responses of the maximum size, many on one connection",
   async (_, carrier) => {
     const { gateway, member, seen, faults } = await started(carrier);
     const requests = requestsOf(client);
@@ -127,8 +127,8 @@ test.each(carriers)(
   },
 );
 
-describe("who gets an answer", () => {
-  test("an administrator that is no client posts an invitation, and a stranger cannot connect", async () => {
+describe("authorization of sealed requests", () => {
+  test("accepts an invitation from an administrator without a client grant, and refuses an unknown key", async () => {
     const { member, seen } = await started();
     const invitation = { path: "/invitation", body: utf8("come"), ...LIMITS };
     expect(await requestsOf(stranger).ask(member, invitation)).toMatchObject({ cause: "refused" });
@@ -145,19 +145,19 @@ describe("who gets an answer", () => {
     expect(await ask(administrator)).toMatchObject({ status: 200 });
   });
 
-  test("the clocks of the client, the replica and the cluster may be minutes apart", async () => {
+  test("tolerates minutes of clock skew between the client, the replica and the cluster", async () => {
     const { member } = await started({ aheadMs: 180_000 });
     const behind = { ...systemClock(), wallMs: () => Date.now() - 180_000 };
     expect(await requestsOf(client, behind).ask(member, { path: "/status", ...LIMITS })).toMatchObject({ status: 200 });
   });
 
-  test("a replica gets no request that is signed for a much later time", async () => {
+  test("the client refuses to sign a request if the replica's time is more than an hour ahead", async () => {
     const { member } = await started({ aheadMs: 2 * 3_600_000 });
     const answer = await requestsOf(client).ask(member, { path: "/status", ...LIMITS });
     expect(answer).toMatchObject({ problem: expect.stringContaining("more than an hour ahead") });
   });
 
-  test("a caller at the client port is never local: a revoked client reads nothing on its open connection", async () => {
+  test("denies a revoked client on its open connection, even from localhost", async () => {
     const { member, seen } = await started();
     const requests = requestsOf(client);
     expect(await requests.ask(member, { path: "/status", ...LIMITS })).toMatchObject({ status: 200 });
@@ -175,20 +175,20 @@ describe("who gets an answer", () => {
     return sealed.open((await answerAtClientPort(answering().options, sealed.message)) ?? EMPTY)?.status;
   }
 
-  test("the signature covers the body", async () => {
+  test("rejects a request whose body differs from the signed one", async () => {
     const signed = { path: "/governance/echo", body: utf8("yes") };
     expect(await statusOf(signed, signed)).toBe(200);
     expect(await statusOf({ ...signed, body: utf8("no!") }, signed)).toBe(403);
     expect(await statusOf({ ...signed, body: EMPTY }, signed)).toBe(403);
   });
 
-  test("a sealed request cannot hold another", async () => {
+  test("rejects a sealed request nested in another", async () => {
     const to = { cluster, replica: 3, boxKey: replica.boxKey };
     const nested = { path: "/sealed", body: sealRequest(crypto, to, { path: "/livez", authorization: "" }).message };
     expect(await statusOf(nested, nested)).toBe(404);
   });
 
-  test("a request before AUTH closes the connection", async () => {
+  test("closes the connection on a sealed request before AUTH", async () => {
     const { member, faults } = await started();
     const code = await new Promise((resolve) => {
       const channel = wsTransport.open(member, {
@@ -200,16 +200,16 @@ describe("who gets an answer", () => {
   });
 });
 
-describe("problems", () => {
+describe("failures of sealed requests", () => {
   const STATUS = { path: "/status", ...LIMITS };
 
-  test("a gateway without the capability gets no frame that it does not know", async () => {
+  test("the client sends no sealed request to a gateway that does not support them", async () => {
     const { member, faults } = await started({ released: true });
     expect(await requestsOf(client).ask(member, STATUS)).toMatchObject({ cause: "unsupported" });
     expect(faults).toEqual([]);
   });
 
-  test("each has its cause", async () => {
+  test("a closed port, a wrong replica, a bad key and an oversized message each have their own error", async () => {
     const { member } = await started();
     const requests = requestsOf(client);
     const problemAt = async (other: Partial<Member>, more = {}) =>
@@ -222,7 +222,7 @@ describe("problems", () => {
     expect(await problemAt({}, { body: new Uint8Array(SEALED_BODY_BYTES_MAX + 1) })).toMatch(/this large/);
   });
 
-  test("requests that are never answered time out, and do not hold up the next", async () => {
+  test("an unanswered request times out without blocking later ones", async () => {
     const { member, faults } = await started();
     const requests = requestsOf(client);
     await requests.ask(member, STATUS);
@@ -233,7 +233,7 @@ describe("problems", () => {
     expect(faults).toEqual([]);
   });
 
-  test("after a gateway has closed and opened again, as in a new view, the next request connects again", async () => {
+  test("the client reconnects for the next request after the gateway restarts", async () => {
     const first = await started();
     const requests = requestsOf(client);
     await requests.ask(first.member, STATUS);

@@ -1,6 +1,6 @@
 /**
- * Somebody on the way tries to make two ends that can encrypt talk in plain (protocol section 2, "Encryption", rules 4 and 5). Real
- * links, gateways and clients, with a program between them on loopback.
+ * Downgrade attacks: a man in the middle tries to make two ends that can encrypt use plaintext (protocol section 2,
+ * "Encryption", rules 4 and 5). Real links, gateways and clients, with a proxy between them on loopback.
  */
 import { connect, createServer, type Socket } from "node:net";
 import { describe, expect, onTestFinished, test } from "vitest";
@@ -28,13 +28,13 @@ import { FakeClock, FakeCluster } from "../../../unit/client/fake-replicas.ts";
 import { Recorder } from "../../../unit/network/links/links-contract.ts";
 import { TcpHarness, until } from "./tcp-harness.ts";
 
-/** A HELLO of a link: its length, and its body. The nonce is at the end. */
+/** A link's HELLO: length prefix and body. The nonce is at the end. */
 const LINK_HELLO_BYTES = 4 + 78;
 const NONCE_BYTES = 32;
 
-/** Replaces the nonce of the HELLO at the beginning of a stream by one of the first release, which cannot encrypt. */
-function aging(ages: boolean, pass: (chunk: Uint8Array) => void): (chunk: Uint8Array) => void {
-  let held: Buffer | null = ages ? Buffer.alloc(0) : null;
+/** Replaces the nonce of the stream's HELLO with one of the first release, which cannot encrypt. */
+function downgrading(downgrades: boolean, pass: (chunk: Uint8Array) => void): (chunk: Uint8Array) => void {
+  let held: Buffer | null = downgrades ? Buffer.alloc(0) : null;
   return (chunk) => {
     if (held === null) return pass(chunk);
     held = Buffer.concat([held, chunk]);
@@ -48,23 +48,23 @@ function aging(ages: boolean, pass: (chunk: Uint8Array) => void): (chunk: Uint8A
 }
 
 interface Changes {
-  /** Of the replica that dials, and of the one that is dialled. */
+  /** Whether to downgrade the HELLO of the replica that dials, and of the one that listens. */
   readonly dialler: boolean;
   readonly listener: boolean;
 }
 
-/** Sits on the way to this port. Returns its own port, and everything that it has seen. */
+/** A proxy to the target port. Returns its own port and all bytes that it has seen. */
 async function betweenLinks(target: number, changes: Changes) {
   const seen: Uint8Array[] = [];
   const sockets: Socket[] = [];
   const server = createServer((inbound) => {
     const outbound = connect({ host: "127.0.0.1", port: target });
     sockets.push(inbound, outbound);
-    for (const [from, to, ages] of [
+    for (const [from, to, downgrades] of [
       [inbound, outbound, changes.dialler],
       [outbound, inbound, changes.listener],
     ] as const) {
-      const pass = aging(ages, (chunk) => to.write(chunk));
+      const pass = downgrading(downgrades, (chunk) => to.write(chunk));
       from.on("data", (chunk: Buffer) => {
         seen.push(chunk);
         pass(chunk);
@@ -82,14 +82,14 @@ async function betweenLinks(target: number, changes: Changes) {
   return { port: typeof address === "object" && address ? address.port : 0, seen };
 }
 
-describe("between two replicas", () => {
+describe("a man in the middle between two replicas", () => {
   test.each<[string, Changes, boolean]>([
-    ["nothing is changed", { dialler: false, listener: false }, false],
-    ["the dialler looks old", { dialler: true, listener: false }, false],
-    ["the replica that is dialled looks old", { dialler: false, listener: true }, false],
-    ["both look old", { dialler: true, listener: true }, false],
-    ["both look old, and links must be encrypted", { dialler: true, listener: true }, true],
-  ])("%s: nothing is sent in plain", async (_name, changes, required) => {
+    ["only forwarding", { dialler: false, listener: false }, false],
+    ["downgrading the dialler's HELLO", { dialler: true, listener: false }, false],
+    ["downgrading the listener's HELLO", { dialler: false, listener: true }, false],
+    ["downgrading both HELLOs", { dialler: true, listener: true }, false],
+    ["downgrading both HELLOs when encryption is required", { dialler: true, listener: true }, true],
+  ])("sees no plaintext by %s", async (_name, changes, required) => {
     const harness = new TcpHarness([0, 1]);
     onTestFinished(() => harness.stop());
     const [dialler, listener] = [new Recorder(), new Recorder()];
@@ -113,7 +113,7 @@ describe("between two replicas", () => {
   });
 });
 
-/** What somebody between a client and a gateway does with a frame of either: passes it on, changed or not, or drops it. */
+/** What the proxy does with a frame from the gateway or the client: forwards it, possibly changed, or drops it. */
 interface Attack {
   fromGateway?(frame: Uint8Array): Uint8Array | null;
   /** `answer` sends a frame to the client. */
@@ -125,10 +125,11 @@ function changedHello(frame: Uint8Array, change: (hello: Hello) => Partial<Hello
   return isRejection(hello) || hello.type !== "HELLO" ? frame : encodeHello({ ...hello, ...change(hello) });
 }
 
-const aged = (frame: Uint8Array): Uint8Array => changedHello(frame, () => ({ nonce: nodeCrypto.random(NONCE_BYTES) }));
+const downgraded = (frame: Uint8Array): Uint8Array =>
+  changedHello(frame, () => ({ nonce: nodeCrypto.random(NONCE_BYTES) }));
 
 /** Answers like a gateway of the first release, without the keys of the replica. */
-function pretend(frame: Uint8Array, answer: (frame: Uint8Array) => void): null {
+function impersonate(frame: Uint8Array, answer: (frame: Uint8Array) => void): null {
   const decoded = decodeClientFrame(frame);
   if (isRejection(decoded) || decoded.type === "AUTH") answer(encodeWelcome());
   else if (decoded.type === "REQUEST") {
@@ -179,23 +180,27 @@ async function betweenClient(target: number, attack: Attack) {
   return { port: (server.address() as { port: number }).port, seen };
 }
 
-describe("between a client that connects for the first time and a replica", () => {
+describe("a man in the middle on a client's first connection to a replica", () => {
   test.each<[string, Attack, boolean]>([
-    ["everything is passed on", {}, true],
-    ["the gateway looks old", { fromGateway: aged }, false],
-    ["the gateway looks old, and its part is played", { fromGateway: aged, fromClient: pretend }, false],
-    ["the gateway's part is played", { fromClient: pretend }, false],
+    ["only forwarding", {}, true],
+    ["downgrading the gateway's HELLO", { fromGateway: downgraded }, false],
     [
-      "the gateway seems to belong to another cluster",
+      "downgrading the HELLO and impersonating the gateway",
+      { fromGateway: downgraded, fromClient: impersonate },
+      false,
+    ],
+    ["impersonating the gateway", { fromClient: impersonate }, false],
+    [
+      "changing the cluster id in the HELLO",
       { fromGateway: (frame) => changedHello(frame, () => ({ cluster: "c".repeat(32) as Hello["cluster"] })) },
       false,
     ],
     [
-      "the gateway seems to be another replica",
+      "changing the replica id in the HELLO",
       { fromGateway: (frame) => changedHello(frame, ({ replica }) => ({ replica: replica + 1 })) },
       false,
     ],
-  ])("%s: the client sends no request in plain", async (_name, attack, succeeds) => {
+  ])("sees no plaintext request by %s", async (_name, attack, succeeds) => {
     const { cluster, replicas } = new FakeCluster({ clock: new FakeClock() });
     const [replica] = replicas;
     if (!replica) throw new Error("no replica");

@@ -6,7 +6,7 @@ import type { ProbeResult } from "../../../../server/network/base/contract.ts";
 import { probePort } from "../../../../server/network/links/port-probe.ts";
 import { freeBasePort, HOST } from "../../../support/ports.ts";
 
-test("a probe names the address that accepts it, hangs up, and is refused once the port is closed", async () => {
+test("a port probe reports the address of an open port, disconnects, and reports a closed port as refused", async () => {
   const server = createServer((socket) => socket.resume()).listen(await freeBasePort(1), HOST);
   await once(server, "listening");
   const { port, address } = server.address() as AddressInfo;

@@ -1,4 +1,4 @@
-/** Links of the chain of views brought to replicas that know nobody any more (protocol section 7), and lies in their place. */
+/** Presenting view links to a replica whose view is outdated (protocol section 7), and invalid presentations. */
 import { type AddressInfo, connect, createServer, Socket } from "node:net";
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
@@ -10,20 +10,20 @@ import { fakeTimers } from "../../../support/virtual-time.ts";
 import { Recorder } from "../../../unit/network/links/links-contract.ts";
 import { CLUSTER, TcpHarness, until } from "./tcp-harness.ts";
 
-/** Was away: it knows itself and who is gone. */
-const SLEEPER = 1;
+/** A replica that missed view changes: it knows only itself and a member that has since been removed. */
+const OUTDATED = 1;
 const GONE = 3;
-/** Are members now; of each pair the lower id dials. */
+/** Current members. Of each pair, the lower id dials. */
 const LOWER = 0;
 const HIGHER = 2;
-/** Not so short that somebody who speaks at once would be late on a busy machine. */
+/** Long enough that a prompt peer does not time out on a busy machine. */
 const HANDSHAKE_MS = 1_500;
 const MAGIC = 0x5142_5631;
 
-/** A chain whose links are texts: "link 0" leads out of view 0. It takes those that lead on. */
+/** A view chain whose links are strings: "link 0" leads out of view 0. It accepts links that extend it. */
 class Chain implements ChainPort {
   readonly offered: string[][] = [];
-  /** Where members were, by what this chain knows. */
+  /** The members' former addresses. */
   readonly former = new Map<number, PeerAddress[]>();
   #newest: number;
   readonly #bytes: number;
@@ -37,7 +37,6 @@ class Chain implements ChainPort {
     return this.#newest;
   }
 
-  /** It knows so many more links now. */
   grow(links: number): void {
     this.#newest += links;
   }
@@ -66,11 +65,11 @@ let chain: Chain;
 const sockets: Socket[] = [];
 
 beforeEach(async () => {
-  harness = new TcpHarness([LOWER, SLEEPER, HIGHER, GONE]);
+  harness = new TcpHarness([LOWER, OUTDATED, HIGHER, GONE]);
   seen = new Recorder();
   chain = new Chain(1);
-  const members = [harness.member(SLEEPER), harness.member(GONE)];
-  await harness.start(SLEEPER, seen, { members, chain, limits: { handshakeMs: HANDSHAKE_MS } });
+  const members = [harness.member(OUTDATED), harness.member(GONE)];
+  await harness.start(OUTDATED, seen, { members, chain, limits: { handshakeMs: HANDSHAKE_MS } });
 });
 
 afterEach(async () => {
@@ -89,9 +88,9 @@ const linksBody = (links: readonly Uint8Array[]): Uint8Array => {
   return writer.finish();
 };
 
-/** A stranger's connection to the sleeper. */
+/** An unauthenticated connection to the outdated replica. */
 async function stranger() {
-  const socket = connect({ host: "127.0.0.1", port: harness.member(SLEEPER).peerPort });
+  const socket = connect({ host: "127.0.0.1", port: harness.member(OUTDATED).peerPort });
   sockets.push(socket);
   const received: Buffer[] = [];
   let closed = false;
@@ -108,19 +107,19 @@ async function stranger() {
 test.each([
   ["lower", LOWER],
   ["higher", HIGHER],
-])("a member with the %s id that the sleeper does not know brings what it lacks", async (_name, id) => {
-  const members = [harness.member(LOWER), harness.member(SLEEPER), harness.member(HIGHER)];
+])("a new member with a %s id sends an outdated replica the view links that it lacks", async (_name, id) => {
+  const members = [harness.member(LOWER), harness.member(OUTDATED), harness.member(HIGHER)];
   await harness.start(id, new Recorder(), { members, chain: new Chain(4), limits: { silenceMs: 200 } });
   await until(() => chain.newest() === 4, "links to be followed");
   expect(chain.offered).toEqual([["link 1", "link 2", "link 3"]]);
 });
 
-test("a member that listens where it was before it moved is found there, too", async () => {
-  const { host, peerPort } = harness.member(SLEEPER);
+test("view links reach an outdated replica that still listens at a former address", async () => {
+  const { host, peerPort } = harness.member(OUTDATED);
   const nobody = await freeBasePort();
-  const members = [{ ...harness.member(SLEEPER), peerPort: nobody }, harness.member(HIGHER)];
+  const members = [{ ...harness.member(OUTDATED), peerPort: nobody }, harness.member(HIGHER)];
   const theirs = new Chain(4);
-  theirs.former.set(SLEEPER, [
+  theirs.former.set(OUTDATED, [
     { host, peerPort: await freeBasePort() },
     { host, peerPort },
   ]);
@@ -128,8 +127,8 @@ test("a member that listens where it was before it moved is found there, too", a
   await until(() => chain.newest() === 4, "links to be followed");
 });
 
-test("large links come a few at a time, until all are there", async () => {
-  const members = [harness.member(SLEEPER), harness.member(HIGHER)];
+test("large view links are sent in several batches until all have arrived", async () => {
+  const members = [harness.member(OUTDATED), harness.member(HIGHER)];
   const long = new Chain(9, LINK_BYTES_MAX);
   await harness.start(HIGHER, new Recorder(), { members, chain: long, limits: { silenceMs: 200 } });
   await until(() => chain.newest() === 9, "links to be followed");
@@ -143,8 +142,8 @@ function dialsWithin(ms: number): number {
   return dials.mock.calls.length;
 }
 
-test("nothing is brought where the cluster is in its first view", async () => {
-  const members = [harness.member(SLEEPER), harness.member(HIGHER)];
+test("a replica does not dial peers to present view links while the cluster is in its first view", async () => {
+  const members = [harness.member(OUTDATED), harness.member(HIGHER)];
   fakeTimers("Interval");
   const theirs = new Chain(0);
   await harness.start(HIGHER, new Recorder(), { members, chain: theirs, limits: { silenceMs: 100 } });
@@ -153,18 +152,18 @@ test("nothing is brought where the cluster is in its first view", async () => {
   expect(dialsWithin(200)).toBe(1);
 });
 
-test("nothing is brought to somebody with a link", async () => {
-  const members = [harness.member(SLEEPER), harness.member(GONE)];
+test("a replica does not dial a peer that is already connected to present view links", async () => {
+  const members = [harness.member(OUTDATED), harness.member(GONE)];
   const theirs = { chain: new Chain(0), seen: new Recorder() };
   const limits = { silenceMs: 100 };
   fakeTimers("Interval");
   await harness.start(GONE, theirs.seen, { members, chain: theirs.chain, limits });
-  await until(() => seen.count(`+${GONE}`) + theirs.seen.count(`+${SLEEPER}`) === 2, "a link");
+  await until(() => seen.count(`+${GONE}`) + theirs.seen.count(`+${OUTDATED}`) === 2, "a link");
   theirs.chain.grow(7);
   expect(dialsWithin(75)).toBe(0);
 });
 
-test("who has nothing new is sent away without a fault", async () => {
+test("a peer that presents no newer view is disconnected without a fault", async () => {
   const { say, closed, received } = await stranger();
   say(presented({ newest: 1 }));
   await until(closed, "closed");
@@ -172,7 +171,7 @@ test("who has nothing new is sent away without a fault", async () => {
   expect(seen.codes()).toEqual([]);
 });
 
-test("the sleeper says what it knows, and takes what leads on", async () => {
+test("an outdated replica replies with its view number and accepts links that extend its chain", async () => {
   const { say, closed, received } = await stranger();
   say(presented());
   await until(() => received().length === 8, "what it knows");
@@ -186,20 +185,16 @@ test("the sleeper says what it knows, and takes what leads on", async () => {
 const junk = Buffer.from("junk");
 
 test.each<[string, readonly Uint8Array[], string]>([
-  ["links that lead nowhere", [presented(), linksBody([junk])], "LINK_CHAIN"],
+  ["links that do not extend the chain", [presented(), linksBody([junk])], "LINK_CHAIN"],
   ["no links", [presented(), linksBody([])], "LINK_CHAIN"],
-  ["links, and bytes after them", [presented(), Buffer.concat([linksBody([junk]), junk])], "LINK_HANDSHAKE"],
-  [
-    "more links than an answer holds",
-    [presented(), linksBody(Array(LINKS_PER_ANSWER_MAX + 1).fill(junk))],
-    "LINK_HANDSHAKE",
-  ],
-  ["a body above its bound", [presented(), new Uint8Array(5 * LINK_BYTES_MAX)], "LINK_HANDSHAKE"],
-  ["another cluster", [presented({ cluster: latin1(new Uint8Array(32)) as Digest })], "LINK_CLUSTER"],
-  ["another version", [presented({ version: WIRE_VERSION + 1 })], "LINK_VERSION"],
-  ["half a presentation", [presented().subarray(0, 20)], "LINK_HANDSHAKE"],
-  ["nothing after it", [presented()], "LINK_TIMEOUT"],
-])("refused, closed and counted: %s", async (_name, bodies, code) => {
+  ["trailing bytes after the links", [presented(), Buffer.concat([linksBody([junk]), junk])], "LINK_HANDSHAKE"],
+  ["more links than the limit", [presented(), linksBody(Array(LINKS_PER_ANSWER_MAX + 1).fill(junk))], "LINK_HANDSHAKE"],
+  ["an oversized body", [presented(), new Uint8Array(5 * LINK_BYTES_MAX)], "LINK_HANDSHAKE"],
+  ["another cluster's id", [presented({ cluster: latin1(new Uint8Array(32)) as Digest })], "LINK_CLUSTER"],
+  ["another wire version", [presented({ version: WIRE_VERSION + 1 })], "LINK_VERSION"],
+  ["a truncated header", [presented().subarray(0, 20)], "LINK_HANDSHAKE"],
+  ["nothing after its header", [presented()], "LINK_TIMEOUT"],
+])("a view link presentation with %s is rejected and reported as a fault", async (_name, bodies, code) => {
   const { say, closed, received } = await stranger();
   const [first, ...rest] = bodies as [Uint8Array, ...Uint8Array[]];
   say(first);
@@ -210,7 +205,7 @@ test.each<[string, readonly Uint8Array[], string]>([
   expect(chain.newest()).toBe(1);
 });
 
-test("a presentation is no second body of a handshake", async () => {
+test("a view link presentation is rejected after an invalid first handshake message", async () => {
   const { say, closed } = await stranger();
   say(new Uint8Array(3));
   say(presented());
@@ -219,7 +214,7 @@ test("a presentation is no second body of a handshake", async () => {
   expect(chain.offered).toEqual([]);
 });
 
-test("who brings links answers once, whatever is said to it", async () => {
+test("a replica presents its view links once per connection, even when flooded with requests", async () => {
   let asked = 0;
   const chain = new Chain(5);
   const counting = {
@@ -240,7 +235,7 @@ test("who brings links answers once, whatever is said to it", async () => {
   await new Promise<void>((resolve) => server.listen(0, "127.0.0.1", resolve));
   try {
     const { port } = server.address() as AddressInfo;
-    const member = { ...harness.member(SLEEPER), peerPort: port };
+    const member = { ...harness.member(OUTDATED), peerPort: port };
     const limits = { silenceMs: 100, handshakeMs: 5_000 };
     await harness.start(HIGHER, new Recorder(), { members: [member, harness.member(HIGHER)], chain: counting, limits });
     await until(() => closed.length >= 2, "two presentations to end");

@@ -21,7 +21,7 @@ import { CLUSTER, TcpHarness, until } from "./tcp-harness.ts";
 
 linksContract("tcp", async (ids) => new TcpHarness(ids));
 
-test("reports the progress of a large frame from a peer that sends no pieces", async () => {
+test("a TCP link reports receive progress on a large frame from a peer that does not fragment messages", async () => {
   const harness = new TcpHarness([0, 1]);
   const types = new Set<Progress["type"]>();
   try {
@@ -43,9 +43,9 @@ const LIAR = 1;
 const HONEST = 0;
 
 describe.each<[string, () => Uint8Array]>([
-  ["the first release, without encryption", () => nodeCrypto.random(32)],
+  ["the first, unencrypted release", () => nodeCrypto.random(32)],
   ["this release", () => nonceOf(nodeCrypto, VOCABULARY)],
-])("attacks on TCP links (section 2) by a member of %s", (release, nonce) => {
+])("TCP links (section 2) with a peer on %s", (release, nonce) => {
   let harness: TcpHarness;
   let victim: Links;
   let honest: Links;
@@ -67,7 +67,7 @@ describe.each<[string, () => Uint8Array]>([
     await harness.stop();
   });
 
-  /** The link to the third replica never noticed, and still carries. */
+  /** Checks that the link to the honest replica was never interrupted and still delivers. */
   async function healthy(): Promise<void> {
     const before = seen.textsFrom(HONEST).length;
     honest.send(VICTIM, Buffer.from("still here"));
@@ -111,8 +111,8 @@ describe.each<[string, () => Uint8Array]>([
   }
 
   /**
-   * Dials the victim and goes through the handshake as far as it lets us. `alter` gets each message of the handshake, beginning with 0, and
-   * returns what is sent.
+   * Dials the victim and runs the handshake as far as it gets. `alter` receives each handshake message, numbered from 0,
+   * and returns what to send instead.
    */
   async function dialAs(disguise: Disguise, alter = (_index: number, message: Uint8Array) => [message]) {
     const { socket, closed } = await raw();
@@ -135,7 +135,7 @@ describe.each<[string, () => Uint8Array]>([
     return { socket, closed, steps };
   }
 
-  /** An authenticated connection of the member that lies, with its frame key. */
+  /** An authenticated connection of the faulty member, with its frame cipher. */
   async function authenticated() {
     const { socket, closed, steps } = await dialAs({});
     await until(() => steps.at(-1)?.type === "done" && victim.connected().includes(LIAR), "liar linked");
@@ -144,7 +144,7 @@ describe.each<[string, () => Uint8Array]>([
     return { socket, closed, cipher: done.cipher };
   }
 
-  test("the disguise works when nothing is wrong: the member is linked and heard", async () => {
+  test("accept a correct handshake and deliver the member's messages", async () => {
     const { socket, cipher } = await authenticated();
     for (const frame of packMessages(cipher, [Buffer.from("one"), Buffer.from("two")])) socket.write(frame);
     await until(() => seen.textsFrom(LIAR).length === 2, "messages");
@@ -156,10 +156,10 @@ describe.each<[string, () => Uint8Array]>([
     ["a wrong key", () => ({ identity: newIdentity(nodeCrypto) }), "LINK_MAC"],
     ["another cluster", () => ({ cluster: latin1(new Uint8Array(32).fill(8)) as Digest }), "LINK_CLUSTER"],
     ["an unknown id", () => ({ from: 9 }), "LINK_IDENTITY"],
-    ["the victim's own id", () => ({ from: VICTIM }), "LINK_IDENTITY"],
-    ["a HELLO for somebody else", () => ({ to: HONEST }), "LINK_IDENTITY"],
-    ["an honest member's id with the liar's key", () => ({ from: HONEST }), "LINK_MAC"],
-  ])("%s is refused, counted and never linked", async (_name, disguise, code) => {
+    ["the listener's own id", () => ({ from: VICTIM }), "LINK_IDENTITY"],
+    ["a HELLO addressed to another replica", () => ({ to: HONEST }), "LINK_IDENTITY"],
+    ["another member's id", () => ({ from: HONEST }), "LINK_MAC"],
+  ])("reject a handshake with %s and report a fault", async (_name, disguise, code) => {
     const { closed } = await dialAs(disguise());
     await until(closed, "closed");
     await faultsAre(code);
@@ -168,13 +168,13 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  // HELLO and PROOF; between replicas that encrypt, a message of the Noise pattern follows.
+  // HELLO and PROOF. Replicas that encrypt also send a Noise message.
   const messages = release === "this release" ? [0, 1, 2] : [0, 1];
   test.each(
     messages.flatMap((index) =>
       (["changed", "cut", "repeated", "left out", "after garbage"] as const).map((how) => ({ index, how })),
     ),
-  )("message $index of the handshake $how: the connection ends, and nothing is heard", async ({ index, how }) => {
+  )("close the connection without delivering anything on handshake message $index $how", async ({ index, how }) => {
     const changed = (message: Uint8Array): Uint8Array[] => {
       const body = message.subarray(4);
       switch (how) {
@@ -200,7 +200,7 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  test("a higher id may not dial: wrong role", async () => {
+  test("reject a connection dialled by the member with the higher id", async () => {
     const four = new TcpHarness([3, 4]);
     const member = four.member(4);
     harness.members.push(member);
@@ -216,11 +216,11 @@ describe.each<[string, () => Uint8Array]>([
 
   test.each<[string, Buffer]>([
     ["an HTTP request", Buffer.from("GET / HTTP/1.1\r\n\r\n")],
-    ["a TLS hello", Buffer.from("16030100a5010000a1", "hex")],
-    ["a short body", Buffer.from([0, 0, 0, 1, 0])],
-    ["an empty body", Buffer.from([0, 0, 0, 0])],
-    ["zeros of the right length", Buffer.concat([Buffer.from([0, 0, 0, 78]), Buffer.alloc(78)])],
-  ])("garbage before the handshake: %s", async (_name, bytes) => {
+    ["a TLS ClientHello", Buffer.from("16030100a5010000a1", "hex")],
+    ["a too short frame", Buffer.from([0, 0, 0, 1, 0])],
+    ["an empty frame", Buffer.from([0, 0, 0, 0])],
+    ["a HELLO-sized frame of zeros", Buffer.concat([Buffer.from([0, 0, 0, 78]), Buffer.alloc(78)])],
+  ])("reject %s in place of the handshake", async (_name, bytes) => {
     const { socket, closed } = await raw();
     socket.write(bytes);
     await until(closed, "closed");
@@ -228,7 +228,7 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  test("another wire version says so", async () => {
+  test("reject another wire version with LINK_VERSION", async () => {
     const { socket, closed } = await raw();
     const { bytes } = Handshake.dial(contextOf({}), VICTIM);
     const changed = Buffer.from(bytes);
@@ -238,7 +238,7 @@ describe.each<[string, () => Uint8Array]>([
     await faultsAre("LINK_VERSION");
   });
 
-  test("a slow handshake is cut at the deadline, whether silent or dripping", async () => {
+  test("close a silent or trickling connection at the handshake timeout", async () => {
     await victim.close();
     seen = new Recorder();
     victim = await harness.start(VICTIM, seen, { limits: { handshakeMs: 60_000 } });
@@ -255,7 +255,7 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  test("too many strangers: the oldest gives way and a member still gets in", async () => {
+  test("evict unauthenticated connections during a flood so that a member can still connect", async () => {
     const crowd = await Promise.all(Array.from({ length: 12 }, raw));
     await authenticated();
     expect(seen.codes()).toContain("LINK_FLOOD");
@@ -263,7 +263,7 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  test("a recorded handshake replayed does not authenticate", async () => {
+  test("reject a replayed handshake", async () => {
     const recorded: Buffer[] = [];
     const first = await raw();
     const { handshake, bytes } = Handshake.dial(contextOf({}), VICTIM);
@@ -291,51 +291,52 @@ describe.each<[string, () => Uint8Array]>([
   });
 
   const WRONG_FRAMES: [string, (frames: Uint8Array[]) => Uint8Array[], string][] = [
-    ["a repeated frame", ([a = new Uint8Array()]) => [a, a], "LINK_COUNTER"],
+    ["a replayed frame", ([a = new Uint8Array()]) => [a, a], "LINK_COUNTER"],
     ["a skipped frame", ([a = new Uint8Array(), , c = new Uint8Array()]) => [a, c], "LINK_COUNTER"],
     [
-      "frames in another order",
+      "reordered frames",
       ([a = new Uint8Array(), b = new Uint8Array(), c = new Uint8Array()]) => [a, c, b],
       "LINK_COUNTER",
     ],
     [
-      "a frame that is one byte shorter",
+      "a frame truncated by one byte",
       ([a = new Uint8Array(), b = new Uint8Array()]) => [a, framed(b.subarray(4, -1))],
       "LINK_MAC",
     ],
     [
-      "a flipped byte",
+      "a frame with a flipped bit",
       ([a = new Uint8Array(), b = new Uint8Array()]) => {
         b[b.length - 1] = (b[b.length - 1] as number) ^ 1;
         return [a, b];
       },
       "LINK_MAC",
     ],
-    ["a length above the limit", ([a = new Uint8Array()]) => [a, Uint8Array.of(0x7f, 0xff, 0xff, 0xff)], "LINK_LENGTH"],
+    [
+      "a frame length above the limit",
+      ([a = new Uint8Array()]) => [a, Uint8Array.of(0x7f, 0xff, 0xff, 0xff)],
+      "LINK_LENGTH",
+    ],
     ["garbage after a frame", ([a = new Uint8Array()]) => [a, Buffer.alloc(64)], "LINK_LENGTH"],
   ];
 
   test.each(
     WRONG_FRAMES.flatMap(([name, change, code]) => [1, 2_000].map((bytes) => [name, bytes, change, code] as const)),
-  )(
-    "an authenticated peer that sends %s is dropped, blamed and not heard; messages of %i bytes",
-    async (_name, bytes, change, code) => {
-      const { socket, closed, cipher } = await authenticated();
-      const frames = ["a", "b", "c"].flatMap((text) => packMessages(cipher, [Buffer.alloc(bytes, text)]));
-      expect(frames.map((frame) => frame[20])).toEqual(
-        Array(3).fill(bytes > 1 && release === "this release" ? GCM_MARK : 0),
-      );
-      socket.write(Buffer.concat(change(frames)));
-      await until(closed, "closed");
-      await faultsAre(code);
-      expect(seen.faults[0]).toMatchObject({ from: LIAR });
-      expect(seen.textsFrom(LIAR)).toEqual(["a".repeat(bytes).slice(0, 64)]);
-      expect(seen.events.at(-1)).toBe(`-${LIAR}`);
-      await healthy();
-    },
-  );
+  )("drop and report an authenticated peer that sends %s (%i-byte messages)", async (_name, bytes, change, code) => {
+    const { socket, closed, cipher } = await authenticated();
+    const frames = ["a", "b", "c"].flatMap((text) => packMessages(cipher, [Buffer.alloc(bytes, text)]));
+    expect(frames.map((frame) => frame[20])).toEqual(
+      Array(3).fill(bytes > 1 && release === "this release" ? GCM_MARK : 0),
+    );
+    socket.write(Buffer.concat(change(frames)));
+    await until(closed, "closed");
+    await faultsAre(code);
+    expect(seen.faults[0]).toMatchObject({ from: LIAR });
+    expect(seen.textsFrom(LIAR)).toEqual(["a".repeat(bytes).slice(0, 64)]);
+    expect(seen.events.at(-1)).toBe(`-${LIAR}`);
+    await healthy();
+  });
 
-  test("a frame cut off by the end of the connection delivers nothing", async () => {
+  test("deliver nothing from a frame truncated by a closed connection", async () => {
     const { socket, cipher } = await authenticated();
     const [frame = new Uint8Array()] = packMessages(cipher, [Buffer.from("cut")]);
     socket.end(frame.subarray(0, frame.length - 1));
@@ -348,7 +349,7 @@ describe.each<[string, () => Uint8Array]>([
   test.each([
     ["punished", "TRUNCATED"],
     ["faulty", "LINK_LENGTH"],
-  ])("who was dropped as %s has to wait, silently", async (how, code) => {
+  ])("silently refuse reconnects during the backoff of a peer that was dropped as %s", async (how, code) => {
     await victim.close();
     seen = new Recorder();
     victim = await harness.start(VICTIM, seen, { limits: { backoffMsMin: 60_000, backoffMsMax: 60_000 } });
@@ -364,14 +365,14 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  test("a stranger with a member's name cannot make that member wait", async () => {
+  test("do not back off from a member because an impostor used its id", async () => {
     const { closed } = await dialAs({ identity: newIdentity(nodeCrypto) });
     await until(closed, "closed");
     await authenticated();
     expect(victim.connected()).toEqual([HONEST, LIAR]);
   });
 
-  test("a new connection of a member replaces the old one", async () => {
+  test("replace a member's old connection with its new one", async () => {
     const { onReplaced } = Object.assign(seen, { onReplaced: vi.fn() });
     const first = await authenticated();
     const second = await dialAs({});
@@ -383,7 +384,7 @@ describe.each<[string, () => Uint8Array]>([
     expect(seen.faults).toEqual([]);
   });
 
-  test("a link that falls silent is dropped, one that talks is not", async () => {
+  test("drop a connection that goes silent and keep an active one", async () => {
     await victim.close();
     seen = new Recorder();
     fakeTimers("Interval");
@@ -402,7 +403,7 @@ describe.each<[string, () => Uint8Array]>([
     expect(seen.count(`-${HONEST}`)).toBe(0);
   });
 
-  test("a member that is dialled in vain is reported once, with the reason", async () => {
+  test("report an unreachable member once, with the reason", async () => {
     const port = harness.member(VICTIM).peerPort;
     await victim.close();
     const reports: unknown[] = [];
@@ -422,13 +423,13 @@ describe.each<[string, () => Uint8Array]>([
     expect(reports).toEqual([{ peer: VICTIM, address: `127.0.0.1:${port}`, reason: "ECONNREFUSED" }]);
   });
 
-  test("frames recorded on the wire and replayed by a proxy are refused, and the link recovers", async () => {
+  test("reject frames replayed by a proxy, and reconnect", async () => {
     const proxy = await startProxy(harness.member(VICTIM).peerPort);
     servers.push(proxy.server);
     const members = harness.members.map((one) => (one.id === VICTIM ? { ...one, peerPort: proxy.port } : one));
     const liarSeen = new Recorder();
     const liar = await harness.start(LIAR, liarSeen, { members });
-    // seen by the victim: the last message of the handshake is through the proxy, and will not be in the recording
+    // Wait for the victim's side too, so that the last handshake message is not in the recording.
     await until(() => seen.count(`+${LIAR}`) === 1 && liar.connected().includes(VICTIM), "linked through the proxy");
     proxy.recording = [];
     liar.send(VICTIM, Buffer.from("pay once"));
@@ -439,7 +440,7 @@ describe.each<[string, () => Uint8Array]>([
     await until(() => seen.count(`+${LIAR}`) === 2, "linked again");
     expect(seen.textsFrom(LIAR)).toEqual(["pay once"]);
     expect(seen.codes()).toEqual(["LINK_COUNTER"]);
-    proxy.inject(old); // into the fresh connection, where counter 1 is the next but the key is another
+    proxy.inject(old); // The new connection expects this counter, but has another key.
     await until(() => seen.faults.length === 2, "second fault");
     expect(seen.codes()).toEqual(["LINK_COUNTER", "LINK_MAC"]);
     expect(seen.textsFrom(LIAR)).toEqual(["pay once"]);
@@ -447,7 +448,7 @@ describe.each<[string, () => Uint8Array]>([
     await healthy();
   });
 
-  test("nothing that two members of these releases send is readable, if both can encrypt", async () => {
+  test("hide messages from an eavesdropper exactly when both ends can encrypt", async () => {
     const proxy = await startProxy(harness.member(VICTIM).peerPort);
     servers.push(proxy.server);
     const members = harness.members.map((one) => (one.id === VICTIM ? { ...one, peerPort: proxy.port } : one));
@@ -462,7 +463,7 @@ describe.each<[string, () => Uint8Array]>([
     expect(Buffer.concat(proxy.recording).includes("secret")).toBe(release !== "this release");
   });
 
-  test("dialling somebody without the member's key is refused by the dialler too", async () => {
+  test("reject a listener that lacks the dialled member's key", async () => {
     const impostor = new TcpHarness([HONEST, LIAR, VICTIM]);
     const impostorSeen = new Recorder();
     const members = [harness.member(HONEST), harness.member(LIAR), impostor.member(VICTIM)];
@@ -483,7 +484,7 @@ describe.each<[string, () => Uint8Array]>([
     }
   });
 
-  test("who is invited again with other keys takes the place of who was invited", async () => {
+  test("accept only the latest keys of a replica that is invited again", async () => {
     const meeting = new TcpHarness([HONEST, LIAR, VICTIM]);
     const impostor = new TcpHarness([LIAR]).member(LIAR);
     const hostSeen = new Recorder();
@@ -505,7 +506,7 @@ describe.each<[string, () => Uint8Array]>([
     }
   });
 
-  test("who is dismissed loses its link, and gets no new one", async () => {
+  test("disconnect a dismissed invitee and refuse its reconnects", async () => {
     const meeting = new TcpHarness([HONEST, LIAR, VICTIM]);
     const hostSeen = new Recorder();
     const host = await meeting.start(VICTIM, hostSeen, { members: [meeting.member(HONEST), meeting.member(VICTIM)] });
@@ -522,7 +523,7 @@ describe.each<[string, () => Uint8Array]>([
     }
   });
 
-  test("a port in use is PORT_IN_USE with what to do", async () => {
+  test("fail with PORT_IN_USE and a remedy if the peer port is taken", async () => {
     const again = harness.start(VICTIM, new Recorder());
     const message = expect.stringMatching(/change peerPort of replica \d+ with kv view set-address$/);
     await expect(again).rejects.toMatchObject({ code: "PORT_IN_USE", message });
