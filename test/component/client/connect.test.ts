@@ -17,15 +17,15 @@ import { type ClusterFile, clusterFileText } from "../../../protocol/membership/
 import { FakeClock, FakeCluster } from "../../unit/client/fake-replicas.ts";
 import { awaitResult, errorOf, opened } from "../../unit/client/fixture.ts";
 
-/** A poll gives up after a second, which a busy machine may need. */
-const PATIENT = { timeout: 20_000 };
+/** The default timeout of a poll, one second, is too short on a busy machine. */
+const LONG_POLL = { timeout: 20_000 };
 
 const cleanups: (() => Promise<void> | void)[] = [];
 afterEach(async () => {
   for (const cleanup of cleanups.splice(0).reverse()) await cleanup();
 });
 
-/** Real gateways' sockets in front of fake replicas. `sockets` counts those open. */
+/** Real WebSocket servers in front of fake replicas. `state.sockets` counts the open connections. */
 async function listening(options: { only?: readonly number[] } = {}) {
   const cluster = new FakeCluster({ clock: systemClock() });
   const state = { sockets: 0 };
@@ -70,8 +70,8 @@ function files(file: ClusterFile | string, key: string, mode = 0o600): string {
 
 const clientKey = () => keyFileText("client", newIdentity());
 
-describe("over WebSockets", () => {
-  test("timeoutMs: Infinity waits for ever; each address of a name has more time than Node gives it", async () => {
+describe("connect over WebSockets", () => {
+  test("accepts timeoutMs: Infinity, and dials with a longer timeout per address than Node's default", async () => {
     const dialled = vi.spyOn(net, "connect");
     cleanups.push(() => dialled.mockRestore());
     const { file } = await listening();
@@ -81,7 +81,7 @@ describe("over WebSockets", () => {
     expect(dialled).toHaveBeenCalledWith(expect.objectContaining(DIAL_OPTIONS));
   });
 
-  test("hosts that nobody could dial are refused, also in a parsed cluster file", async () => {
+  test("rejects an invalid member host with CONFIG_INVALID, in a cluster file on disk or already parsed", async () => {
     const { file } = await listening();
     const [first, ...others] = file.members as [ClusterFile["members"][number], ...ClusterFile["members"]];
     const cluster = { ...file, members: [{ ...first, host: "127.0.0.1:7000" }, ...others] };
@@ -90,9 +90,9 @@ describe("over WebSockets", () => {
     await expect(connect({ cluster: files(cluster, clientKey()) })).rejects.toMatchObject(error);
   });
 
-  test("put, get, range; a replica lost and found; nothing left after close", async () => {
+  test("serves put, get and range across a replica's disconnect, and leaves no socket open after close", async () => {
     const { cluster, file, state } = await listening();
-    // `fake.cluster` names other ports than the file, so its view digest differs: replies only name the view's id.
+    // The file has other ports than the fake cluster, so the view digests differ. Replies carry only the view's id.
     const kv = await connect({ cluster: files(file, clientKey()) });
     await kv.put("greeting", "hello", { ifAbsent: true });
     const value = "x".repeat(200_000);
@@ -106,10 +106,10 @@ describe("over WebSockets", () => {
     expect(keys).toEqual(["greeting", "large", "small"]);
     expect(kv.replicas().filter(({ connected }) => connected).length).toBeGreaterThanOrEqual(3);
     await kv.close();
-    await expect.poll(() => state.sockets, PATIENT).toBe(0);
+    await expect.poll(() => state.sockets, LONG_POLL).toBe(0);
   });
 
-  test("the browser's transport does the same on a global WebSocket", async () => {
+  test("the browser client writes and reads a large value through the global WebSocket", async () => {
     const { cluster, file, state } = await listening();
     vi.stubGlobal("WebSocket", WebSocket);
     cleanups.push(() => {
@@ -121,10 +121,10 @@ describe("over WebSockets", () => {
     expect((await kv.get("large"))?.value).toBe(value);
     expect(cluster.faults).toEqual([]);
     await kv.close();
-    await expect.poll(() => state.sockets, PATIENT).toBe(0);
+    await expect.poll(() => state.sockets, LONG_POLL).toBe(0);
   });
 
-  test("one replica down is no obstacle, two are: the message names them", async () => {
+  test("succeeds with one of four replicas down, and fails with an error that names them if two are down", async () => {
     const three = await listening({ only: [0, 1, 2] });
     const kv = await connect({ cluster: three.file, identity: newIdentity() });
     await kv.put("a", "1");
@@ -135,11 +135,11 @@ describe("over WebSockets", () => {
     );
     expect(error).toMatchObject({ code: "QUORUM_UNAVAILABLE", detail: { have: 2, need: 3 } });
     expect(error.message).toMatch(/replica 1 .*replica 2 /);
-    await expect.poll(() => two.state.sockets, PATIENT).toBe(0);
+    await expect.poll(() => two.state.sockets, LONG_POLL).toBe(0);
   });
 });
 
-describe("configuration", () => {
+describe("connect with a bad configuration", () => {
   test.each([
     ["CONFIG_MISSING", () => "/nonexistent/cluster.json"],
     ["CONFIG_INVALID", () => files("{", clientKey())],
@@ -150,11 +150,11 @@ describe("configuration", () => {
       () => files(new FakeCluster({ clock: new FakeClock() }).file, keyFileText("replica", newIdentity())),
     ],
     ["KEY_FILE_PERMISSIONS", () => files(new FakeCluster({ clock: new FakeClock() }).file, clientKey(), 0o644)],
-  ])("%s", async (code, path) => {
+  ])("fails with %s for the corresponding defect in the cluster file or key file", async (code, path) => {
     await expect(connect({ cluster: path() })).rejects.toMatchObject({ code });
   });
 
-  test("a missing key file, missing keys, a wrong time-out", async () => {
+  test("rejects a missing key file, a directory as a file, a missing identity and a timeout of 0", async () => {
     const { file } = new FakeCluster({ clock: new FakeClock() });
     const path = files(file, clientKey());
     await expect(connect({ cluster: path, identity: "/nonexistent" })).rejects.toMatchObject({
@@ -171,7 +171,7 @@ describe("configuration", () => {
   });
 });
 
-test("a runtime that hides the user id is no obstacle for a private key file, and is quoted for another", async () => {
+test("if the runtime hides the user id, accepts a key file with mode 600 and reports the runtime's error for 640", async () => {
   const { file } = new FakeCluster({ clock: new FakeClock() });
   const key = join(dirname(files(file, clientKey())), "client.key");
   const hidden = vi.spyOn(process as { getuid(): number }, "getuid").mockImplementation(() => {
@@ -183,8 +183,8 @@ test("a runtime that hides the user id is no obstacle for a private key file, an
   await expect(readIdentityFile(key)).rejects.toThrow(/needs --allow-sys$/);
 });
 
-describe("the handshake", () => {
-  test("waits for a quorum, connects the others in the background, retries with back-off", async () => {
+describe("the client's handshake", () => {
+  test("waits for a quorum, and connects to the remaining replicas in the background", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     for (const id of [2, 3]) cluster.replica(id).down = true;
@@ -199,7 +199,7 @@ describe("the handshake", () => {
     await awaitResult(clock, kv.close());
   });
 
-  test("CLUSTER_MISMATCH at once when replicas belong to another cluster or are others; one such replica is no obstacle", async () => {
+  test("tolerates one replica with a wrong cluster id or replica id, and fails at once with CLUSTER_MISMATCH for two", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     cluster.replica(0).hello = { cluster: "\x01".repeat(32) };
@@ -212,7 +212,7 @@ describe("the handshake", () => {
     expect(clock.timers).toBe(0);
   });
 
-  test("REFUSED at once when this identity may not be a client", async () => {
+  test("fails at once with REFUSED if f+1 replicas reject the client's key as unauthorized", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     for (const id of [1, 3]) cluster.replica(id).closeCode = CLOSE_CODES.NOT_A_CLIENT;
@@ -224,7 +224,7 @@ describe("the handshake", () => {
     );
   });
 
-  test("what to do is said also when not enough replicas have turned this identity away yet", async () => {
+  test("suggests `kv client grant` when it times out after only one replica rejected the client's key", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     cluster.replica(1).closeCode = CLOSE_CODES.NOT_A_CLIENT;
@@ -237,7 +237,7 @@ describe("the handshake", () => {
     expect(String(down)).not.toContain("kv client grant");
   });
 
-  test("an abort ends connecting and leaves nothing open", async () => {
+  test("stops on an abort signal and leaves no connection or timer behind", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     for (const replica of cluster.replicas) replica.down = true;
@@ -248,7 +248,7 @@ describe("the handshake", () => {
     expect([cluster.openChannels, clock.timers]).toEqual([0, 0]);
   });
 
-  test("garbage from a replica is counted and closes its connection only", async () => {
+  test("counts a malformed frame as a fault of the replica that sent it, and reconnects to that replica", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     const kv = await awaitResult(clock, opened(cluster, clock));
@@ -264,7 +264,7 @@ describe("the handshake", () => {
 });
 
 describe("session numbers", () => {
-  test("microseconds since 1970, ten random bits, above every earlier one and above the floor", () => {
+  test("are microseconds since 1970 with random low bits, increase across small clock steps back, and exceed the floor", () => {
     const clock = new FakeClock();
     const numbers = new SessionNumbers();
     const first = numbers.next(clock);

@@ -27,7 +27,7 @@ function bundle(entry: string) {
   });
 }
 
-test("client/browser.ts needs no Node builtin, and is a client", async () => {
+test("client/browser.ts bundles without Node builtins, and the bundle can put and get", async () => {
   const { outputFiles, metafile } = await bundle("browser.ts");
   const external = Object.values(metafile.outputs).flatMap((output) => output.imports.filter((used) => used.external));
   expect(external).toEqual([]);
@@ -48,6 +48,6 @@ test("client/browser.ts needs no Node builtin, and is a client", async () => {
   await awaitResult(clock, kv.close());
 });
 
-test("client/index.ts does need Node: the check above can fail", async () => {
+test("client/index.ts fails to bundle for a browser, which shows that the bundler detects Node builtins", async () => {
   await expect(bundle("index.ts")).rejects.toThrow(/node:|Could not resolve/);
 });

@@ -1,6 +1,6 @@
 /**
- * An in-memory cluster without consensus: one sequencer executes requests in the order they arrive, every fake replica
- * answers through the real frames, checks the real MACs, and can be made faulty. Time is the test's: `FakeClock`.
+ * An in-memory cluster without consensus: one sequencer executes requests in arrival order. Each fake replica answers
+ * with real frames, checks real MACs, and can be made faulty. The test controls time through `FakeClock`.
  */
 
 import type { Channel, ChannelEvents, Clock, Scheduled, Transport } from "../../../client/base/ports.ts";
@@ -67,7 +67,7 @@ import { Reconfigured } from "../protocol/view-fixture.ts";
 
 export { crypto };
 
-/** Time that passes only in `advance`; turns end when the test lets them. Deterministic. */
+/** A deterministic clock: time passes only in `advance`, and turns of the event loop end only in `settle`. */
 export class FakeClock implements Clock {
   now = 1_000;
   readonly #timers = new Set<{ at: number; run: () => void }>();
@@ -127,7 +127,7 @@ export class FakeClock implements Clock {
   }
 }
 
-/** What a replica says instead of the truth. Null: nothing at all. */
+/** The content of a reply, which a `Behaviour` may falsify. */
 export interface Answer {
   status: ReplyStatus;
   body: ReplyBody;
@@ -137,9 +137,9 @@ export interface Answer {
   replica?: number;
   view?: number;
   requestDigest?: Digest;
-  /** That of the newest instance by default. */
+  /** The newest instance by default. */
   position?: number;
-  /** A large result is sent in full, whoever the replier is. */
+  /** Sends a large result in full, even if this replica is not the designated replier. */
   whole?: boolean;
   corruptMac?: boolean;
   corruptBody?: boolean;
@@ -167,7 +167,7 @@ export const behaviours = {
   },
   wrongMac: (honest: Answer) => ({ ...honest, corruptMac: true }),
   wrongBody: (honest: Answer) => ({ ...honest, body: "full" as const, corruptBody: true }),
-  /** Keeps the bytes to itself, digests only. */
+  /** Sends only the digest of the result. */
   withholding: (honest: Answer) => ({ ...honest, body: "digest" as const }),
   gone: (honest: Answer) => ({ ...honest, body: "gone" as const }),
   delayed: (delayMs: number) => (honest: Answer) => ({ ...honest, delayMs }),
@@ -195,14 +195,14 @@ interface FakeConnection {
   client: Digest | null;
   session: number;
   keys: Uint8Array;
-  /** The client asked who leads. */
+  /** The client has sent ASK_LEADER. */
   followsLeader: boolean;
 }
 
 export class FakeReplica {
   member: Member;
   identity: Identity;
-  /** Installed here. */
+  /** The view that this replica has installed. */
   view: View;
   /** The links it serves. */
   links: (fromView: number) => readonly Uint8Array[];
@@ -216,9 +216,9 @@ export class FakeReplica {
   behaviour: Behaviour | null = null;
   /** Turns what an honest leader sends for a quorum into what this one sends. */
   collecting: ((honest: Collected) => Collected) | null = null;
-  /** What it says to a request that it got alone, instead of taking it. */
+  /** The status with which it rejects a request that was sent only to it. */
   refusesAlone: ReplyStatus | null = null;
-  /** What it says about the leader instead of the truth. */
+  /** Overrides fields of its leader hint. */
   hint: Partial<CollectorHint> = {};
   /** Refuses connections. */
   down = false;
@@ -251,7 +251,7 @@ export class FakeCluster implements Transport {
   readonly cluster: Cluster;
   /** Every replica that ever was a member, also those that left. */
   readonly replicas: FakeReplica[];
-  /** Who signs what. */
+  /** The keys of members and administrators, and the signing of view links. */
   readonly world: Reconfigured;
   /** Made by `reconfigure`, oldest first. */
   readonly links: Link[] = [];
@@ -265,13 +265,13 @@ export class FakeCluster implements Transport {
   onInstall: () => void = () => undefined;
   /** How far the agreed time is ahead of the client's. */
   aheadMs = 0;
-  /** Do gateways tell the agreed time? Those of the first release do not. */
+  /** Whether gateways send the agreed time. Those of the first release do not. */
   tellsTime = false;
   /** HELLO says that the gateways can encrypt. The test must do that between them and the client. */
   encrypts = false;
-  /** True: the client takes its connections for plain ones, and checks the MACs of all replies. */
+  /** If true, the client treats its connections as unencrypted and checks the MAC of every reply. */
   plain = false;
-  /** The regency that gateways tell clients. Null: they are of a release that tells nothing about the leader. */
+  /** The regency that gateways report to clients. Null models a release without leader hints. */
   regency: number | null = null;
   /** Stops executing; requests wait in order. */
   paused = false;
@@ -338,7 +338,7 @@ export class FakeCluster implements Transport {
     return new FakeReplica({ member, identity, view, links: (from) => this.links.slice(from).map(encodeLink) });
   }
 
-  /** The one state of all replicas. */
+  /** The state that all replicas share. */
   get executor(): Executor {
     return this.#executor;
   }
@@ -358,8 +358,8 @@ export class FakeCluster implements Transport {
   }
 
   /**
-   * Another view: its members, and those that left, install it at once, `except` some. Connections stay, but those that a
-   * replica with other keys, or at another address, cannot go on with.
+   * Creates the next view. All replicas, also former members, install it immediately, unless they are in `except`.
+   * Connections stay open, except to replicas whose keys or address changed.
    */
   reconfigure(changeOf: (view: View) => Change, options: { except?: readonly number[] } = {}): View {
     const before = this.view;
@@ -383,7 +383,7 @@ export class FakeCluster implements Transport {
     for (const replica of this.replicas) if (!except.includes(replica.id)) replica.view = view;
   }
 
-  /** The result of an `administer` request: a RECONFIGURE is made, and in force at once. */
+  /** Executes a RECONFIGURE, installs its view immediately and returns its result. */
   #administer(batch: DecidedBatch): Uint8Array {
     const before = this.view;
     const next = nextView(crypto, before, batch);
@@ -422,7 +422,7 @@ export class FakeCluster implements Transport {
     }
   }
 
-  /** This replica answers every request that waits with advice. */
+  /** Makes the replica answer every waiting request with the advisory `status`. */
   advise(replica: FakeReplica, status: ReplyStatus): void {
     for (const { request, arrivals } of this.#waiting) {
       const arrival = arrivals.find(([connection]) => connection.replica === replica && connection.open);
@@ -432,7 +432,7 @@ export class FakeCluster implements Transport {
     }
   }
 
-  /** Says that the session of the waiting requests has expired, after a report of the highest sequence that was executed in it. */
+  /** Reports the highest executed sequence, then answers the waiting requests with SESSION_EXPIRED. */
   expire(replica: FakeReplica, executedUpTo: number): void {
     for (const connection of this.#connections) {
       const request = this.#waiting.find((one) => one.request.session === connection.session)?.request;
@@ -443,7 +443,7 @@ export class FakeCluster implements Transport {
     this.advise(replica, "SESSION_EXPIRED");
   }
 
-  /** From now on this regency's leader collects replies. Clients that asked are told. */
+  /** Makes this regency's leader collect replies, and notifies the clients that sent ASK_LEADER. */
   lead(regency: number): void {
     this.regency = regency;
     for (const connection of [...this.#connections]) if (connection.followsLeader) this.#tellLeader(connection);
@@ -470,7 +470,7 @@ export class FakeCluster implements Transport {
     this.#drain();
   }
 
-  /** Who listens there: the newest replica, or, where nobody is left, one that is down. */
+  /** The newest replica at the member's port, or a placeholder that refuses connections. */
   #listener({ clientPort, id }: Member): FakeReplica {
     const there = this.replicas.filter(({ member }) => member.clientPort === clientPort);
     return there[there.length - 1] ?? new FakeReplica({ ...this.replica(id), links: () => [] });
@@ -648,7 +648,7 @@ export class FakeCluster implements Transport {
     if (!this.paused) this.#drain();
   }
 
-  /** Executes what waits, each request as a batch of its own. */
+  /** Executes the waiting requests, one per batch. */
   #drain(): void {
     for (const { request, arrivals } of this.#waiting.splice(0)) {
       const batch = {
@@ -678,7 +678,7 @@ export class FakeCluster implements Transport {
     }
   }
 
-  /** The client asked the leader alone. It answers for a quorum, but where there is no result, each replica answers for itself. */
+  /** Answers a request that was sent only to the leader: a collected reply if it is OK, else one reply per replica. */
   #answerAlone([asked, envelope]: [FakeConnection, Envelope], request: Request, honest: Answer): void {
     const { client, session, replica: leader } = asked;
     const connections = [...this.#connections].filter((each) => each.client === client && each.session === session);

@@ -1,6 +1,6 @@
 /**
- * The key-value service at level 2 for fake replicas: a small model of what docs/internals/store.md says, as far as clients can see it. It knows
- * neither bounds nor rights. Leases end by the clock of the test.
+ * A small model of the key-value service at level 2 (docs/internals/store.md), as clients see it. It enforces neither
+ * limits nor rights. Leases expire by the test's clock.
  */
 import type { Clock } from "../../../client/base/ports.ts";
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
@@ -58,7 +58,7 @@ export class FakeStore implements Service {
   readonly leases = new Map<string, FakeLease>();
   /** How many entries a page has at most, and how many keys one command counts or deletes. */
   pageMax = 1_000;
-  /** Says which commands find no room in the reply. */
+  /** Selects the commands whose result does not fit in the reply. */
   crowdedOut: (command: StoreCommand) => boolean = () => false;
   /** Every command that was executed or asked, in order. */
   readonly seen: StoreCommand[] = [];

@@ -1,4 +1,4 @@
-/** Serves watches for fake replicas. Every replica tells the same. */
+/** Serves watches for fake replicas. All replicas send the same reports. */
 import { bytesOf, EMPTY, latin1 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { encodeResults } from "../../../protocol/store/commands.ts";
@@ -19,7 +19,7 @@ interface Cursor extends Unordered {
   told: number;
 }
 
-/** Returns the function that tells all watches what is new to them. */
+/** Returns a function that sends each watch its unreported changes. */
 export function serveWatches(cluster: FakeCluster, history: () => StoreHistory): () => void {
   let cursors: Cursor[] = [];
   const say = ({ answer }: Unordered, position: number, result: StoreResult): boolean =>

@@ -74,7 +74,7 @@ export function opened(
   });
 }
 
-/** The outcome of a promise that the test's time has to drive: at most `ms`, and no longer than it needs. */
+/** Advances the fake clock until the promise settles, by at most `ms`. */
 export async function outcomeOf<T>(
   clock: FakeClock,
   promise: Promise<T>,

@@ -1,7 +1,7 @@
 /** What fake replicas received, for tests to look at. */
 import type { FakeCluster } from "./fake-replicas.ts";
 
-/** A value above the size that every replica sends in full. */
+/** A value so large that only the designated replier sends it in full. */
 export const LARGE = "x".repeat(5_000);
 
 /** Distinct requests a replica received, in order of arrival. */

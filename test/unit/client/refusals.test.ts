@@ -7,7 +7,7 @@ import { connectedToService } from "./real-store.ts";
 
 const POLICY = { "rule/acl/": "joint", "rule/log/": "append", "quota/alice": "10000" };
 
-test("a refusal has its reason, key, rule and quota", async () => {
+test("a RefusedError carries the reason, key, rule and quota as typed fields", async () => {
   const { clock, kv } = await connectedToService(() => LEVEL_NEWEST, POLICY);
   const refusalOf = async (call: Promise<unknown>) => {
     const error = await errorOf(clock, call);

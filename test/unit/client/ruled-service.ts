@@ -1,4 +1,4 @@
-/** The key-value service for fake replicas, which begins with a policy and takes every client for the party "alice". */
+/** The key-value service for fake replicas, with an initial policy. It treats every client as the party "alice". */
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { JOINT_WRITER } from "../../../protocol/store/stamp.ts";
 import { encodeStoreCommand } from "../../../protocol/store/store-commands.ts";

@@ -71,7 +71,7 @@ class Replying {
   }
 }
 
-/** At which places of the batch there is a MAC. */
+/** The batch positions that have a MAC. */
 const placesIn = (macs: Uint8Array | null): number[] =>
   macs === null
     ? []
@@ -88,14 +88,14 @@ beforeEach(() => {
   replicas = [0, 1, 2, 3].map((id) => new Replying(id, client));
 });
 
-describe("a follower", () => {
-  test("gives the leader a MAC for what the leader got alone, and answers everything else itself", () => {
+describe("a follower replying to clients", () => {
+  test("gives the leader a MAC for leader-only requests, and answers all others directly", () => {
     const batch = [COLLECTOR, EVERYBODY, 3, COLLECTOR].map((replier) => ({ sent: client.send({ replier }) }));
     expect(placesIn(at(1).execute(batch))).toEqual([0, 3]);
     expect(at(1).sent).toEqual([2, 3]);
   });
 
-  test("has nothing for the leader when the leader got nothing alone", () => {
+  test("sends the leader no MACs if the batch has no leader-only request", () => {
     expect(at(1).execute([{ sent: client.send() }])).toBeNull();
     expect(at(1).sent).toEqual([1]);
   });
@@ -103,17 +103,17 @@ describe("a follower", () => {
   const EARLY = 0;
   test.each<[string, (queue: RequestQueue, request: Request, envelope: Uint8Array) => void, boolean]>([
     [
-      "gives a MAC when another replica forwarded the request",
+      "gives the leader a MAC for a request that another replica forwarded",
       (queue, request, envelope) => queue.add(request, envelope, COLLECTOR, EARLY, "replica"),
       true,
     ],
     [
-      "answers itself when the client asked it too",
+      "answers directly if the client also sent it the request",
       (queue, request, envelope) => queue.add(request, envelope, EVERYBODY, EARLY),
       false,
     ],
     [
-      "answers itself when the client asked it after another replica",
+      "answers directly if the client's request arrives after a forwarded copy",
       (queue, request, envelope) => {
         queue.add(request, envelope, COLLECTOR, EARLY, "replica");
         queue.askedAgain(request.key);
@@ -122,7 +122,7 @@ describe("a follower", () => {
       false,
     ],
     [
-      "answers itself when the client asked it between decision and execution",
+      "answers directly if the client's request arrives between decision and execution",
       (queue, request) => {
         queue.decided([request], EARLY);
         queue.askedAgain(request.key);
@@ -137,7 +137,7 @@ describe("a follower", () => {
   });
 
   test.each(["DEADLINE", "CANCELLED", "SESSION_EXPIRED", "WINDOW_FULL", "ACKED", "SEQUENCE_CONFLICT"] as const)(
-    "says %s itself",
+    "sends %s directly instead of through the leader",
     (status) => {
       const alone = { sent: client.send({ replier: COLLECTOR }) };
       expect(placesIn(at(1).execute([{ ...alone, status }, alone]))).toEqual([1]);
@@ -145,7 +145,7 @@ describe("a follower", () => {
     },
   );
 
-  test("sends a result itself that the client could not ask for again", () => {
+  test("sends a result directly if it is too large for the reply cache", () => {
     const result = new Uint8Array(CACHED_REPLY_BYTES_MAX + 1);
     expect(at(1).execute([COLLECTOR, 0].map((replier) => ({ sent: client.send({ replier }), result })))).toBeNull();
     expect(at(1).frames).toMatchObject([{ body: "full" }, { body: "full" }]);
@@ -154,7 +154,7 @@ describe("a follower", () => {
   test.each([
     { executed: 0, status: "SESSION_EXPIRED" },
     { executed: 2, status: "ACKED" },
-  ])("reports $executed executed requests that it has not answered before it says SESSION_EXPIRED", (expected) => {
+  ])("reports $executed as the highest executed sequence before it answers SESSION_EXPIRED", (expected) => {
     const batch = Array.from({ length: expected.executed }, () => ({ sent: client.send({ replier: COLLECTOR }) }));
     at(1).execute(batch);
     at(1).execute([{ sent: client.send(), status: "SESSION_EXPIRED" }]);
@@ -164,28 +164,28 @@ describe("a follower", () => {
     expect(client.credentials.verify(1, report)).toBe(true);
   });
 
-  test("gives no MAC for a reply that the application withholds, and the others keep their places", () => {
+  test("gives no MAC for a reply that the application withholds, and keeps the other MACs at their positions", () => {
     at(1).withholds = ({ request }) => request.sequence === 1;
     const batch = [1, 2].map(() => ({ sent: client.send({ replier: COLLECTOR }) }));
     expect(placesIn(at(1).execute(batch))).toEqual([1]);
     expect(at(1).sent).toEqual([]);
   });
 
-  test("gives no MAC to a client whose keys it does not have", () => {
+  test("gives no MAC for a client whose keys it does not have", () => {
     const stranger = new TestClient("a stranger");
     const batch = [stranger, client].map((each) => ({ sent: each.send({ replier: COLLECTOR }) }));
     expect(placesIn(at(1).execute(batch))).toEqual([1]);
   });
 
-  test("answers itself when it learned the batch without envelopes", () => {
+  test("answers directly if it learned the batch without envelopes", () => {
     const sent = { ...client.send({ replier: COLLECTOR }), envelope: undefined as never };
     expect(at(1).execute([{ sent }])).toBeNull();
     expect(at(1).sent).toEqual([1]);
   });
 });
 
-describe("the leader", () => {
-  test("sends one frame per request, in which the client finds the MACs of a quorum", () => {
+describe("the leader replying to clients", () => {
+  test("sends one frame with the MACs of a quorum for each leader-only request", () => {
     const large = new Uint8Array(10_000).fill(1);
     const batch = [
       { sent: client.send({ replier: COLLECTOR }) },
@@ -212,7 +212,7 @@ describe("the leader", () => {
     }
   });
 
-  test("answers for itself when the client asked again, so that it does not wait for others", () => {
+  test("answers directly, without waiting for MACs, if the client resent the request", () => {
     const sent = client.send({ replier: COLLECTOR });
     const request = decodeRequest(nodeCrypto, sent.request);
     at(LEADER).queue.add(request, sent.envelope, COLLECTOR, 0);
@@ -221,7 +221,7 @@ describe("the leader", () => {
     expect(at(LEADER).frames).toMatchObject([{ type: "REPLY", status: "OK" }]);
   });
 
-  test("sends nothing that the application withholds", () => {
+  test("sends no reply that the application withholds", () => {
     const batch = [{ sent: client.send({ replier: COLLECTOR }) }];
     at(LEADER).withholds = () => true;
     at(LEADER).execute(batch);

@@ -13,8 +13,8 @@ import { FairTasks } from "../../../server/requests/fair-tasks.ts";
 const [flooder, polite] = ["flooder", "polite"] as Digest[] as [Digest, Digest];
 const SMALL = { cost: 1_024, bytes: 100 };
 
-describe("fair tasks (section 8)", () => {
-  it("a client with much to do delays another by a round", () => {
+describe("the fair task queue (section 8)", () => {
+  it("lets a client with many tasks delay another by only one round", () => {
     const tasks = new FairTasks<string>();
     for (let index = 0; index < 200; index++) tasks.add(flooder, "flood", SMALL);
     tasks.add(polite, "one", SMALL);
@@ -31,7 +31,7 @@ describe("fair tasks (section 8)", () => {
     expect(tasks.size).toBe(191);
   });
 
-  it("what a task cost beyond what was known is paid with later turns", () => {
+  it("charges a task's unexpected extra cost to its client's later turns", () => {
     const tasks = new FairTasks<Digest>();
     for (let index = 0; index < 100; index++) for (const client of [flooder, polite]) tasks.add(client, client, SMALL);
     const done = new Map([flooder, polite].map((client) => [client, 0]));
@@ -45,7 +45,7 @@ describe("fair tasks (section 8)", () => {
     expect(done.get(flooder)).toBeLessThan(6);
   });
 
-  it("is bounded per client and in bytes", () => {
+  it("limits the tasks per client and the total bytes", () => {
     const tasks = new FairTasks<number>();
     for (let index = 0; index < WAITING_PER_CLIENT_MAX; index++) {
       expect(tasks.room(flooder, 100)).toBe(true);
@@ -63,7 +63,7 @@ describe("fair tasks (section 8)", () => {
 });
 
 describe("BUSY allowance (section 8)", () => {
-  it("few per client, few in all, and as many again in the next window", () => {
+  it("limits BUSY replies per client and in total, and resets in the next window", () => {
     const allowance = new BusyAllowance();
     const told = (client: string, nowUs: number): number => {
       let count = 0;
@@ -78,7 +78,7 @@ describe("BUSY allowance (section 8)", () => {
   });
 });
 
-it("one client cannot use up the bytes of all", () => {
+it("one client cannot use up the byte limit of the fair task queue", () => {
   const tasks = new FairTasks<number>();
   const size = { cost: 1, bytes: 2 ** 20 };
   while (tasks.room("a", size.bytes)) tasks.add("a", 0, size);

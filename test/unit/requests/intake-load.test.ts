@@ -1,4 +1,4 @@
-/** What the intake does when there is no room, and with whom it shares its time (protocol section 8). */
+/** The intake under overload, and how it shares its time between clients (protocol section 8). */
 import { describe, expect, it } from "vitest";
 import { Credentials } from "../../../client/connections/credentials.ts";
 import { utf8 } from "../../../protocol/base/bytes.ts";
@@ -41,7 +41,7 @@ const cluster: Cluster = {
   origin: null,
 };
 
-/** Counts what costs time. */
+/** Counts hashes and MACs. */
 class CountingCrypto {
   hashes = 0;
   macs = 0;
@@ -189,15 +189,15 @@ class Bench {
   }
 
   receive(client: Client, request: Request, signed = false): void {
-    // As its AUTH has taught this replica.
+    // The client's AUTH would have given the replica these keys.
     this.authenticity.keysOf(client.client, client.credentials.publicKeys);
     this.intake.receive(client, client.envelope(request, signed), request.bytes);
     expect(client.closed).toBeNull();
   }
 }
 
-describe("intake without room (section 8)", () => {
-  it("BUSY is MACed and bound to the request's digest; beyond the allowance nothing is computed at all", () => {
+describe("the intake with a full request queue (section 8)", () => {
+  it("answers BUSY with a MAC and the request's digest, and beyond the allowance drops requests without hashing", () => {
     const bench = new Bench();
     const client = new Client(1);
     bench.room = false;
@@ -215,7 +215,7 @@ describe("intake without room (section 8)", () => {
     expect(bench.submitted).toEqual([]);
   });
 
-  it("what is pending already is not BUSY, and not submitted twice", () => {
+  it("neither rejects nor resubmits a request that is already pending", () => {
     const bench = new Bench();
     const client = new Client(1);
     const request = client.request(1);
@@ -227,7 +227,7 @@ describe("intake without room (section 8)", () => {
     expect(bench.submitted).toEqual([]);
   });
 
-  it("RESOLVE is asked room for where requests cannot take it", () => {
+  it("admits RESOLVE against reserved capacity that ordinary requests cannot use", () => {
     const bench = new Bench();
     const client = new Client(1);
     bench.receive(client, client.request(1));
@@ -239,8 +239,8 @@ describe("intake without room (section 8)", () => {
   });
 });
 
-describe("the intake's time (section 8)", () => {
-  it("reads beyond a turn's worth wait, bounded per client, and each client has its turn", () => {
+describe("fair scheduling in the intake (section 8)", () => {
+  it("queues reads beyond one turn's budget, with a limit per client, and serves clients in turn", () => {
     const bench = new Bench();
     bench.resultBytes = 256 * 1024;
     const [flooder, polite] = [new Client(1), new Client(2)];
@@ -260,7 +260,7 @@ describe("the intake's time (section 8)", () => {
     expect(polite.replies.map(({ status }) => status)).toEqual(["OK"]);
   });
 
-  it("added clients share one account's bound, turn and BUSY answers", () => {
+  it("makes all clients that one parent added share one queue limit, turn and BUSY allowance", () => {
     const bench = new Bench();
     bench.resultBytes = 256 * 1024;
     const [parent, polite] = [new Client(1), new Client(2)];
@@ -277,7 +277,7 @@ describe("the intake's time (section 8)", () => {
     expect(bench.read).toContain(polite.client);
   });
 
-  it("few signatures are in the thread pool at once; the rest waits for its client's turn, bounded", () => {
+  it("limits concurrent signature checks, and queues the rest fairly with a limit per client", () => {
     const bench = new Bench();
     const [flooder, polite] = [new Client(1), new Client(2)];
     for (let sequence = 1; sequence <= 1_000; sequence++) bench.receive(flooder, flooder.request(sequence), true);

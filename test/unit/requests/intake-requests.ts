@@ -1,4 +1,4 @@
-/** Requests of every kind for stages of the intake, and connections that keep what happened to them. */
+/** Test requests for the intake stages, and connections that record what they receive. */
 import { Credentials } from "../../../client/connections/credentials.ts";
 import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import { type Identity, identityFrom } from "../../../protocol/crypto/identity.ts";
@@ -27,7 +27,7 @@ export const cluster: Cluster = {
   origin: null,
 };
 
-/** A state that lets everybody be a client and has the keys of nobody. */
+/** A state that admits every client and stores no keys. */
 export const EVERYBODY_KNOWN: KnownClients = { keysOf: () => null, knows: () => true };
 
 /** One frame's parts. */
@@ -44,7 +44,7 @@ export interface SentOptions {
   /** As in the envelope. Default: everybody. */
   readonly replier?: number;
   readonly fields?: Partial<RequestFields>;
-  /** Applied to what is authenticated. */
+  /** What to corrupt after the request was authenticated. */
   readonly spoil?: "mac" | "signature" | "small order" | "request";
 }
 
@@ -115,7 +115,7 @@ export class TestConnection implements ClientConnection {
   readonly together = null;
   readonly frames: Uint8Array[] = [];
   closed: string | null = null;
-  /** Bytes of requests for which there was no room. */
+  /** Bytes of requests that were rejected for lack of capacity. */
   away = 0;
 
   constructor(client: Digest, account = client) {

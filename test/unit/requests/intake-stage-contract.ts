@@ -1,6 +1,6 @@
 /**
- * What every stage of the intake must do (server/requests/intake-stage/contract.ts): the same outcomes for the same bytes, in the order of
- * each connection, within the same bounds, wherever it works.
+ * The suite that every intake stage must pass (server/requests/intake-stage/contract.ts): the same outcomes for the same
+ * bytes, in each connection's order and within the same limits, on whichever thread it runs.
  */
 import { afterEach, describe, expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
@@ -16,17 +16,17 @@ import { requestKey } from "../../simulation/request-key.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { cluster, EVERYBODY_KNOWN, SELF, type Sent, TestClient, TestConnection } from "./intake-requests.ts";
 
-/** Long enough to be handed over without a signature, where there is somebody to hand it to. */
+/** Large enough to be handed to a worker thread, if there is one, even without a signature. */
 const LARGE = { commands: [new Uint8Array(20 * 1024)] };
 
-/** What came out for one connection, in words. */
+/** An outcome as text. */
 function wordOf(outcome: Outcome): string {
   if (isRejection(outcome)) return `${outcome.action} ${outcome.code}`;
   const { request, envelope, proof } = outcome;
   return `${request.sequence} ${proof} ${envelope.authenticator.type} in ${envelope.view}`;
 }
 
-/** A stage, and all that comes out of it. */
+/** A stage that records its outcomes and failures. */
 class Harness {
   readonly stage: IntakeStage;
   readonly outcomes: { readonly connection: ClientConnection; readonly outcome: Outcome }[] = [];
@@ -38,7 +38,7 @@ class Harness {
     identity: identityOf(SELF),
     known: EVERYBODY_KNOWN,
   });
-  /** What `judged` says to go on. */
+  /** The return value of `judged`: whether the connection stays open. */
   goesOn: (outcome: Outcome) => boolean = () => true;
   #wake: () => void = () => {};
 
@@ -63,14 +63,14 @@ class Harness {
     });
   }
 
-  /** A client whose AUTH was seen, as of every connection. */
+  /** Connects a client whose keys are known from its AUTH. */
   connect(client: TestClient): TestConnection {
     this.authenticity.keysOf(client.id, client.keys);
     return new TestConnection(client.id);
   }
 
   submit(connection: TestConnection, { envelope, request }: Sent): boolean {
-    // As from a gateway: gone when the call returns.
+    // As with a gateway, the buffers are reused once the call returns.
     const views = [Uint8Array.from(envelope), Uint8Array.from(request)] as const;
     const taken = this.stage.submit(connection, ...views);
     for (const view of views) view.fill(0xff);
@@ -155,8 +155,8 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
     harness = null;
   });
 
-  describe(`a stage of the intake: ${name}`, () => {
-    test("says the same of every kind of request", async () => {
+  describe(`intake stage: ${name}`, () => {
+    test("classifies every kind of valid, forged and malformed request correctly", async () => {
       const stage = started();
       const all = kinds();
       const connections = all.map(([, client, sent]) => {
@@ -174,7 +174,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       expect(stage.stage.waiting).toBe(0);
     });
 
-    test("gives back what was sent, with its digest, in memory of its own", async () => {
+    test("returns a copy of the request and its envelope, with the request's digest", async () => {
       const stage = started();
       const client = new TestClient("a client");
       const sent = client.send({ signed: true, keys: true, fields: { commands: [utf8("one"), utf8("two")] } });
@@ -191,7 +191,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       expect(request.key).toBe(requestKey(client.id, 1, 1));
     });
 
-    test("keeps the order of every connection, whatever takes longer", async () => {
+    test("keeps each connection's order although some requests take longer to verify", async () => {
       const stage = started();
       const clients = ["a", "b", "c"].map((each) => new TestClient(each));
       // Two connections of each client.
@@ -221,7 +221,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       expect(stage.stage.waiting).toBe(0);
     });
 
-    test("a connection that is ended is judged no further, and nobody else is held up", async () => {
+    test("stops checking a connection's requests after a forged one, without affecting other connections", async () => {
       const stage = started();
       const [liar, honest] = [new TestClient("liar"), new TestClient("honest")];
       const ended = stage.connect(liar);
@@ -238,7 +238,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       expect(of(other)).toHaveLength(5);
     });
 
-    test("a client unknown to this replica proves nothing unless its envelope has its keys", async () => {
+    test("authenticates an unknown client only if the envelope has that client's keys", async () => {
       const stage = started();
       const [keyless, strange, low] = [new TestClient("keyless"), new TestClient("strange"), new TestClient("low")];
       const submitUnseen = (client: TestClient, sent: Sent): void => {
@@ -246,7 +246,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       };
       submitUnseen(keyless, keyless.send());
       submitUnseen(strange, strange.send({ keys: true }));
-      // Keys of somebody else do not become a client's own.
+      // Another client's keys are not accepted.
       const borrowed = new TestClient("borrowed");
       const { request } = low.send();
       submitUnseen(low, { envelope: borrowed.send({ keys: true }).envelope, request });
@@ -255,28 +255,28 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
         "1 unproven vector in 0",
         "1 unproven vector in 0",
       ]);
-      // And are known from then on, to this thread as well: replies need them.
+      // The main thread learns the keys too, because replies need them.
       expect(stage.authenticity.keysOf(strange.id, null)).not.toBeNull();
       expect(stage.authenticity.keysOf(keyless.id, null)).toBeNull();
     });
 
-    test("takes no more of one client than its bound, and of others still (section 8)", async () => {
+    test("limits the waiting requests per client, and still accepts other clients (section 8)", async () => {
       const stage = started();
-      const [flood, calm] = [new TestClient("flood"), new TestClient("calm")];
+      const [flood, polite] = [new TestClient("flood"), new TestClient("calm")];
       const connection = stage.connect(flood);
       const one = flood.send({ signed: true });
       let taken = 0;
       while (stage.submit(connection, one)) taken++;
       expect(taken).toBe(signedPerClientMax);
       expect(stage.stage.waiting).toBe(taken);
-      expect(stage.submit(stage.connect(calm), calm.send({ signed: true }))).toBe(true);
+      expect(stage.submit(stage.connect(polite), polite.send({ signed: true }))).toBe(true);
       await stage.words(taken + 1);
       // There is room again.
       expect(stage.submit(connection, one)).toBe(true);
       await stage.words(taken + 2);
     });
 
-    test("takes no more bytes of one client than its bound", async () => {
+    test("limits the waiting bytes per client", async () => {
       const stage = started();
       const client = new TestClient("large");
       const connection = stage.connect(client);
@@ -287,7 +287,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       expect(new Set(await stage.words(taken))).toEqual(new Set(["1 authentic signature in 0"]));
     });
 
-    test("what waits when it is closed is let go", async () => {
+    test("reports no outcome after it is closed", async () => {
       const stage = started();
       const client = new TestClient("late");
       const connection = stage.connect(client);

@@ -1,4 +1,4 @@
-/** Both stages of the intake against one suite, and what only threads can do: die. */
+/** Both intake stages against the contract suite, and the crash of a worker thread. */
 import { expect, test } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import {
@@ -19,12 +19,12 @@ intakeStageContract("on the event loop", inThreadStage, VERIFYING_MAX + WAITING_
 intakeStageContract("one worker thread", workerStage({ workers: 1, boxSecret }), INTAKE_REQUESTS_PER_CLIENT_MAX);
 intakeStageContract("two worker threads", workerStage({ workers: 2, boxSecret }), INTAKE_REQUESTS_PER_CLIENT_MAX);
 
-test("a worker that dies is reported: the replica has to halt", async () => {
+test("the crash of an intake worker thread is reported as a failure", async () => {
   const failures: string[] = [];
   const failed = new Promise<void>((resolve) => {
     const stage = workerStage({ workers: 1, boxSecret })({
       crypto: nodeCrypto,
-      // No cluster's id: deriving a key with it throws, in the worker.
+      // An invalid cluster id makes key derivation throw in the worker.
       cluster: 7 as unknown as Digest,
       position: () => SELF,
       keysOf: () => null,

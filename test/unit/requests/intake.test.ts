@@ -1,4 +1,4 @@
-/** What the intake makes of what its stage says (protocol sections 2, 3 and 8), with a stage that says what it is told. */
+/** How the intake handles the outcomes of its stage (protocol sections 2, 3 and 8), with a stub stage. */
 import { beforeEach, describe, expect, test } from "vitest";
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
 import { isRejection } from "../../../protocol/base/errors.ts";
@@ -23,9 +23,9 @@ let draining: boolean;
 let behind: boolean;
 let submitToStage: () => boolean;
 let permitted: boolean;
-/** What was executed before, and whether the application lets its answer go. */
+/** Whether the request was executed before, and whether the application allows its reply to be sent. */
 let executed: boolean;
-let leaves: boolean;
+let maySend: boolean;
 let submitted: string[];
 let misbehaved: string[];
 let nowUs: number;
@@ -62,7 +62,7 @@ function intakeOf(of: Cluster = cluster, answersReads = true): { intake: Intake;
         ...overrides,
       },
       settledFrom: 0,
-      hooks: { judgesReplies: false, maySend: () => leaves, refusal: () => null },
+      hooks: { judgesReplies: false, maySend: () => maySend, refusal: () => null },
       clock: { nowUs: () => nowUs, wallMs: () => 0 },
       verifier: threadPoolVerifier,
       openIntakeStage: (options) => {
@@ -133,7 +133,7 @@ describe("the intake", () => {
     submitToStage = () => roomInStage;
     permitted = true;
     executed = false;
-    leaves = true;
+    maySend = true;
     submitted = [];
     misbehaved = [];
     nowUs = 0;
@@ -142,7 +142,7 @@ describe("the intake", () => {
     connection = new TestConnection(client.id);
   });
 
-  test("answers a REPEAT by where the body is, and never orders it", () => {
+  test("answers a REPEAT with whether the request's body is missing, expected or unwanted, and never orders it", () => {
     const { intake, authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
     const sent = client.send({ fields: { commands: [new Uint8Array(2_000)] } });
@@ -173,7 +173,7 @@ describe("the intake", () => {
   const administer = () => client.send({ fields: { kind: "administer" } });
   const statuses = () => answers(client, connection).map((answer) => answer.split(" ")[1]);
 
-  test("takes a statement only from a client with rights or from an administrator", () => {
+  test("accepts a signed statement only from a client with rights or from an administrator", () => {
     intakeOf().authenticity.keysOf(client.id, client.keys);
     permitted = false;
     judge(connection, administer(), "authentic");
@@ -185,7 +185,7 @@ describe("the intake", () => {
     ["repeated", { isRepetition: () => true }, 12],
     ["forged", { takes: () => false }, 12],
     ["new", {}, 0],
-  ])("limits the rate of statements that cause no debt: %s ones", (_, executor, busy) => {
+  ])("rate-limits administrators' statements only if they are repeated or forged: %s ones", (_, executor, busy) => {
     overrides = executor;
     intakeOf().authenticity.keysOf(client.id, client.keys);
     for (let count = 0; count < 20; count++) judge(connection, administer(), "authentic");
@@ -208,7 +208,7 @@ describe("the intake", () => {
     expect([answered, submitted]).toEqual([[1, 1, 2], []]);
   });
 
-  test("repeats large results at the pace of large reads", () => {
+  test("paces resent large results like large reads", () => {
     const result = new Uint8Array(60_000);
     overrides = { lookup: (request) => ({ request, status: "OK", instance: 1, resultDigest: cluster.id, result }) };
     const { intake, authenticity } = intakeOf();
@@ -238,7 +238,7 @@ describe("the intake", () => {
     expect(closed).toEqual(granted ? [] : ["REVOKED"]);
   });
 
-  test("hands over what is authentic, and ends the connection of whatever is not", () => {
+  test("submits authentic requests, and closes the connection on a bad MAC, signature, session or cluster", () => {
     const { authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
     expect(judge(connection, client.send(), "authentic")).toBe(true);
@@ -259,7 +259,7 @@ describe("the intake", () => {
     expect(submitted).toEqual(["1.1"]);
   });
 
-  test("advice comes before blame: an old view, MACs where a signature is due, a replica that stops", () => {
+  test("answers NEWER_VIEW, MUST_SIGN or BUSY, where they apply, instead of punishing an unverifiable MAC", () => {
     const { authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
     expect(judge(connection, client.send({ view: 7 }), "unproven")).toBe(true);
@@ -273,7 +273,7 @@ describe("the intake", () => {
     expect(connection.closed).toBeNull();
   });
 
-  test("a replica far behind takes no ordered request: the log brings it; everything else it takes", () => {
+  test("drops ordered requests while the replica is far behind, but accepts reads", () => {
     const { intake } = intakeOf();
     let submittedToStage = 0;
     submitToStage = () => ++submittedToStage > 0;
@@ -289,20 +289,20 @@ describe("the intake", () => {
     expect(connection.frames).toEqual([]);
   });
 
-  test("who lost his rights hears so, or what was executed before, if the application lets that go", () => {
+  test("refuses a revoked client's new requests, but repeats earlier results unless the application withholds them", () => {
     const { authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
     permitted = false;
     judge(connection, client.send(), "authentic");
     executed = true;
     judge(connection, client.send(), "authentic");
-    leaves = false;
+    maySend = false;
     judge(connection, client.send(), "authentic");
     expect(answers(client, connection)).toEqual(["1 REFUSED", "2 OK"]);
     expect(submitted).toEqual([]);
   });
 
-  test("reads that were in the stage while others were taken wait within the bound of their client (section 8)", () => {
+  test("enforces the per-client limit on waiting reads after their authentication too (section 8)", () => {
     const { intake, authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
     for (let count = 0; count < 5_000 && intake.counts.busy < 3; count++) {
@@ -311,7 +311,7 @@ describe("the intake", () => {
     expect([intake.counts.busy, intake.readsWaiting]).toEqual([3, WAITING_PER_CLIENT_MAX]);
   });
 
-  test("a replica that has not heard the others answers local reads only (section 3)", () => {
+  test("answers only local reads until the replica has heard from the others (section 3)", () => {
     intakeOf(cluster, false).authenticity.keysOf(client.id, client.keys);
     for (const ackedBelow of [0, LOCAL_READ]) {
       judge(connection, client.send({ fields: { kind: "unordered", ackedBelow } }), "authentic");
@@ -319,7 +319,7 @@ describe("the intake", () => {
     expect(answers(client, connection)).toEqual(["1 NOT_READY", "2 OK"]);
   });
 
-  test("MACs never stand in for a signature that the cluster demands", () => {
+  test("answers MUST_SIGN to a request with valid MACs if the cluster requires signatures", () => {
     const { authenticity } = intakeOf({ ...cluster, signedRequests: true });
     authenticity.keysOf(client.id, client.keys);
     judge(connection, client.send(), "authentic");
@@ -327,7 +327,7 @@ describe("the intake", () => {
     expect(submitted).toEqual([]);
   });
 
-  test("without room in its stage it says BUSY, to the client's own requests only (section 8)", () => {
+  test("answers BUSY if its stage is full, but still punishes foreign and malformed requests (section 8)", () => {
     const { intake, authenticity } = intakeOf();
     authenticity.keysOf(client.id, client.keys);
     roomInStage = false;
@@ -346,7 +346,7 @@ describe("the intake", () => {
     expect(submitted).toEqual([]);
   });
 
-  test("replies of a batch: those of one connection in one go and in their order, the rest at once", () => {
+  test("sends a batch's replies in order, in one write per connection where the transport allows it", () => {
     const { intake, authenticity } = intakeOf();
     const other = new TestClient("another client");
     for (const each of [client, other]) authenticity.keysOf(each.id, each.keys);

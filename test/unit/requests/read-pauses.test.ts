@@ -22,13 +22,13 @@ function replica() {
   };
 }
 
-it("a client that is alone never pauses, whatever it writes and reads itself", () => {
+it("the only active client is never paused after large reads", () => {
   const { write, read } = replica();
   write("a");
   expect([read("a", 1_000), read("a"), read("a")]).toEqual([0, 0, 0]);
 });
 
-it("beside a writer, it pauses for ten times the duration of its read; beside one that wrote long ago, it does not", () => {
+it("a large read pauses its client for ten times its duration, but only if another client wrote recently", () => {
   const { write, read, wait } = replica();
   write("b");
   write("a");
@@ -37,14 +37,14 @@ it("beside a writer, it pauses for ten times the duration of its read; beside on
   expect(read("a")).toBe(0);
 });
 
-it("a small reader counts as another client, an equally large one does not", () => {
+it("a large reader is paused in favour of a small reader, but not of an equally large one", () => {
   const { read } = replica();
   expect([read("b"), read("a")]).toEqual([0, 0]);
   read("c", 1_000, 10);
   expect(read("a")).toBe(200_000);
 });
 
-it("a pause of the process during a read costs its client no more than the read can have taken", () => {
+it("a stall of the process during a small read does not cause a pause for its client", () => {
   const { write, read } = replica();
   write("b");
   expect(read("a", 4_000, 500_000)).toBe(0);
@@ -52,7 +52,7 @@ it("a pause of the process during a read costs its client no more than the read 
   expect(read("a", 10_000, 500_000)).toBe(0);
 });
 
-it("short pauses add up", () => {
+it("short read pauses accumulate until they are long enough to apply", () => {
   const { write, read } = replica();
   write("b");
   expect(Array.from({ length: 3 }, () => read("a", 5_000, 100))).toEqual([0, 2_000, 3_000]);

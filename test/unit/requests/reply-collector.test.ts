@@ -41,11 +41,11 @@ beforeEach(() => {
   delivered = [];
 });
 
-describe("the leader sends a reply", () => {
+describe("the leader's reply collector", () => {
   test.each([
     { n: 4, others: [1, 2] },
     { n: 7, others: [1, 2, 3, 4] },
-  ])("of $n when it has the MACs of a quorum, its own included, and once", ({ n, others }) => {
+  ])("sends each reply once, when it has MACs from a quorum of $n replicas including its own", ({ n, others }) => {
     const collector = collectorOf({ n });
     collector.executed(1, [replyAt(0), replyAt(1)]);
     for (const replica of others) {
@@ -59,7 +59,7 @@ describe("the leader sends a reply", () => {
     expect(delivered, "what is late is dropped").toEqual(all);
   });
 
-  test("only after it has executed the request itself, however many MACs came before", () => {
+  test("sends a reply only after the leader has executed the request, however many MACs came before", () => {
     const collector = collectorOf();
     for (const replica of [1, 2, 3]) collector.add(replica, 1, macs(replica, [0]));
     expect(delivered).toEqual([]);
@@ -67,7 +67,7 @@ describe("the leader sends a reply", () => {
     expect(delivered).toEqual(["0 by 1 2"]);
   });
 
-  test("each at its own place: replies that all send, and MACs that a replica does not give, leave gaps", () => {
+  test("matches MACs to replies by batch position, and skips gaps", () => {
     const collector = collectorOf();
     collector.executed(1, [replyAt(0), null, replyAt(2), replyAt(3)]);
     collector.add(1, 1, macs(1, [0, null, 2, null]));
@@ -77,7 +77,7 @@ describe("the leader sends a reply", () => {
     expect(delivered).toEqual(["2 by 1 2", "0 by 1 3", "3 by 2 3"]);
   });
 
-  test("not with two lists of one replica", () => {
+  test("counts two MAC lists from the same replica only once", () => {
     const collector = collectorOf();
     collector.add(1, 1, macs(1, [0]));
     collector.executed(1, [replyAt(0)]);
@@ -87,7 +87,7 @@ describe("the leader sends a reply", () => {
     expect(delivered).toEqual(["0 by 1 3"]);
   });
 
-  test("with lists of any length: what is cut counts as missing, what is too much is ignored", () => {
+  test("treats truncated MACs as missing and ignores surplus ones", () => {
     const collector = collectorOf({ n: 7 });
     collector.executed(1, [replyAt(0), replyAt(1)]);
     collector.add(1, 1, new Uint8Array(0));
@@ -102,20 +102,20 @@ describe("the leader sends a reply", () => {
   });
 });
 
-describe("the memory for replies and MACs", () => {
+describe("the reply collector's buffer", () => {
   const answer = (collector: ReplyCollector, instance: number): boolean => {
     delivered = [];
     for (const replica of [1, 2]) collector.add(replica, instance, macs(replica, [0]));
     return delivered.length > 0;
   };
 
-  test("holds 64 instances", () => {
+  test("keeps the last 64 instances", () => {
     const collector = collectorOf();
     for (let instance = 1; instance <= 100; instance++) collector.executed(instance, [replyAt(0)]);
     expect([36, 37, 100].map((instance) => answer(collector, instance))).toEqual([false, true, true]);
   });
 
-  test("holds 16 MiB of requests and results, and always the newest; what is answered gives its room back", () => {
+  test("keeps at most 16 MiB but always the newest instance, and frees the space of sent replies", () => {
     const collector = collectorOf();
     const mebibyte = 1024 * 1024;
     for (let instance = 1; instance <= 20; instance++) collector.executed(instance, [replyAt(0, mebibyte)]);
@@ -126,7 +126,7 @@ describe("the memory for replies and MACs", () => {
     expect([8, 23].map((instance) => answer(collector, instance))).toEqual([false, true]);
   });
 
-  test("takes MACs for the next 64 instances only, also after many without anything to collect", () => {
+  test("accepts MACs only for the next 64 instances, also after many with nothing to collect", () => {
     const collector = collectorOf({ executedUpTo: 1_000 });
     for (const replica of [1, 2]) {
       for (const instance of [1_000, 1_064, 1_065]) collector.add(replica, instance, macs(replica, [0]));
@@ -141,7 +141,7 @@ describe("the memory for replies and MACs", () => {
   });
 });
 
-test("a client that is unknown to a replica has zeros at its place", () => {
+test("macsByPlace writes zeros at the batch positions without a MAC", () => {
   expect(macsByPlace([null, "x".repeat(16), null])).toEqual(
     Buffer.concat([new Uint8Array(16), utf8("x".repeat(16)), new Uint8Array(16)]),
   );

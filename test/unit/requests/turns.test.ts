@@ -1,4 +1,4 @@
-/** Whose request a worker gets next, and in which order what it says leaves (protocol section 8). */
+/** Which request a worker gets next, and the order in which outcomes are released (protocol section 8). */
 import { describe, expect, test } from "vitest";
 import { utf8 } from "../../../protocol/base/bytes.ts";
 import { reject } from "../../../protocol/base/errors.ts";
@@ -19,20 +19,20 @@ import { ConnectionOrder } from "../../../server/requests/intake-stage/order.ts"
 import { Turns } from "../../../server/requests/intake-stage/turns.ts";
 import { TestConnection } from "./intake-requests.ts";
 
-describe("turns", () => {
-  test("one of each client in turn, each client's own in order", () => {
+describe("the intake's round-robin queue", () => {
+  test("takes one item per client in turn, and each client's items in order", () => {
     const turns = new Turns<string>();
     for (const item of ["a1", "a2", "a3", "a4", "b1", "b2", "c1"]) turns.push(item.slice(0, 1), item);
     const taken: (string | undefined)[] = [];
     for (let count = 0; count < 4; count++) taken.push(turns.take(() => true));
-    // Whoever comes meanwhile does not wait for the flood.
+    // A client that arrives later does not wait for the whole backlog.
     turns.push("d", "d1");
     while (turns.size > 0) taken.push(turns.take(() => true));
     expect(taken).toEqual(["a1", "b1", "c1", "a2", "b2", "a3", "d1", "a4"]);
     expect(turns.take(() => true)).toBeUndefined();
   });
 
-  test("what does not fit stays, with its turn", () => {
+  test("keeps an item that does not fit at the head of the queue", () => {
     const turns = new Turns<string>();
     turns.push("a", "large");
     turns.push("b", "small");
@@ -43,10 +43,10 @@ describe("turns", () => {
   });
 });
 
-describe("the order of outcomes", () => {
+describe("the per-connection order of intake outcomes", () => {
   const outcome = (code: string) => reject("ignore", code);
 
-  test("an outcome waits for those before it on its connection only", () => {
+  test("holds an outcome back only for earlier ones on the same connection", () => {
     const released: string[] = [];
     const order = new ConnectionOrder((connection, settled) => {
       released.push(`${connection.id === one.id ? "one" : "two"} ${"code" in settled ? settled.code : ""}`);
@@ -67,7 +67,7 @@ describe("the order of outcomes", () => {
     expect(() => order.settle(third, outcome("again"))).toThrow("one outcome");
   });
 
-  test("the rest of an ended connection is let go, and leaves its room", () => {
+  test("discards the remaining requests of a closed connection and frees their capacity", () => {
     const released: string[] = [];
     const order = new ConnectionOrder((_, settled) => {
       released.push("code" in settled ? settled.code : "");
@@ -77,7 +77,7 @@ describe("the order of outcomes", () => {
     const places = [1, 2, 3].map(() => order.join(connection, 10));
     order.settle(places[0] as (typeof places)[0], outcome("1"));
     expect(order.waiting).toBe(0);
-    // A line of its own: nothing of the old one leaves with it.
+    // This request starts a new queue, so the discarded ones are not released with it.
     const late = order.join(connection, 10);
     order.settle(places[1] as (typeof places)[0], outcome("2"));
     expect(released).toEqual(["1"]);
@@ -85,7 +85,7 @@ describe("the order of outcomes", () => {
     expect(released).toEqual(["1", "late"]);
   });
 
-  test("one client has a bound, whatever its connections", () => {
+  test("limits a client's waiting requests across all its connections", () => {
     const order = new ConnectionOrder(() => true);
     const places = Array.from({ length: INTAKE_REQUESTS_PER_CLIENT_MAX }, () => order.join(new TestConnection("a"), 1));
     expect(order.room("a", 1)).toBe(false);
@@ -94,7 +94,7 @@ describe("the order of outcomes", () => {
     expect(order.room("a", 1)).toBe(true);
   });
 
-  test("everybody together has a bound, too", () => {
+  test("limits the waiting bytes and requests of all clients together", () => {
     const order = new ConnectionOrder(() => true);
     const bytes = INTAKE_BYTES_PER_CLIENT_MAX;
     for (let client = 0; client < INTAKE_BYTES_MAX / bytes; client++) {
@@ -108,8 +108,8 @@ describe("the order of outcomes", () => {
   });
 });
 
-describe("batches between threads", () => {
-  test("decode to what they were", () => {
+describe("batches between the intake and its worker threads", () => {
+  test("decode to the original requests and answers", () => {
     const requests = [
       { keys: utf8("k".repeat(64)), envelope: utf8("envelope"), request: utf8("request") },
       { keys: new Uint8Array(0), envelope: new Uint8Array(0), request: new Uint8Array(70_000).fill(7) },

@@ -10,22 +10,25 @@ import { awaitResult, connectedToStore, errorOf, opened } from "../../../unit/cl
 const CALLS: [string, (kv: Kv<string>) => Promise<unknown>][] = [
   ["put", (kv) => kv.put("a", "1")],
   ["get", (kv) => kv.get("a")],
-  ["put with its own time-out", (kv) => kv.put("a", "1", { timeoutMs: 1_000 })],
+  ["put with its own timeout", (kv) => kv.put("a", "1", { timeoutMs: 1_000 })],
   ["local get", (kv) => kv.get("a", { consistency: "local" })],
 ];
 
-test.each(CALLS)("%s succeeds after a block before or after it was sent", async (_, call) => {
-  for (const sent of [false, true]) {
-    const { clock, cluster, kv } = await connectedToStore();
-    for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(80);
-    const result = call(kv);
-    if (sent) await clock.settle();
-    clock.now += 10_000;
-    await expect(awaitResult(clock, result, 1_000)).resolves.toBeDefined();
-  }
-});
+test.each(CALLS)(
+  "%s succeeds although the event loop was blocked for 10 s before or after it was sent",
+  async (_, call) => {
+    for (const sent of [false, true]) {
+      const { clock, cluster, kv } = await connectedToStore();
+      for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(80);
+      const result = call(kv);
+      if (sent) await clock.settle();
+      clock.now += 10_000;
+      await expect(awaitResult(clock, result, 1_000)).resolves.toBeDefined();
+    }
+  },
+);
 
-test("connecting goes on after a block", async () => {
+test("connect keeps trying after the event loop was blocked for longer than its timeout", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   for (const replica of cluster.replicas) replica.down = true;
@@ -37,7 +40,7 @@ test("connecting goes on after a block", async () => {
   expect((await awaitResult(clock, connecting, 2_000)).replicas()[0]?.connected).toBe(true);
 });
 
-test("a call still times out in a program that is blocked again and again, and names the block", async () => {
+test("a call still times out if the event loop is blocked repeatedly, and the error mentions the blocking", async () => {
   const { clock, cluster, kv } = await connectedToStore();
   cluster.paused = true;
   const failed = kv.put("a", "1").catch((error: unknown) => error);
@@ -50,7 +53,7 @@ test("a call still times out in a program that is blocked again and again, and n
   });
 });
 
-test("a lease that was lost during a block names it", async () => {
+test("a lease that is lost while the event loop is blocked gives the blocking as the reason", async () => {
   const { clock, kv } = await connectedToStore();
   const lease = await awaitResult(clock, kv.lease(30));
   clock.now += 25_000;
@@ -59,7 +62,7 @@ test("a lease that was lost during a block names it", async () => {
   expect(await errorOf(clock, kv.lock("l", { lease }))).toBe(lease.signal.reason);
 });
 
-test("after a block, what has arrived is read before a timer runs", async () => {
+test("after the event loop was blocked, the client reads pending socket data before it runs a due timer", async () => {
   const server = createServer().listen(0, "127.0.0.1");
   await once(server, "listening");
   const near = connect((server.address() as AddressInfo).port, "127.0.0.1");

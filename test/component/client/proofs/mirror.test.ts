@@ -21,11 +21,11 @@ import { SignedStore, type Site, site } from "../../../unit/apps/mirror/signed-s
 import { Notary, WRITER } from "../../../unit/protocol/proofs/notary.ts";
 
 const HOUR_MS = 3_600_000;
-const PATIENT = { timeoutMs: HOUR_MS, maxAgeMs: HOUR_MS };
+const LONG_LIMITS = { timeoutMs: HOUR_MS, maxAgeMs: HOUR_MS };
 const FOUR = { "pub/a": "1", "pub/b": "2", "pub/c": "3", "pub/d": "4" };
 
 function readerOf(store: SignedStore, sites: readonly { url: string }[], more: Partial<MirrorOptions<string>> = {}) {
-  return connectMirror({ cluster: store.notary.file, urls: sites.map(({ url }) => url), ...PATIENT, ...more });
+  return connectMirror({ cluster: store.notary.file, urls: sites.map(({ url }) => url), ...LONG_LIMITS, ...more });
 }
 
 async function keysOf(entries: AsyncIterable<{ key: string }>): Promise<string[]> {
@@ -41,15 +41,15 @@ const changed = (answer: Answer, change: Partial<ReceiptParts>) => ({
 });
 const fault = (code: string, reason?: string) => ({ code, ...(reason ? { detail: { reason } } : {}) });
 
-/** Answers without a socket, so that no time-out of an answer can come first. */
+/** Stubs `fetch` to answer without a socket, so that the request cannot time out. */
 function answerAtOnce(answer: (target: string) => Answer): { url: string } {
   vi.stubGlobal("fetch", async (url: string) => new Response(new Uint8Array(answer(url).body)));
   onTestFinished(() => void vi.unstubAllGlobals());
   return { url: "http://127.0.0.1/" };
 }
 
-describe("an honest mirror", () => {
-  test("lets a reader skip or report a value that its codec rejects", async () => {
+describe("reading from an honest mirror", () => {
+  test("skips or reports a value that the codec rejects, as onInvalid specifies", async () => {
     const store = new SignedStore({ ...FOUR, "pub/b": "{" });
     const reader = await readerOf(store, [await site(store.mirror())], { codec: json<string>() });
     expect(await keysOf(reader.range({ prefix: "pub/", limit: 2, onInvalid: "skip" }))).toEqual(["pub/a", "pub/c"]);
@@ -59,7 +59,7 @@ describe("an honest mirror", () => {
     await expect(reader.page({ prefix: "pub/" })).rejects.toThrow(/^"pub\/b": .*client \w{8} wrote it; pass onInvalid/);
   });
 
-  test("proves a value with its stamp, and an absence", async () => {
+  test("verifies a value with its writer and time, and the absence of a key", async () => {
     const store = new SignedStore(FOUR);
     store.write({ "pub/b": "two" });
     const reader = await readerOf(store, [await site(store.mirror())]);
@@ -79,7 +79,7 @@ describe("an honest mirror", () => {
     expect(await reader.page({ key: "pub/z" })).toMatchObject({ entries: [], revision: 2n, signers: [0, 1, 2] });
   });
 
-  test("proves ranges page by page", async () => {
+  test("verifies a range page by page", async () => {
     const store = new SignedStore(FOUR);
     const mirror = await site(store.mirror());
     const reader = await readerOf(store, [{ url: `${mirror.url}base/path` }]);
@@ -93,26 +93,26 @@ describe("an honest mirror", () => {
     expect(await keysOf(reader.range({ prefix: "pub/x" }))).toEqual([]);
   });
 
-  test("may have no keys, or the prefix of all keys", async () => {
+  test("works for a prefix without keys and for the empty prefix", async () => {
     const empty = new SignedStore({ other: "1" });
     expect(await (await readerOf(empty, [await site(empty.mirror())])).get("pub/a")).toBeNull();
     const whole = new SignedStore({ a: "1", "\xff\xff": "2" }, "");
     expect(await keysOf((await readerOf(whole, [await site(whole.mirror())])).range({}))).toHaveLength(2);
   });
 
-  test("serves binary keys of the greatest length, and the largest values", async () => {
+  test("returns binary keys of the maximum length and values of the maximum size", async () => {
     const odd = `pub/${latin1(Uint8Array.from({ length: 4_092 }, (_, at) => at))}`;
     const large = "\xff".repeat(1536 * 1024);
     const store = new SignedStore({ [odd]: large, "pub/a b+c&d=%/..": large, "pub/e": "" });
     const { url } = await site(store.mirror());
-    const reader = await connectMirror({ cluster: store.notary.file, urls: [url], codec: bytes, ...PATIENT });
+    const reader = await connectMirror({ cluster: store.notary.file, urls: [url], codec: bytes, ...LONG_LIMITS });
     for (const key of [odd, "pub/a b+c&d=%/.."])
       expect((await reader.get(bytesOf(key)))?.value.length).toBe(large.length);
     expect(await keysOf(reader.range({ from: bytesOf(odd), to: "pub0" }))).toHaveLength(3);
     await expect((await readerOf(store, [{ url }])).get(bytesOf(odd))).rejects.toMatchObject(fault("DECODE_FAILED"));
   });
 
-  test("says which keys it has", async () => {
+  test("fails with NOT_MIRRORED outside the mirrored prefix, and names that prefix", async () => {
     const store = new SignedStore(FOUR);
     const reader = await readerOf(store, [await site(store.mirror())]);
     const outside = { code: "NOT_MIRRORED", message: expect.stringContaining("begin with pub/") };
@@ -120,41 +120,43 @@ describe("an honest mirror", () => {
     await expect(reader.page({ from: "pub/a" })).rejects.toMatchObject({ code: "NOT_MIRRORED" });
   });
 
-  test("is read by quorate/verify, which offers nothing else but verifyReceipt", async () => {
+  test("works through quorate/verify, which exports only connectMirror, verifyReceipt and QuorateError", async () => {
     expect(Object.keys(portable).sort()).toEqual(["QuorateError", "connectMirror", "verifyReceipt"]);
     const store = new SignedStore(FOUR);
     const { url } = await site(store.mirror());
     const reader = await portable.connectMirror({
       cluster: JSON.stringify(store.notary.file),
       urls: [url],
-      ...PATIENT,
+      ...LONG_LIMITS,
     });
     expect((await reader.get("pub/c"))?.value).toBe("3");
   });
 
-  test("costs the signatures of a head only once", async () => {
+  test("verifies the signatures of a tree head only once for several reads", async () => {
     const store = new SignedStore(FOUR);
     const trust = store.notary.trust();
     const verify = vi.fn(trust.crypto.verify);
     const urls = [(await site(store.mirror())).url];
-    const reader = new Mirror({ ...trust, crypto: { ...trust.crypto, verify } }, { urls, ...PATIENT });
+    const reader = new Mirror({ ...trust, crypto: { ...trust.crypto, verify } }, { urls, ...LONG_LIMITS });
     for (const key of Object.keys(FOUR)) await reader.get(key);
     expect(verify).toHaveBeenCalledTimes(3);
   });
 });
 
-describe("mirror, cache", () => {
-  test("is asked last if the lookup of its name is slow", async () => {
+describe("a faulty or malicious mirror", () => {
+  test("is tried last if its DNS lookup is slow", async () => {
     const store = new SignedStore(FOUR);
     const [slow, other] = [await site(store.mirror()), await site(store.mirror())];
     const readWith = (hasSlowName: (url: string) => Promise<boolean>) =>
-      new Mirror(store.notary.trust(), { urls: [slow.url, other.url], ...PATIENT }, hasSlowName).page({ key: "pub/a" });
+      new Mirror(store.notary.trust(), { urls: [slow.url, other.url], ...LONG_LIMITS }, hasSlowName).page({
+        key: "pub/a",
+      });
     expect(await readWith(async (url) => url === slow.url)).toMatchObject({ url: other.url });
     expect(slow.asked).toEqual([]);
     expect(await readWith(async () => true)).toMatchObject({ url: slow.url });
   });
 
-  test("can refuse: the reader goes to the next one, and stays there", async () => {
+  test("is skipped if it sends an error, a redirect or garbage, and the reader stays with the working mirror", async () => {
     const store = new SignedStore(FOUR);
     const honest = await site(store.mirror());
     const sites = [
@@ -177,7 +179,7 @@ describe("mirror, cache", () => {
     await expect(none).rejects.toMatchObject({ code: "RECEIPT_INVALID", detail: { faults } });
   });
 
-  test("can serve a true state up to maxAgeMs old, and no older or later one", async () => {
+  test("cannot serve a signed state that is older than maxAgeMs or dated in the future", async () => {
     const store = new SignedStore(FOUR);
     const readAt = async (timeMs: number) =>
       (await readerOf(store, [await site(store.mirror({ timeMs }))])).get("pub/a");
@@ -186,7 +188,7 @@ describe("mirror, cache", () => {
     await expect(readAt(Date.now() + 2 * HOUR_MS)).rejects.toMatchObject(fault("STALE", "FUTURE"));
   });
 
-  test("cannot keep a head that the reader has verified from growing old", async () => {
+  test("cannot serve a tree head beyond maxAgeMs, even one that the reader has already verified", async () => {
     const store = new SignedStore(FOUR);
     const reader = await readerOf(store, [await site(store.mirror())]);
     await reader.get("pub/a");
@@ -231,7 +233,7 @@ describe("mirror, cache", () => {
     }
   });
 
-  test("cannot hide a key by answering another question", async () => {
+  test("cannot hide a key by sending the proof for a different query", async () => {
     const store = new SignedStore(FOUR);
     const honest = store.mirror();
     const liar = await site(honest);
@@ -252,7 +254,7 @@ describe("mirror, cache", () => {
     await expect(reader.get("pub/b")).rejects.toMatchObject(fault("RECEIPT_INVALID", "PROOF"));
   });
 
-  test("cannot hide a key behind the head of another prefix", async () => {
+  test("cannot hide a key by sending the signed tree head of a narrower prefix", async () => {
     const store = new SignedStore({ "pub/a": "1", "pub/b/1": "2", "pub/c": "3" }, "pub/b/");
     const honest = store.mirror();
     const reader = await readerOf(store, [await site(() => honest("/range"))]);
@@ -261,7 +263,7 @@ describe("mirror, cache", () => {
     }
   });
 
-  test("cannot hide the end of a range behind a short page, or overfill a page", async () => {
+  test("cannot truncate a range with short pages, or exceed the page limit", async () => {
     const store = new SignedStore(FOUR);
     const honest = store.mirror();
     const liar = await site((target) => honest(target.replace(/limit=\d+/, "limit=1")));
@@ -272,7 +274,7 @@ describe("mirror, cache", () => {
     expect(await keysOf(reader.range({ prefix: "pub/", pageSize: 3 }))).toEqual(Object.keys(FOUR));
   });
 
-  test("cannot go back", async () => {
+  test("cannot roll the reader back to an older revision", async () => {
     const store = new SignedStore(FOUR);
     const old = store.mirror();
     store.write({ "pub/a": null });
@@ -285,7 +287,7 @@ describe("mirror, cache", () => {
     await expect(later.get("pub/a")).rejects.toMatchObject(fault("STALE", "BEHIND"));
   });
 
-  test("cannot go back by delaying an answer", async () => {
+  test("cannot roll the reader back by delaying an old answer until after a newer one", async () => {
     const store = new SignedStore(FOUR);
     const old = store.mirror();
     store.write({ "pub/a": "new" });
@@ -304,7 +306,7 @@ describe("mirror, cache", () => {
     expect(await delayed).toMatchObject({ value: "new" });
   });
 
-  test("cannot raise the reader's revision with an answer that is refused", async () => {
+  test("cannot raise the reader's minimum revision with an answer that the reader rejects", async () => {
     const store = new SignedStore(FOUR);
     const honest = await site(store.mirror());
     store.write({ "pub/a": "new" });
@@ -312,7 +314,7 @@ describe("mirror, cache", () => {
     expect(await reader.get("pub/a")).toMatchObject({ value: "1" });
   });
 
-  test("cannot change any byte of an answer", () => {
+  test("cannot change any byte of an answer or truncate it without detection", () => {
     const store = new SignedStore(FOUR);
     const { body } = store.mirror()("/get?key=pub/b");
     const answers = new MirrorAnswers(store.notary.trust(), { maxAgeMs: HOUR_MS, minRevision: 0 });
@@ -325,7 +327,7 @@ describe("mirror, cache", () => {
     }
   });
 
-  test("cannot hold the reader, or fill its memory", async () => {
+  test("cannot stall the reader beyond its timeout or make it buffer more than 8 MiB", async () => {
     const store = new SignedStore(FOUR);
     const silent = await site(() => undefined);
     const stalling = await site((_, response) => void response.writeHead(200).write("quorate/"));
@@ -350,8 +352,8 @@ describe("mirror, cache", () => {
   });
 });
 
-describe("minRevision", () => {
-  /** Keeps for ever whatever it may keep at all. */
+describe("reading from a mirror through an HTTP cache", () => {
+  /** A cache that stores every cacheable answer forever. */
   function cacheOf(origin: () => (target: string) => Answer): (target: string) => Answer {
     const kept = new Map<string, Answer>();
     return (target) => {
@@ -361,7 +363,7 @@ describe("minRevision", () => {
     };
   }
 
-  test("is reached through a cache, also if the mirror gets the write late", async () => {
+  test("retries until the answer reaches minRevision, even if the mirror receives the write late", async () => {
     const store = new SignedStore(FOUR);
     const old = store.mirror();
     const minRevision = store.write({ "pub/a": "new" });
@@ -376,7 +378,7 @@ describe("minRevision", () => {
     expect(cache.asked.slice(1)).toEqual(["/get?key=pub/a", "/get?key=pub/a&min=2", "/get?key=pub/a&min=2"]);
   });
 
-  test("a cache's old answer is passed by, also if nothing was written since", async () => {
+  test("bypasses a cached answer that is too old, even if nothing was written since", async () => {
     const store = new SignedStore(FOUR);
     let origin = store.mirror({ timeMs: 1 });
     const cached = cacheOf(() => origin);
@@ -386,12 +388,12 @@ describe("minRevision", () => {
   });
 });
 
-describe("views", () => {
+describe("a mirror reader across membership changes", () => {
   function rotate({ notary }: SignedStore, ids: readonly number[], timeMs = Date.now()): void {
     for (const id of ids) notary.change((view) => notary.world.rotating(view, id), timeMs);
   }
 
-  test("are fetched only for a head of an unknown view, and can be handed on", async () => {
+  test("fetches views only for a tree head from an unknown view, and can pass them to another reader", async () => {
     const store = new SignedStore(FOUR);
     const mirror = await site(store.mirror());
     const reader = await readerOf(store, [mirror]);
@@ -405,7 +407,7 @@ describe("views", () => {
     expect(verifyReceipt(receipt, { cluster: store.notary.file }).get("pub/b")).toMatchObject({ value: "2" });
   });
 
-  test("must be signed by the view before", async () => {
+  test("rejects a view chain that is forged, malformed or lacks the view of the tree head", async () => {
     const store = new SignedStore(FOUR);
     const before = store.notary.views;
     rotate(store, [0]);
@@ -425,7 +427,7 @@ describe("views", () => {
     }
   });
 
-  test("Q old keys sign no head for a reader that knows the end of their view, not even one that it has verified", async () => {
+  test("rejects a tree head signed by a quorum of a view that had already ended, even one it verified earlier", async () => {
     const store = new SignedStore(FOUR);
     const thief = store.mirror();
     const mirror = await site(thief);
@@ -438,7 +440,7 @@ describe("views", () => {
     await expect(reader.get("pub/a")).rejects.toMatchObject(fault("RECEIPT_INVALID", "VIEW_ENDED"));
   });
 
-  test("a head from just before the end of a view counts only while more than f signers have their keys", async () => {
+  test("accepts a tree head from just before a view ended only while f+1 of its signers have not rotated their keys", async () => {
     const store = new SignedStore(FOUR);
     const old = answerAtOnce(store.mirror());
     const read = async () => (await readerOf(store, [old], { views: store.notary.views, timeoutMs: 50 })).get("pub/a");
@@ -449,7 +451,7 @@ describe("views", () => {
   });
 });
 
-describe("wrong arguments", () => {
+describe("invalid arguments to the mirror reader", () => {
   const store = new SignedStore();
 
   test.each([
@@ -464,7 +466,7 @@ describe("wrong arguments", () => {
     { timeoutMs: 0 },
     { minRevision: 5 },
     { maxAge: 5 },
-  ])("connectMirror refuses %o", async (wrong) => {
+  ])("connectMirror rejects %o", async (wrong) => {
     const connecting = readerOf(store, [{ url: "http://127.0.0.1/" }], wrong as object);
     await expect(connecting).rejects.toMatchObject(fault("INVALID_ARGUMENT"));
   });
@@ -475,13 +477,13 @@ describe("wrong arguments", () => {
     { prefix: "pub/", revision: 3n },
     { prefix: "pub/", limit: -1 },
     { prefix: "pub/", continuation: "=61" },
-  ])("page refuses %o, and asks nobody", async (wrong) => {
+  ])("page rejects %o without sending a request", async (wrong) => {
     const mirror = await site(() => undefined);
     await expect((await readerOf(store, [mirror])).page(wrong)).rejects.toMatchObject(fault("INVALID_ARGUMENT"));
     expect(mirror.asked).toEqual([]);
   });
 
-  test("a cluster in crash mode has no mirrors", async () => {
+  test("connectMirror rejects a cluster in crash mode", async () => {
     const { file } = new Notary({ n: 3, mode: "cft" });
     await expect(connectMirror({ cluster: file, urls: ["http://127.0.0.1/"] })).rejects.toThrow("crash mode");
   });

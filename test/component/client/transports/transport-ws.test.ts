@@ -16,7 +16,7 @@ import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
 import { randomBytes } from "../../../support/random.ts";
 import { madeCertificate } from "../../network/certificates.ts";
 
-const PATIENT = { timeout: 60_000 };
+const LONG_POLL = { timeout: 60_000 };
 const GREETING = Buffer.from("hello");
 const OPCODES = { BINARY: 2, CLOSE: 8, PING: 9 } as const;
 
@@ -38,9 +38,9 @@ function dial(clientPort: number, scheme: "ws" | "wss" = "ws", host = "127.0.0.1
     onClosed: (closed) => ends.push(closed),
   });
   cleanups.push(() => channel.close());
-  const received = (count: number) => expect.poll(() => frames.length, PATIENT).toBe(count);
+  const received = (count: number) => expect.poll(() => frames.length, LONG_POLL).toBe(count);
   const ended = async (): Promise<ChannelClosed | undefined> => {
-    await expect.poll(() => ends.length, PATIENT).toBe(1);
+    await expect.poll(() => ends.length, LONG_POLL).toBe(1);
     return ends[0];
   };
   return { channel, frames, received, ended };
@@ -53,7 +53,7 @@ async function listen(server: net.Server): Promise<number> {
   return (server.address() as AddressInfo).port;
 }
 
-/** Greets, and returns each message. An empty message makes it close the connection. */
+/** Sends a greeting, then echoes each message. An empty message makes it close the connection. */
 function echo(socket: WebSocket): void {
   socket.send(GREETING);
   socket.on("message", (data: Buffer) => (data.length > 0 ? socket.send(data) : socket.close(4403, "schön")));
@@ -116,7 +116,7 @@ test.for([
   ["ws with TLS", "wss", () => wssServer({ trusted: true })],
   ["uWebSockets.js", "ws", uwsServer],
 ] as const)(
-  "%s: frames of all sizes on two channels, and the reason for closing",
+  "%s: exchanges frames of all sizes on two channels at once, and reports the close code and reason",
   async ([, scheme, start], { skip }) => {
     if (start === uwsServer && noUws !== null) skip(noUws);
     const port = await start();
@@ -136,7 +136,7 @@ test.for([
   },
 );
 
-describe("an open channel", () => {
+describe("an open WebSocket channel", () => {
   test("joins fragments, ignores text, and answers pings", async () => {
     const port = await wsServer((socket) => {
       socket.send("text");
@@ -149,7 +149,7 @@ describe("an open channel", () => {
     expect(Buffer.from(frames[0] ?? []).toString()).toBe("\x01ping");
   });
 
-  test("counts the bytes that a server does not read, and ends if answers to its pings pile up", async () => {
+  test("counts the bytes that the server has not read, and closes if unsent pongs pile up", async () => {
     let server: net.Socket | undefined;
     const port = await rawServer((socket, accepting) => {
       server = socket.pause();
@@ -163,7 +163,7 @@ describe("an open channel", () => {
     expect(await ended()).toMatchObject({ code: 1006 });
   });
 
-  test("counts the bytes of a message until it is complete, and not those of pings", async () => {
+  test("counts the bytes of a partly received message in arrivingBytes, but not those of pings", async () => {
     const frame = serverFrame(OPCODES.BINARY, GREETING);
     let server: net.Socket | undefined;
     const port = await rawServer((socket, accepting) => {
@@ -177,7 +177,7 @@ describe("an open channel", () => {
     await ponged;
     expect(channel.arrivingBytes).toBe(0);
     server?.write(frame.subarray(0, 4));
-    await expect.poll(() => channel.arrivingBytes, PATIENT).toBe(4);
+    await expect.poll(() => channel.arrivingBytes, LONG_POLL).toBe(4);
     server?.write(frame.subarray(4));
     await received(2);
     expect(channel.arrivingBytes).toBe(0);
@@ -214,16 +214,19 @@ describe("an open channel", () => {
     [1006, "Invalid WebSocket frame: invalid status code 0", serverFrame(OPCODES.CLOSE, new Uint8Array(2))],
     [1006, "Invalid WebSocket frame: invalid opcode 3", serverFrame(3, GREETING)],
     [1006, "Max payload size exceeded", Uint8Array.of(0x82, 127, 0, 0, 0, 1, 0, 0, 0, 0)],
-  ])("ends with %i '%s'", async (code, reason, bytes) => {
-    const port = await rawServer((socket, accepting) => socket.end(Buffer.concat([Buffer.from(accepting), bytes])));
-    const { frames, ended } = dial(port);
-    expect(await ended()).toEqual({ code, reason });
-    expect(frames).toEqual([]);
-  });
+  ])(
+    "closes with code %i and reason '%s' if the server hangs up or sends an invalid frame",
+    async (code, reason, bytes) => {
+      const port = await rawServer((socket, accepting) => socket.end(Buffer.concat([Buffer.from(accepting), bytes])));
+      const { frames, ended } = dial(port);
+      expect(await ended()).toEqual({ code, reason });
+      expect(frames).toEqual([]);
+    },
+  );
 });
 
-describe("opening", () => {
-  test("the response may come byte by byte", async () => {
+describe("opening a WebSocket channel", () => {
+  test("accepts a handshake response that arrives byte by byte", async () => {
     const port = await rawServer(async (socket, accepting) => {
       socket.setNoDelay(true);
       for (const byte of Buffer.concat([Buffer.from(accepting), serverFrame(OPCODES.BINARY, GREETING)])) {
@@ -245,11 +248,11 @@ describe("opening", () => {
       "Invalid Sec-WebSocket-Accept header",
       (socket, accepting) => socket.write(accepting.replace("accept:", "accept:x")),
     ],
-  ])("fails: %s", async (text, answer) => {
+  ])("fails on a bad handshake response with the reason: %s", async (text, answer) => {
     expect(await dial(await rawServer(answer)).ended()).toEqual({ code: 0, reason: expect.stringContaining(text) });
   });
 
-  test("fails if nobody listens, and ends if it is closed at once", async () => {
+  test("reports code 0 if the channel is closed before it opens or the connection is refused", async () => {
     const server = net.createServer();
     const port = await listen(server);
     const closed = dial(port);
@@ -259,7 +262,7 @@ describe("opening", () => {
     expect(await dial(port).ended()).toEqual({ code: 0, reason: expect.stringContaining("ECONNREFUSED") });
   });
 
-  test("with TLS, the certificate must be trusted and must name the host", async () => {
+  test("rejects a TLS certificate that is untrusted or does not match the host", async () => {
     const unknown = dial(await wssServer({ trusted: false }), "wss");
     expect(await unknown.ended()).toEqual({ code: 0, reason: expect.stringMatching(/self.signed certificate/) });
     const port = await wssServer({ trusted: true, host: "localhost" });
@@ -269,7 +272,7 @@ describe("opening", () => {
 });
 
 test.each(["localhost:7000", "1.2.3.4.5", ":::"])(
-  "a channel to the invalid host %s ends, and names it",
+  "a channel to the invalid host %s closes with a reason that names the host",
   async (host) => {
     expect(await dial(1, "ws", host).ended()).toEqual({ code: 0, reason: expect.stringContaining(host) });
   },
@@ -287,7 +290,7 @@ test("masks each frame with a new key (RFC 6455, section 5.3)", async () => {
   const { channel, received } = dial(port);
   await received(1);
   for (let sent = 0; sent < frames; sent++) channel.send(Uint8Array.of(1));
-  await expect.poll(() => wire.length, PATIENT).toBe(frames * frameBytes);
+  await expect.poll(() => wire.length, LONG_POLL).toBe(frames * frameBytes);
   const masks = Array.from({ length: frames }, (_, at) => wire.readUInt32BE(at * frameBytes + 2));
   expect(new Set(masks).size).toBe(frames);
 });

@@ -8,7 +8,7 @@ import { addressOf } from "../../protocol/view-fixture.ts";
 import { crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, errorOf, opened } from "../fixture.ts";
 
-/** The list of a cluster whose replicas have the ports of others now; those in `moved` are there. */
+/** A signed address list that gives the replicas in `moved` new ports. */
 function listOf(cluster: FakeCluster, moved: readonly number[], number = 1) {
   const { genesis, administrators } = cluster.world;
   const addresses = moved.map((id) => ({ id, ...addressOf(id + 10) }));
@@ -20,7 +20,7 @@ function move(cluster: FakeCluster, ids: readonly number[]): void {
   for (const id of ids) cluster.replica(id).member = { ...cluster.replica(id).member, ...addressOf(id + 10) };
 }
 
-test("a client that reaches one replica is handed the list, finds the others, and keeps it", async () => {
+test("a client that reaches one replica gets the address list from it, finds the moved replicas and saves the list", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   const moved = [1, 2, 3];
@@ -41,7 +41,7 @@ test("a client that reaches one replica is handed the list, finds the others, an
   await awaitResult(clock, kv.close());
 });
 
-test("a client with the list beside its cluster file reaches everybody at once; a wrong list is no obstacle", async () => {
+test("a client with a stored address list connects to all replicas, whether the list is right or wrong", async () => {
   for (const moved of [[0, 1, 2, 3], []]) {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
@@ -55,7 +55,7 @@ test("a client with the list beside its cluster file reaches everybody at once; 
   }
 });
 
-/** Another cluster answers at once at the first addresses of `taken`. The members answer after 500 ms. */
+/** Another cluster answers immediately at the original addresses of `taken`. The real members answer after 500 ms. */
 function withForeign(cluster: FakeCluster, clock: FakeClock, taken: readonly number[]): Transport {
   const foreign = new FakeCluster({ clock });
   for (const replica of foreign.replicas) replica.hello = { cluster: "\x01".repeat(32) };
@@ -83,7 +83,7 @@ const MOVES = {
 };
 
 test.each(Object.entries(MOVES))(
-  "one slow member with %s is enough, whoever has the old addresses",
+  "a client finds the moved replicas through one slow member with %s, although another cluster has their old addresses",
   async (_, moveAway) => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
@@ -97,7 +97,7 @@ test.each(Object.entries(MOVES))(
   },
 );
 
-test("CLUSTER_MISMATCH once the remaining members know no other addresses, or at the timeout if they stay silent", async () => {
+test("connect fails with CLUSTER_MISMATCH once the remaining member has no newer addresses, or at the timeout", async () => {
   for (const [silentAboutLinks, waitMs] of [
     [false, 600],
     [true, 5_000],
@@ -110,7 +110,7 @@ test("CLUSTER_MISMATCH once the remaining members know no other addresses, or at
   }
 });
 
-test("a list is no view: nothing is adopted, and an older one is no news", () => {
+test("an address list does not change the client's view, and a list with an older number is ignored", () => {
   const cluster = new FakeCluster({ clock: new FakeClock() });
   const chain = ViewChain.of(cluster.world.genesis);
   const adopted: number[] = [];

@@ -1,4 +1,4 @@
-/** `Administration` on fake replicas: what an administrator is told. */
+/** `Administration` on fake replicas: results and error messages. */
 import { describe, expect, test } from "vitest";
 import { Administration } from "../../../../client/admin/administration.ts";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
@@ -9,7 +9,7 @@ import { LEVEL_2 } from "../../../support/levels.ts";
 import { behaviours, crypto, FakeClock, FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, errorOf, opened } from "../fixture.ts";
 
-test("signatures of too few administrators: how many there are and must be", async () => {
+test("with too few administrator keys, the error states how many were given and how many must sign", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock, administrators: 3, threshold: 2 });
   for (const replica of cluster.replicas) {
@@ -26,7 +26,7 @@ test("signatures of too few administrators: how many there are and must be", asy
   await awaitResult(clock, administration.close());
 });
 
-test("the administrators are those of the view in force, also for a client that knows only the first one", async () => {
+test("checks administrator keys against the current view, even if the client starts with only the first view", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   const [before] = cluster.world.administrators;
@@ -40,7 +40,7 @@ test("the administrators are those of the view in force, also for a client that 
   expect(await refused).toMatchObject({ code: "NOT_ADMINISTRATOR" });
 });
 
-test("an administrator who is refused after sending a change is told that its outcome is unknown", async () => {
+test("reports an unknown outcome if the replicas reject the administrator after a change was sent", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   const { administrators } = cluster.world;
@@ -61,7 +61,7 @@ test("an administrator who is refused after sending a change is told that its ou
   await awaitResult(clock, administration.close());
 });
 
-test("a client is told the level in force, 0 by replicas that may not know the question (protocol.md section 9.8)", async () => {
+test("9.8: kv.level() returns 0 for a new cluster and the new level after an upgrade", async () => {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ clock });
   const { administrators } = cluster.world;
@@ -76,7 +76,7 @@ test("a client is told the level in force, 0 by replicas that may not know the q
   await awaitResult(clock, kv.close());
 });
 
-describe("how much history is kept", () => {
+describe("history retention", () => {
   const LIMITS = { seconds: 86_400, changes: 10_000, bytes: 2 ** 32 };
 
   async function connected(level: number) {
@@ -87,7 +87,7 @@ describe("how much history is kept", () => {
     return { clock, cluster, administration: await awaitResult(clock, Administration.open(options)) };
   }
 
-  test("is what the administrators said last", async () => {
+  test("starts with the default limits, and changes to those that the administrators set", async () => {
     const { clock, cluster, administration } = await connected(LEVEL_2);
     const kv = await awaitResult(clock, opened(cluster, clock));
     expect(await awaitResult(clock, kv.historyState())).toMatchObject(DEFAULT_RETENTION);
@@ -97,7 +97,7 @@ describe("how much history is kept", () => {
     await awaitResult(clock, kv.close());
   });
 
-  test("cannot be set below level 2, and not to an amount that ends watches", async () => {
+  test("cannot be set below level 2 or to limits outside the allowed range", async () => {
     const { clock, administration } = await connected(LEVEL_2 - 1);
     expect(await errorOf(clock, administration.limitHistory(LIMITS), 1_000)).toMatchObject({ code: "LEVEL_TOO_LOW" });
     for (const wrong of [{ seconds: 59 }, { changes: 9_999 }, { changes: 1e9 }, { bytes: 1.5 }, { bytes: undefined }]) {

@@ -10,7 +10,7 @@ function codes(): string[] {
   return [...union.matchAll(/"([A-Z_]+)"/g)].map((match) => match[1] ?? "");
 }
 
-test("every code of protocol/base/errors.ts has one row: meaning, retry, what to do", () => {
+test("errors.md has exactly one row per error code, with its meaning, retry advice and remedy", () => {
   const rows = document
     .split("\n")
     .filter((line) => /^\| `[A-Z_]+` /.test(line))

@@ -20,7 +20,7 @@ async function written({ clock, kv }: Fixture, ...pairs: (readonly [string, stri
 }
 
 describe("reading at a revision", () => {
-  test("get, page and range show the store as it was", async () => {
+  test("get, page and range return the state at that revision", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"], ["b", "1"], ["a", "2"], ["c", "1"]);
@@ -37,7 +37,7 @@ describe("reading at a revision", () => {
     expect(page).toMatchObject({ revision: 3n, entries: [{ key: "b" }, { key: "a" }], continuation: null });
   });
 
-  test("a revision that is gone, or that is not reached yet, is an error with details", async () => {
+  test("fails with COMPACTED for a compacted revision and with FUTURE_REVISION for a future one", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"], ["a", "2"], ["a", "3"]);
@@ -69,7 +69,7 @@ describe("reading at a revision", () => {
     expect(await awaitResult(clock, reading)).toEqual(reverse ? all.reverse() : all);
   });
 
-  test("pages of one revision can be asked for one by one", async () => {
+  test("page continues at the same revision despite later writes", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"], ["b", "1"], ["c", "1"]);
@@ -86,7 +86,7 @@ describe("reading at a revision", () => {
   });
 });
 
-test("getMany: all keys at one revision, in their order, and typed by their number", async () => {
+test("getMany reads all keys at one revision and returns them in order, typed as a tuple", async () => {
   const fixture = await connectedToStore();
   const { clock, cluster, kv, store } = fixture;
   await written(fixture, ["a", "1"], ["b", "1"]);
@@ -109,7 +109,7 @@ test("getMany: all keys at one revision, in their order, and typed by their numb
   expect(last?.type === "getAt" && [latin1(last.key), last.revision]).toEqual(["a", 3]);
 });
 
-test("count: over as many commands as it takes, at one revision", async () => {
+test("count spans as many commands as needed, all at one revision", async () => {
   const fixture = await connectedToStore();
   const { clock, kv, store } = fixture;
   await written(fixture, ["a", ""], ["b/1", ""], ["b/2", ""], ["b/3", ""], ["c", ""]);
@@ -122,8 +122,8 @@ test("count: over as many commands as it takes, at one revision", async () => {
   expect(await awaitResult(clock, kv.count({ revision: 2n }))).toBe(2);
 });
 
-describe("history", () => {
-  test("versions and deletions, newest first, page by page", async () => {
+describe("kv.history", () => {
+  test("lists a key's versions and deletions across pages, newest first", async () => {
     const fixture = await connectedToStore();
     const { clock, kv, store } = fixture;
     store.pageMax = 2;
@@ -150,7 +150,7 @@ describe("history", () => {
     ]);
   });
 
-  test("limit, before and keysOnly", async () => {
+  test("honours the options limit, before and keysOnly", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"], ["a", "2"], ["a", "3"]);
@@ -167,7 +167,7 @@ describe("history", () => {
 });
 
 describe("deletePrefix", () => {
-  test("repeats until nothing is left, and counts", async () => {
+  test("repeats until no key is left, and returns the number of deleted keys", async () => {
     const fixture = await connectedToStore();
     const { clock, kv, store } = fixture;
     await written(fixture, ["a", ""], ["b/1", ""], ["b/2", ""], ["b/3", ""], ["c", ""]);
@@ -177,7 +177,7 @@ describe("deletePrefix", () => {
     expect(await awaitResult(clock, kv.deletePrefix("b/"))).toEqual({ deleted: 0, revision: 7n });
   });
 
-  test("its outcome may be unknown, as that of a put", async () => {
+  test("reports an unknown outcome after a timeout, which kv.outcome can resolve later", async () => {
     const fixture = await connectedToStore();
     const { clock, cluster, kv } = fixture;
     await written(fixture, ["b/1", ""]);
@@ -191,7 +191,7 @@ describe("deletePrefix", () => {
 });
 
 describe("a namespace", () => {
-  test("has keys of its own, for every call", async () => {
+  test("confines reads, writes and deletions to its prefix, and strips the prefix from results", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     await written(fixture, ["app", "0"], ["app/", "0"], ["app0", "0"]);
@@ -214,7 +214,7 @@ describe("a namespace", () => {
     expect((await awaitResult(clock, collected(kv.range()))).map(({ key }) => key)).toEqual(["app", "app/", "app0"]);
   });
 
-  test("needs a prefix, and counts it to the length of keys", async () => {
+  test("rejects an empty prefix, and counts the prefix towards the key length limit", async () => {
     const { clock, kv } = await connectedToStore();
     expect(() => kv.namespace("")).toThrow(expect.objectContaining({ code: "KEY_EMPTY" }));
     const deep = kv.namespace("n".repeat(KEY_BYTES_MAX));
@@ -224,7 +224,7 @@ describe("a namespace", () => {
 });
 
 describe("a cluster below level 2", () => {
-  test("says so for every call that needs it, and nothing happens", async () => {
+  test("rejects every call that needs level 2 with LEVEL_TOO_LOW, and changes no data", async () => {
     const fixture = await connected();
     const { clock, kv } = fixture;
     await written(fixture, ["a", "1"]);

@@ -20,7 +20,7 @@ async function first<T>(count: number, items: AsyncIterable<T>): Promise<T[]> {
   return found;
 }
 
-test("reads have stamps only if they ask, and null for versions from below level 6", async () => {
+test("reads return stamps (writer and time) only on request, and null for versions written below level 6", async () => {
   let level: number = LEVEL_5;
   const { clock, cluster, kv: whole } = await connectedToService(() => level);
   const other = await awaitResult(clock, opened(cluster, clock));
@@ -44,17 +44,20 @@ test("reads have stamps only if they ask, and null for versions from below level
   expect(now).toEqual({ revision: 4n, timeMs: cluster.executor.applied.timestampMs });
 });
 
-test.each([0, LEVEL_5])("at level %i, reads with stamps give null, and now is refused", async (level) => {
-  const { clock, kv } = await connectedToService(() => level);
-  await awaitResult(clock, Promise.all([kv.put("a", "1"), kv.put("b", "2")]));
-  expect(await awaitResult(clock, kv.get("a", { stamps }))).toMatchObject({ value: "1", ...NONE });
-  expect(await awaitResult(clock, kv.get("c", { stamps }))).toBeNull();
-  expect(await awaitResult(clock, first(9, kv.range({ stamps, pageSize: 1 })))).toMatchObject([NONE, NONE]);
-  expect(await awaitResult(clock, new WriterNames(kv).of(kv.clientId))).toBeNull();
-  expect(await errorOf(clock, kv.now())).toMatchObject({ code: "LEVEL_TOO_LOW", detail: { needed: 6 } });
-});
+test.each([0, LEVEL_5])(
+  "at level %i, reads return null for writer and time, and kv.now() fails with LEVEL_TOO_LOW",
+  async (level) => {
+    const { clock, kv } = await connectedToService(() => level);
+    await awaitResult(clock, Promise.all([kv.put("a", "1"), kv.put("b", "2")]));
+    expect(await awaitResult(clock, kv.get("a", { stamps }))).toMatchObject({ value: "1", ...NONE });
+    expect(await awaitResult(clock, kv.get("c", { stamps }))).toBeNull();
+    expect(await awaitResult(clock, first(9, kv.range({ stamps, pageSize: 1 })))).toMatchObject([NONE, NONE]);
+    expect(await awaitResult(clock, new WriterNames(kv).of(kv.clientId))).toBeNull();
+    expect(await errorOf(clock, kv.now())).toMatchObject({ code: "LEVEL_TOO_LOW", detail: { needed: 6 } });
+  },
+);
 
-test("a watch gets stamps from the raise of the level on, each change once", async () => {
+test("a running watch reports writer and time after the upgrade to level 6, and delivers each change once", async () => {
   let level: number = LEVEL_5;
   const { clock, kv } = await connectedToService(() => level);
   const watch = kv.watch({ stamps, previous: true, fromRevision: 1n });
@@ -71,7 +74,7 @@ test("a watch gets stamps from the raise of the level on, each change once", asy
   ]);
 });
 
-test("each change of a revision gets its stamp, also in watches that share a stream", async () => {
+test("each change of a revision has its writer, also in watches that share a stream", async () => {
   const { clock, kv } = await connectedToService(() => LEVEL_6);
   await awaitResult(clock, Promise.all([kv.put("a", "1"), kv.put("b", "1")]));
   await awaitResult(clock, kv.deletePrefix(""));
@@ -81,7 +84,7 @@ test("each change of a revision gets its stamp, also in watches that share a str
   expect(plain[0]).not.toHaveProperty("writer");
 });
 
-test("a sender's false writer is not proven, though the others report at other revisions", async () => {
+test("a watch does not deliver a change with a forged writer, even if other replicas report different intervals", async () => {
   const { kv } = await connectedToService();
   const change = (revision: number, writer: string): StampedChange => {
     const put = { key: bytesOf("a"), revision, value: EMPTY, createRevision: 1, version: revision, lease: EMPTY };
@@ -101,7 +104,7 @@ test("a sender's false writer is not proven, though the others report at other r
   expect(proof.take()).toEqual({ upTo: 1, changes: [change(1, "a")] });
 });
 
-test("text that is no name is dropped", async () => {
+test("WriterNames drops a name with control characters and rejects a malformed client id", async () => {
   const answers = ["bob/app", "\u001b[2Jalice"];
   const invokeUnordered = async () => encodeStoreResult({ type: "name", name: answers.shift() ?? "again" });
   const names = new WriterNames({ service: { invokeUnordered } as unknown as ServiceProxy });

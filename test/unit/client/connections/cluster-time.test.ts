@@ -10,7 +10,7 @@ import { awaitResult, connected, errorOf } from "../fixture.ts";
 const HOUR_MS = 3_600_000;
 const YEAR_MS = 365 * 24 * HOUR_MS;
 
-/** The client's clock is ahead of the cluster's time by so much. */
+/** Puts the client's clock `ms` ahead of the cluster's time. */
 function clientAhead(ms: number, tellsTime = true) {
   return (cluster: FakeCluster): void => {
     cluster.aheadMs = -ms;
@@ -20,10 +20,10 @@ function clientAhead(ms: number, tellsTime = true) {
 
 describe("a client whose clock is wrong", () => {
   test.each([2 * HOUR_MS, 5 * YEAR_MS, -2 * HOUR_MS, -30 * YEAR_MS])(
-    "by %d ms: writes and deadlines work",
+    "can write and use deadlines with an offset of %d ms",
     async (ms) => {
       const { clock, cluster, kv } = await connected({ prepare: clientAhead(ms) });
-      // In another session than the one that its own clock gave.
+      // The write succeeds in a second session, whose number comes from the cluster's time.
       await awaitResult(clock, kv.put("a", "1"), 500);
       await awaitResult(clock, kv.put("a", "2", { deadlineMs: clock.wallMs() + 1_000 }));
       const late = kv.put("a", "3", { deadlineMs: clock.wallMs() - 10_000 });
@@ -34,7 +34,7 @@ describe("a client whose clock is wrong", () => {
     },
   );
 
-  test("is told the time anew when a deadline passes too early", async () => {
+  test("learns the cluster's time again after a deadline expires too early", async () => {
     const { clock, cluster, kv } = await connected({ prepare: clientAhead(0) });
     await awaitResult(clock, kv.put("a", "1"));
     // The clocks of all replicas jump: the cluster's time is ahead from now on.
@@ -44,14 +44,14 @@ describe("a client whose clock is wrong", () => {
     await awaitResult(clock, put(), 500);
   });
 
-  test("and whose replicas tell no time is told that its clock is ahead", async () => {
+  test("gets an error that its clock is ahead if the replicas do not send their time", async () => {
     const { clock, kv } = await connected({ prepare: clientAhead(2 * HOUR_MS, false) });
     const error = await errorOf(clock, kv.put("a", "1"));
     expect(error).toMatchObject({ code: "REFUSED", detail: { reason: "SESSION_AHEAD" } });
     expect(String(error)).toMatch(/clock is more than an hour ahead/);
   });
 
-  test("asks for the outcome of a write that was sent while all clocks were ahead", async () => {
+  test('gets the outcome "unknown" for a write that was sent while all replica clocks were ahead', async () => {
     const { clock, cluster, kv } = await connected({ prepare: clientAhead(-6 * HOUR_MS) });
     cluster.paused = true;
     const { requestId } = (await errorOf(clock, kv.put("a", "1", { timeoutMs: 1_000 }), 1_500)) as UnknownOutcomeError;
@@ -59,19 +59,19 @@ describe("a client whose clock is wrong", () => {
     cluster.forgetWaiting();
     cluster.resume();
     expect(await awaitResult(clock, kv.outcome(requestId), 500)).toEqual({ type: "unknown" });
-    // A process that did not send it hears why.
+    // A process that did not send the write gets the reason in the error message.
     expect(refusedBy({ lane: "resolve" } as Call, "SESSION_AHEAD").message).toMatch(/not executed yet/);
   });
 
-  test("opens one session only when its clock is right", async () => {
+  test("opens only one session if the offset is just a second", async () => {
     const { clock, cluster, kv } = await connected({ prepare: clientAhead(1_000) });
     await awaitResult(clock, kv.put("a", "1"));
     expect(new Set(cluster.replica(0).sessions).size).toBe(1);
   });
 });
 
-describe("the time in a nonce", () => {
-  test("is read back, and no other nonce tells one", () => {
+describe("the timestamp in a handshake nonce", () => {
+  test("is decoded from a nonce of the same cluster, and is null for a foreign or random nonce", () => {
     const cluster = "c".repeat(32);
     expect(timeIn(crypto, cluster, nonceAt(crypto, cluster, { timeMs: 1_790_000_000_123.4, encrypts: true }))).toBe(
       1_790_000_000_123,

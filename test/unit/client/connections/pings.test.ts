@@ -20,7 +20,7 @@ const STEP_MS = 50;
 /** One direction of a connection. */
 class Pipe {
   readonly frames: Uint8Array[] = [];
-  /** Of the first frame. */
+  /** Bytes of the first frame that have been transmitted. */
   passedBytes = 0;
   dead = false;
 
@@ -37,7 +37,7 @@ class Pipe {
 
 class Line implements Transport {
   bytesPerSecond = 1e9;
-  /** The replica's process stands still. */
+  /** The replica's process is stalled. */
   busy = false;
   logins = 0;
   readonly requestBytes: number[] = [];
@@ -126,7 +126,7 @@ const LARGE_FRAME = encodeLinks(
   Array(16).fill(new Uint8Array(LINK_BYTES_MAX)),
 );
 
-describe("a dead connection", () => {
+describe("a dead client connection", () => {
   test.each(KINDS)("is replaced within 5 s although the client is idle: %j", async (kind) => {
     for (const directions of [["up", "down"], ["up"], ["down"]] as const) {
       const { clock, line, wire } = await onLine(kind);
@@ -136,7 +136,7 @@ describe("a dead connection", () => {
     }
   });
 
-  test("is replaced within 8 s if it swallows a large request", async () => {
+  test("is replaced within 8 s if a large request was sent on it", async () => {
     const { clock, kv, line, wire } = await onLine();
     wire.up.dead = wire.down.dead = true;
     kv.put("a", "x".repeat(1_000_000), { timeoutMs: 60_000 }).catch(() => undefined);
@@ -151,31 +151,34 @@ describe("a dead connection", () => {
     expect(line.logins).toBe(2);
   });
 
-  test.each([5, 10, 30])("does not cost a lease of %i s, whenever it dies", async (seconds) => {
-    for (let phase = 0; phase < 10; phase++) {
-      const { clock, cluster } = await connectedToStore();
-      let epoch = 0;
-      const transport: Transport = {
-        open(member, events) {
-          const born = epoch;
-          const onFrame = (frame: Uint8Array) => born === epoch && events.onFrame(frame);
-          const channel = cluster.open(member, { ...events, onFrame });
-          return { ...channel, send: (frame) => born === epoch && channel.send(frame), arrivingBytes: 0 };
-        },
-      };
-      cluster.regency = 0;
-      const kv = await awaitResult(clock, opened(cluster, clock, { transport }));
-      const lease = await awaitResult(clock, kv.lease(seconds));
-      await clock.advance(1_000 * seconds * (1 + phase / 30) - 1);
-      epoch++;
-      await clock.advance(1_000 * seconds);
-      expect(lease.signal.reason).toBeUndefined();
-    }
-  });
+  test.each([5, 10, 30])(
+    "does not cause the loss of a lease with a TTL of %i s, whenever the connection dies",
+    async (seconds) => {
+      for (let phase = 0; phase < 10; phase++) {
+        const { clock, cluster } = await connectedToStore();
+        let epoch = 0;
+        const transport: Transport = {
+          open(member, events) {
+            const born = epoch;
+            const onFrame = (frame: Uint8Array) => born === epoch && events.onFrame(frame);
+            const channel = cluster.open(member, { ...events, onFrame });
+            return { ...channel, send: (frame) => born === epoch && channel.send(frame), arrivingBytes: 0 };
+          },
+        };
+        cluster.regency = 0;
+        const kv = await awaitResult(clock, opened(cluster, clock, { transport }));
+        const lease = await awaitResult(clock, kv.lease(seconds));
+        await clock.advance(1_000 * seconds * (1 + phase / 30) - 1);
+        epoch++;
+        await clock.advance(1_000 * seconds);
+        expect(lease.signal.reason).toBeUndefined();
+      }
+    },
+  );
 });
 
-describe("a connection is not dead", () => {
-  test.each(KINDS)("while it is idle, and the gateway hears of it in time: %j", async (kind) => {
+describe("the client keeps a connection open", () => {
+  test.each(KINDS)("while it is idle, and pings the gateway at least every 3 s: %j", async (kind) => {
     const { clock, line, wire } = await onLine(kind);
     await clock.advance(120_000);
     expect(line.wires).toHaveLength(1);
@@ -191,7 +194,7 @@ describe("a connection is not dead", () => {
     expect(line.logins).toBe(1);
   });
 
-  test("while the replica is busy, although it counts as absent meanwhile", async () => {
+  test("while the replica is stalled, but reports it as disconnected meanwhile", async () => {
     const { clock, kv, line } = await onLine();
     line.busy = true;
     await clock.advance(12_000);
@@ -202,7 +205,7 @@ describe("a connection is not dead", () => {
     expect(line.logins).toBe(1);
   });
 
-  test.each(KINDS)("while a large frame arrives on a slow line: %j", async (kind) => {
+  test.each(KINDS)("while it receives a large frame over a slow link: %j", async (kind) => {
     const { clock, kv, line, wire } = await onLine(kind);
     line.bytesPerSecond = 5_000;
     wire.session?.send(LARGE_FRAME);
@@ -213,7 +216,7 @@ describe("a connection is not dead", () => {
     expect(line.wires).toHaveLength(1);
   });
 
-  test.each([{}, { blind: true }])("while a large frame leaves on a slow line: %j", async (kind) => {
+  test.each([{}, { blind: true }])("while it sends a large frame over a slow link: %j", async (kind) => {
     const { clock, kv, line } = await onLine(kind);
     line.bytesPerSecond = 5_000;
     kv.put("a", "x".repeat(250_000), { timeoutMs: 60_000 }).catch(() => undefined);

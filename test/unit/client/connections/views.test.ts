@@ -1,4 +1,4 @@
-/** Following the chain of views (protocol section 7): adoption, pending requests, liars, and what is kept. */
+/** Following the chain of views (protocol section 7): adoption, pending requests, lying replicas and the view store. */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -22,13 +22,12 @@ const replaceFirst =
 const setF = (f: number) => (): Change => ({ type: "setF", f });
 const ids = (view: View) => view.members.map(({ id }) => id);
 
-/** Three views further on: nobody has the keys any more that the cluster file names. */
-function moveOn(cluster: FakeCluster): void {
+/** Replaces all four members, so that none has a key from the cluster file. */
+function replaceAllMembers(cluster: FakeCluster): void {
   for (let step = 0; step < 4; step++) cluster.reconfigure(replaceFirst(cluster));
 }
 
-/** Keeps what it is given. */
-class Memory implements ViewStore {
+class MemoryViewStore implements ViewStore {
   bytes: Uint8Array | null = null;
   saves = 0;
 
@@ -42,8 +41,8 @@ class Memory implements ViewStore {
   }
 }
 
-describe("adopting a view (section 7)", () => {
-  test("a request of an older view is answered NEWER_VIEW; the link is fetched, and the same request goes on", async () => {
+describe("a client adopting a new view (section 7)", () => {
+  test("fetches the view link after a NEWER_VIEW reply and completes the same request", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     const view = cluster.reconfigure((now) => cluster.world.adding(now, 4));
@@ -60,7 +59,7 @@ describe("adopting a view (section 7)", () => {
     expect(cluster.faults).toEqual([]);
   });
 
-  test("a pending write is executed once, whichever view it is executed in", async () => {
+  test("has a pending write executed exactly once, whether in the old or the new view", async () => {
     for (const when of ["after", "before"] as const) {
       const { clock, cluster, kv } = await connected();
       cluster.paused = true;
@@ -84,7 +83,7 @@ describe("adopting a view (section 7)", () => {
     }
   });
 
-  test("what was asked before is asked for again in the new view, an abandoned write not", async () => {
+  test("resends pending writes in the new view, but not aborted ones", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const aborted = new AbortController();
@@ -101,7 +100,7 @@ describe("adopting a view (section 7)", () => {
     expect(cluster.executed).toHaveLength(1);
   });
 
-  test("a replica with other keys, one at another address, one that left: each connection is what it must be", async () => {
+  test("updates its connections when a replica rotates its keys, moves, joins or leaves", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.reconfigure((view) => cluster.world.rotating(view, 1));
     await awaitResult(clock, kv.put("a", "1"), 10_000);
@@ -123,7 +122,7 @@ describe("adopting a view (section 7)", () => {
     expect([cluster.openChannels, clock.timers]).toEqual([0, 0]);
   });
 
-  test("the one that lags behind is no obstacle, and no vote of another view counts", async () => {
+  test("tolerates a replica that is still in the old view, and does not count replies of another view", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.reconfigure(replaceFirst(cluster), { except: [3] });
     await awaitResult(clock, kv.put("a", "1"), 10_000);
@@ -136,19 +135,19 @@ describe("adopting a view (section 7)", () => {
       done = true;
     });
     await clock.settle();
-    // 2 and 4 said so in view 1, and 1 for view 0: two votes.
+    // Replicas 2 and 4 replied in view 1, and replica 1 in view 0: only two votes.
     expect(done).toBe(false);
     cluster.replica(1).behaviour = null;
     expect(await awaitResult(clock, written, 10_000)).toMatchObject({ version: 2n });
   });
 
-  test("votes of the old view and of the new one are not added up", async () => {
+  test("does not combine replies from the old and the new view into one quorum", async () => {
     const { clock, cluster, kv } = await connected();
     for (const id of [2, 3]) cluster.replica(id).behaviour = () => null;
     const written = kv.put("a", "1", { timeoutMs: 60_000 });
     await clock.settle();
     expect(cluster.executed).toHaveLength(1);
-    // Two of three stand; the new view, whose quorum is three as well, gives one more.
+    // The old view gave two of three votes. The new view, whose quorum is also three, gives one.
     cluster.reconfigure(setF(0));
     for (const id of [0, 1, 2])
       cluster.replica(id).behaviour = (honest) => (honest.status === "NEWER_VIEW" ? honest : null);
@@ -163,7 +162,7 @@ describe("adopting a view (section 7)", () => {
     expect(await awaitResult(clock, written, 10_000)).toMatchObject({ version: 1n });
   });
 
-  test("reads that ran at once in the old view are not completed by the new one's answers", async () => {
+  test("does not complete an unordered read by combining replies from the old and the new view", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     // Two of the three equal answers that a read takes.
@@ -186,18 +185,18 @@ describe("adopting a view (section 7)", () => {
   });
 });
 
-describe("a client that was away (section 7)", () => {
-  test("follows from the first view through four others, with nobody left but at their addresses", async () => {
+describe("a client that missed several views (section 7)", () => {
+  test("follows the view chain after all original members were replaced, as long as their addresses still answer", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
-    moveOn(cluster);
+    replaceAllMembers(cluster);
     const kv = await awaitResult(clock, opened(cluster, clock), 10_000);
     expect(ids(kv.view)).toEqual([4, 5, 6, 7]);
     expect(await awaitResult(clock, kv.put("a", "1"), 1_000)).toMatchObject({ version: 1n });
     for (const id of [0, 1, 2, 3]) expect(cluster.replica(id).received).toEqual([]);
   });
 
-  test("waits for a quorum of the view it has followed, which may be smaller than the one of its cluster file", async () => {
+  test("needs only a quorum of the newest view, which may be smaller than that of its cluster file", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock, n: 4, f: 1, mode: "cft" });
     cluster.reconfigure(() => ({ type: "remove", id: 3 }));
@@ -207,7 +206,7 @@ describe("a client that was away (section 7)", () => {
     expect(await awaitResult(clock, kv.put("a", "1"), 1_000)).toMatchObject({ version: 1n });
   });
 
-  test("a replica that took the place of a member at its address shows the way, too", async () => {
+  test("learns the new views from replacement replicas at the old members' addresses", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     const { world } = cluster;
@@ -223,7 +222,7 @@ describe("a client that was away (section 7)", () => {
     await awaitResult(clock, kv.put("a", "1"), 1_000);
   });
 
-  test("asks again for what does not fit one answer", async () => {
+  test("fetches a long view chain in several requests", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     for (let step = 0; step < 2 * LINKS_PER_ANSWER_MAX + 3; step++) cluster.reconfigure(setF(step % 2));
@@ -232,22 +231,22 @@ describe("a client that was away (section 7)", () => {
     expect(kv.view.id).toBe(2 * LINKS_PER_ANSWER_MAX + 3);
   });
 
-  test("keeps what it followed, and goes on from there; what it keeps is verified", async () => {
+  test("saves the view chain, resumes from it, and ignores a corrupt or foreign one", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
-    moveOn(cluster);
-    const views = new Memory();
+    replaceAllMembers(cluster);
+    const views = new MemoryViewStore();
     const first = await awaitResult(clock, opened(cluster, clock, { views }), 10_000);
     await awaitResult(clock, first.close());
     expect(views.saves).toBeGreaterThan(0);
-    // Those of the first view are gone for good.
+    // The members of the first view are down for good.
     for (const id of [0, 1, 2, 3]) cluster.replica(id).down = true;
     const second = await awaitResult(clock, opened(cluster, clock, { views }), 10_000);
     expect(ids(second.view)).toEqual([4, 5, 6, 7]);
     await awaitResult(clock, second.put("a", "1"), 1_000);
     const saved = views.bytes as Uint8Array;
     const other = new FakeCluster({ clock: new FakeClock() });
-    moveOn(other);
+    replaceAllMembers(other);
     for (const bytes of [
       utf8("nonsense"),
       EMPTY,
@@ -267,10 +266,10 @@ describe("a client that was away (section 7)", () => {
     expect(elsewhere.view.cluster).toBe(other.cluster.id);
   });
 
-  test("a store that fails changes nothing", async () => {
+  test("connects even if loading and saving the view chain fail", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
-    moveOn(cluster);
+    replaceAllMembers(cluster);
     const fails = () => Promise.reject(new Error("no disk"));
     const kv = await awaitResult(clock, opened(cluster, clock, { views: { load: fails, save: fails } }), 10_000);
     expect(kv.view.id).toBe(4);
@@ -278,7 +277,7 @@ describe("a client that was away (section 7)", () => {
   });
 });
 
-describe("liars (section 7)", () => {
+describe("a client and replicas that lie about views (section 7)", () => {
   /** A client of an old view whose replica 0 serves these links instead. */
   async function servedBy(lie: (cluster: FakeCluster) => FakeReplica["links"], changes = 2) {
     const { clock, cluster, kv } = await connected();
@@ -292,7 +291,7 @@ describe("liars (section 7)", () => {
     return { clock, cluster, kv, liar };
   }
 
-  /** A byte of the newest signature is another one. */
+  /** Flips a bit in the last signature. */
   function forged(bytes: Uint8Array): Uint8Array {
     return bytes.map((byte, at) => (at === bytes.length - 1 ? byte ^ 1 : byte));
   }
@@ -326,13 +325,13 @@ describe("liars (section 7)", () => {
       },
     ],
     [
-      "a link that too few signed",
+      "a link with too few signatures",
       ({ links }) =>
         () =>
           links.map((link) => encodeLink({ ...link, votes: link.votes.slice(1) })),
     ],
     [
-      "a link signed by members that were never asked",
+      "a link signed with keys that are not the members'",
       ({ world, links }) =>
         () => {
           const [first] = links;
@@ -342,7 +341,7 @@ describe("liars (section 7)", () => {
             : [];
         },
     ],
-  ])("%s moves nobody, and costs its sender the connection", async (_, lie) => {
+  ])("keeps its view and records a fault of the replica that sends %s", async (_, lie) => {
     const { clock, cluster, kv, liar } = await servedBy(lie);
     expect(liar.fetches).toBeGreaterThan(0);
     expect(kv.view.id).toBe(0);
@@ -351,7 +350,7 @@ describe("liars (section 7)", () => {
     expect(cluster.executed).toHaveLength(1);
   });
 
-  test("no vouching moves a client: all four name a newer view, and serve no link", async () => {
+  test("keeps its view if all four replicas claim a newer one but send no view link", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) {
       replica.links = () => [];
@@ -365,7 +364,7 @@ describe("liars (section 7)", () => {
     await awaitResult(clock, other, 10_000);
   });
 
-  test("a storm of NEWER_VIEW costs a fetch per half second, and no request its end", async () => {
+  test("fetches links at most twice a second during a flood of NEWER_VIEW, and its requests still complete", async () => {
     const { clock, cluster, kv } = await connected();
     const liar = cluster.replica(0);
     liar.links = () => [];
@@ -380,7 +379,7 @@ describe("liars (section 7)", () => {
     expect([kv.view.id, cluster.executed.length]).toEqual([0, 20]);
   });
 
-  test("links that nobody asked for, or more than an answer may hold, are a breach", async () => {
+  test("records a fault for unsolicited view links and for an answer with too many links", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.reconfigure(setF(0));
     for (const replica of cluster.replicas) replica.view = cluster.world.genesis;
@@ -394,7 +393,7 @@ describe("liars (section 7)", () => {
     expect(kv.replicas()[2]?.fault?.message).toContain("FRAME_LINKS");
   });
 
-  test("at the address of a member, another replica of the cluster without links is a mismatch", async () => {
+  test("reports CLUSTER_MISMATCH if another replica answers at a member's address and has no view links", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
     cluster.replica(0).hello = { replica: 9, view: 3 };
@@ -403,7 +402,7 @@ describe("liars (section 7)", () => {
     expect(cluster.replica(0).fetches).toBe(1);
   });
 
-  test("a silent one at a member's address is given up like any that does not greet", async () => {
+  test("times out if another replica answers at a member's address and ignores the request for view links", async () => {
     const { clock, cluster, kv } = await connected();
     const replica = cluster.replica(0);
     replica.hello = { replica: 9, view: 3 };
@@ -428,7 +427,7 @@ describe("the view file", () => {
     return join(directory, "cluster.json.views");
   }
 
-  test("gives back what was saved last, and leaves nothing else behind", async () => {
+  test("returns the last saved bytes and leaves no temporary file", async () => {
     const path = freshFile();
     const store = viewFile(path);
     await expect(store.load()).rejects.toThrow("ENOENT");
@@ -439,10 +438,10 @@ describe("the view file", () => {
     expect(readFileSync(path, "utf8")).toBe("another");
   });
 
-  test("a client that may not write there works all the same; a foreign file is ignored", async () => {
+  test("is ignored and overwritten if it is invalid, and rejects a save to an unusable path", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ clock });
-    moveOn(cluster);
+    replaceAllMembers(cluster);
     const path = freshFile();
     writeFileSync(path, "no views");
     const views = viewFile(path);

@@ -13,7 +13,7 @@ const warned = ({ warnings }: Review): string =>
   warnings.flatMap(({ code, text }) => (code === "PARTY_ACCESS" ? [text] : [])).join("\n");
 const pending = (list: Step[]) => [{ id: "a".repeat(64), proposal: proposalOf(list), approvers: [] }];
 
-it("one step revokes the party, except its new client if it replaces itself", () => {
+it("replacing a party revokes all its clients in one step, except the new client if it replaces itself", () => {
   expect(reviewed(steps(replace)).steps[2]?.title).toBe("revoke all clients of party dave");
   const party = joiningParty("dave");
   expect(reviewed(steps({ ...replace, party })).steps[2]?.fields).toEqual([
@@ -22,22 +22,25 @@ it("one step revokes the party, except its new client if it replaces itself", ()
   ]);
 });
 
-it.each([replace, grant])("the steps of $type need level 7, and have no warning there", (change) => {
-  expect(reviewed(steps(change), { level: 6 }).refusals[0]?.code).toBe("LEVEL");
-  expect(warned(reviewed(steps(change)))).toBe("");
-});
+it.each([replace, grant])(
+  "the steps of a $type proposal are refused below level 7, and get no access warning at level 7",
+  (change) => {
+    expect(reviewed(steps(change), { level: 6 }).refusals[0]?.code).toBe("LEVEL");
+    expect(warned(reviewed(steps(change)))).toBe("");
+  },
+);
 
-it("warns of a removal that does not revoke the party", () => {
+it("warns of a party's removal that does not revoke its clients", () => {
   const listed = steps(replace, { level: 6 });
   expect(warned(reviewed(listed, { level: 6 }))).toMatch(/^dave is leaving, but .*kv view upgrade/);
   expect(warned(reviewed(listed))).toMatch(/^dave is leaving, but .*afterwards$/m);
 });
 
-it("warns of a grant whose name can be withheld", () => {
+it("warns of a grant whose client would survive its party's removal if the naming step is skipped", () => {
   expect(warned(reviewed(steps(grant, { level: 6 })))).toContain("is removed if the step that names it is skipped");
 });
 
-it("warns if a removal and a grant for that party are pending together", () => {
+it("warns if a party's removal and a grant to one of its clients are pending together", () => {
   for (const level of [6, 7]) {
     const review = reviewed(steps(replace, { level }), { level, pending: pending(steps(grant, { level })) });
     expect(warned(review)).toContain("aaaaaaaaaaaa grants rights to a client of dave");

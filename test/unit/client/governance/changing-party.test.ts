@@ -21,7 +21,7 @@ function obstructed(change: (cluster: Shared, count: number) => unknown) {
   }).reads;
 }
 
-test("names are read while a party renames a client, whose label is then unknown", async () => {
+test('reads client names while a party keeps renaming a client, and shows that client\'s label as "?"', async () => {
   const reads = obstructed((cluster, count) =>
     cluster.run("bob", { ...adding("bob", "bob/app", only("bob/")), name: `bob/n${count}` }),
   );
@@ -42,7 +42,7 @@ test("a client whose rights keep changing is listed with all rights of its paren
   expect([changing, writes("bob/app"), writes("bob/steady")]).toEqual([["bob"], ["bob/", "names/"], ["bob/a"]]);
 });
 
-test("a range that keeps changing is marked, and the others are exact", async () => {
+test("a review's read marks a key range that keeps changing, and counts the other ranges exactly", async () => {
   const reads = obstructed((cluster, count) => cluster.run("bob", put(`names/${count}`, "")));
   const ranges = [
     { from: utf8("names/"), to: utf8("names0") },
@@ -56,10 +56,13 @@ test("a range that keeps changing is marked, and the others are exact", async ()
 test.each([
   ["one member claims", (replica: number) => replica === BOB, true],
   ["two members have", (replica: number) => replica <= BOB, false],
-])("clients are listed if %s an older release", async (_, isOld, hasEffective) => {
-  const { reads } = readsOf(new Shared(), (replica, path, answer) =>
-    isOld(replica) && /settled|managed|policy/.test(path) ? NOT_FOUND : answer(),
-  );
-  const { clients } = await reads.clients();
-  expect([clients.length, clients.every(({ effective }) => effective)]).toEqual([6, hasEffective]);
-});
+])(
+  "lists clients if %s an older release, with effective rights only if a quorum supports them",
+  async (_, isOld, hasEffective) => {
+    const { reads } = readsOf(new Shared(), (replica, path, answer) =>
+      isOld(replica) && /settled|managed|policy/.test(path) ? NOT_FOUND : answer(),
+    );
+    const { clients } = await reads.clients();
+    expect([clients.length, clients.every(({ effective }) => effective)]).toEqual([6, hasEffective]);
+  },
+);

@@ -30,8 +30,8 @@ async function proposed(cluster: Shared, change: ProposedChange) {
   return { signed, review, effects: plain(review.effects ?? []), warnings: plain(review.warnings).join("\n") };
 }
 
-describe("the effect", () => {
-  test("of removing a party includes its added clients and its keys", async () => {
+describe("the effect shown in a proposal's review", () => {
+  test("of removing a party includes the clients that it added and the keys that it owns", async () => {
     expect((await proposed(registry(), { type: "removeParty", name: "dave" })).effects).toEqual([
       "seats of dave: none (before: 0 replicas and 1 administrator key)",
       '2 keys under "names/" will no longer belong to dave, and have no owner',
@@ -40,12 +40,12 @@ describe("the effect", () => {
     ]);
   });
 
-  test("of a successor names the new owner", async () => {
+  test("of removing a party with a successor names the new owner of its keys", async () => {
     const { effects } = await proposed(registry(), { type: "removeParty", name: "dave", successor: "alice" });
     expect(effects).toContain('2 keys under "names/" will pass from dave to alice');
   });
 
-  test("of a mere name shows the rights that come with it", async () => {
+  test("of naming a client includes the rights that come with the name", async () => {
     const cluster = registry();
     cluster.grant(LONER, only("x/"));
     const { effects } = await proposed(cluster, { type: "name", names: [{ key: hex(id(LONER)), name: "bob" }] });
@@ -54,7 +54,7 @@ describe("the effect", () => {
     ]);
   });
 
-  test("of a raw range deletion shows the rule that it deletes", async () => {
+  test("of a range deletion includes the prefix rule that it deletes", async () => {
     const { effects } = await proposed(registry(), { type: "write", do: [op.deleteRange({ prefix: "." })] });
     expect(effects).toEqual([
       'under "names/", any client with write rights may change any key (before: only a key\'s owner may change it)',
@@ -68,14 +68,14 @@ describe("the effect", () => {
     expect(effects).toEqual(['dave will no longer own "names/elm"']);
   });
 
-  test("of a grant shows a dropped expiry", async () => {
+  test("of a grant includes the removal of an expiry time", async () => {
     const cluster = registry();
     cluster.grant(LONER, { ...only("x/"), expiresMs: cluster.nowMs + 60_000 });
     const { effects } = await proposed(cluster, { type: "grant", keys: publicKeysBytes(keyOf(LONER)), ...only("x/") });
     expect(effects).toEqual([expect.stringMatching(/will have rights without expiry \(before: 20\d\d-/)]);
   });
 
-  test("and the keys to confirm come before the steps, also offline", () => {
+  test("comes before the steps, together with the keys to confirm, also offline", () => {
     const { file, identities } = joiningParty("erin");
     const lines = reviewLines(reviewed(steps({ type: "replaceParty", name: "dave", party: { file } })));
     const head = lines.slice(
@@ -105,7 +105,7 @@ test("the client list and whoami report the same rights", async () => {
   }
 });
 
-describe("a new owned rule", () => {
+describe("a proposal that adds an `owned` rule to a prefix", () => {
   const OWNED = { type: "rule", prefix: "new/", kind: "owned" } as const;
   const withKeys = (count: number, level = 8): Shared => {
     const cluster = new Shared({ level });
@@ -124,7 +124,7 @@ describe("a new owned rule", () => {
     ["nothing", [], "executed"],
     ["a put", [put("new/0", "d")], "CONFLICT"],
     ["a deletion", [remove("new/0")], "CONFLICT"],
-  ])("after %s gives %j", async (_, commands, expected) => {
+  ])("is executed only if no key changed since its review: %s in between (%j)", async (_, commands, expected) => {
     const cluster = withKeys(3);
     const { signed, warnings } = await proposed(cluster, OWNED);
     cluster.tries("dave", ...commands);
@@ -134,7 +134,7 @@ describe("a new owned rule", () => {
     ]);
   });
 
-  test("over the largest number of keys that can be compared is executed", async () => {
+  test("is executed with 10,000 existing keys, the most that it can compare", async () => {
     const cluster = withKeys(10_000);
     const { signed, warnings } = await proposed(cluster, OWNED);
     expect([warnings, outcome(cluster.submit(cluster.signed("apply", signed[0]?.body as Uint8Array)))]).toEqual([
@@ -155,8 +155,8 @@ describe("a new owned rule", () => {
       { type: "write", if: vacuous, do: [op.put(".quorate/rule/new/", "owned")] },
       /no comparison guards the keys/,
     ],
-    ["the kind joint instead", 3, 8, { ...OWNED, kind: "joint" }, /check them afterwards/],
-  ])("with %s has a warning", async (_, count, level, change, expected) => {
+    ["the kind `joint` instead", 3, 8, { ...OWNED, kind: "joint" }, /check them afterwards/],
+  ])("gets a warning about unguarded keys with %s", async (_, count, level, change, expected) => {
     expect((await proposed(withKeys(count, level), change)).warnings).toMatch(expected);
   });
 });

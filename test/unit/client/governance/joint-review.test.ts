@@ -40,7 +40,7 @@ function shown(change: ProposedChange, facts: Partial<Present> = {}): string {
   return reviewLines(reviewed(steps(change, { present }), { present, names: known })).join("\n");
 }
 
-it("a write compares each key, and shows the old value beside the new one", () => {
+it("a proposed write is guarded by a comparison of each key, and its review shows the old and new values", () => {
   const text = shown({ type: "write", do: [op.put("fee", "3\n"), op.deleteRange({ prefix: "tmp/" })] });
   expect(text).toContain('step 1: put "fee", and 1 more change\n');
   expect(text).toMatch(/only if: +"fee": modRevision = 7\n +only if: +all keys under "tmp\/": modRevision < 8\n/);
@@ -49,7 +49,7 @@ it("a write compares each key, and shows the old value beside the new one", () =
   expect(text).not.toContain("warning");
 });
 
-it("warns of keys without a comparison, also behind one that is always true", () => {
+it("warns of written keys that no comparison guards, even if there is one that is always true", () => {
   const always = [compare("fee").modRevision("!=", 10n ** 9n)];
   expect(shown({ type: "write", if: always, do: [op.put("fee", "3")], compare: false })).toContain(
     'no comparison guards "fee"',
@@ -60,7 +60,7 @@ it("warns of keys without a comparison, also behind one that is always true", ()
   );
 });
 
-it("a rule cannot hide behind another change, or within a range", () => {
+it("a proposal's title mentions rules or quotas that a later operation or a range deletion changes", () => {
   const title = (...operations: Parameters<typeof op.put>[] | never[]) =>
     reviewed(steps({ type: "write", do: operations.map(([key, value]) => op.put(key, value as string)) })).title;
   expect(title(["a", "1"], [".quorate/quota/bob", "0"])).toBe('put "a", and 1 more change, including rules or quotas');
@@ -68,7 +68,7 @@ it("a rule cannot hide behind another change, or within a range", () => {
   expect(reviewed(range).title).toContain("including rules or quotas");
 });
 
-it("different bodies read differently, also in an operand that is not used", () => {
+it("the reviews of two transactions differ even if only an unused operand differs", () => {
   const texts = [0, 1].map((number) => {
     const condition = { from: bytesOf("a"), to: null, target: 0, relation: 0, number, bytes: bytesOf("x") };
     return JSON.stringify(
@@ -78,7 +78,7 @@ it("different bodies read differently, also in an operand that is not used", () 
   expect(texts[0]).not.toBe(texts[1]);
 });
 
-it("keys older than the rule: the review counts them by writer, and pins them", () => {
+it("the review of a new rule counts the existing keys by writer, and shows the comparison that guards them", () => {
   const rule = { type: "rule", prefix: "names/", kind: "owned", shared: true } as const;
   const text = shown(rule, { rulePrefixes: ["names/a/"], of: () => ({ ...FOUND, leased: 2 }) });
   expect(text).toContain('set the rule for "names/" to owned shared');
@@ -89,7 +89,7 @@ it("keys older than the rule: the review counts them by writer, and pins them", 
   expect(shown(rule, { rulePrefixes: ["names/"] })).not.toContain("all keys under");
 });
 
-it("the default quota lists the clients without a party, and what the history sustains", () => {
+it("the review of a default quota lists clients without a party, and how many changes the history can hold", () => {
   const text = shown({ type: "quota", party: "*", bytes: 2 ** 30 });
   expect(text).toMatch(
     /set the default quota to 1\.0 GiB[\s\S]*3,300 changes[\s\S]*will be unable to add data: 55555555$/m,
@@ -102,24 +102,24 @@ it.each<[ProposedChange, string]>([
   [{ type: "quota", party: "Bob!", bytes: 1 }, "a quota belongs to a party"],
   [{ type: "quota", party: "bob", bytes: 1.5 }, "a number of bytes"],
   [{ type: "write", do: [op.put("a", "1"), op.delete("a")] }, "changes a key twice"],
-])("%j cannot be approved", (change, why) => {
+])("the review refuses %j as an invalid step", (change, why) => {
   expect(reviewed(steps(change)).refusals).toEqual([{ code: "STEP_INVALID", text: expect.stringContaining(why) }]);
 });
 
-it("refuses reads, leases, large writes and lower levels", () => {
+it("refuses a joint write that reads, uses a lease, is too large or needs a higher level", () => {
   expect(() => steps({ type: "write", do: [op.get("a")] })).toThrow("no reads");
   expect(() => steps({ type: "write", do: [op.put("a", "", { lease: "0".repeat(16) })] })).toThrow("leases");
   expect(() => steps({ type: "write", do: [op.put("a", new Uint8Array(65_536))] })).toThrow("limited to 65536 bytes");
   expect(reviewed(steps({ type: "compact", revision: 1n }), { level: 6 }).refusals[0]?.code).toBe("LEVEL");
 });
 
-it("a grant shows what it takes away", () => {
+it("the review of a grant shows the rights that it removes", () => {
   const grant = { type: "grant", keys: publicKeysBytes(app), read: [""] } as const;
   expect(shown({ ...grant, write: ["names/"] })).toContain('and removes: write "bob/"');
   expect(shown({ ...grant, write: ["b"] })).not.toContain("and removes");
 });
 
-it("renaming a client: the review says how many keys move, and what a party's name allows", () => {
+it("the review of a client's renaming shows how many keys change owner and which rights the name gives", () => {
   const text = shown({ type: "name", names: [{ key: appId, name: "carol" }] });
   expect(text).toMatch(
     /the 3 keys last written by this client.* move to carol[\s\S]*may add and revoke that party's clients/,
@@ -127,7 +127,7 @@ it("renaming a client: the review says how many keys move, and what a party's na
   expect(shown({ type: "name", names: [{ key: appId, name: "bob/shop" }] })).not.toContain("note:");
 });
 
-it("key rotation: warns if an administrator's new key is not named already", () => {
+it("warns of an administrator key rotation if the new key has no name yet", () => {
   const { signKey } = newIdentity(crypto);
   const name = { key: hex(signKey), name: "alice" };
   const rotation = steps({ type: "administrators", keys: [signKey, ...administrators.slice(1)], names: [name] });
@@ -139,13 +139,13 @@ it("key rotation: warns if an administrator's new key is not named already", () 
   expect(warnings(new Map([...names, [name.key, "alice"]]))).not.toContain("alice loses");
 });
 
-it("a party leaves: the review warns if its name returns", () => {
+it("warns if a joining party reuses the name of a former party", () => {
   const join = steps({ type: "addParty", party: joiningParty("erin") });
   const warnings = reviewed(join, { names: new Map([...names, [appId, "erin/app"]]) }).warnings;
   expect(warnings.map(({ text }) => text)).toContainEqual(expect.stringContaining("the name erin was used before"));
 });
 
-it("the title of a change of parties says what it means, and hides no other step", () => {
+it("a proposal's title summarizes a change of parties and mentions every additional step", () => {
   const replace = { type: "replaceParty", name: "dave", party: joiningParty("erin") } as const;
   const title = (change: ProposedChange, ...more: ProposedChange[]) =>
     reviewed([change, ...more].flatMap((each) => steps(each))).title;
@@ -163,9 +163,9 @@ it.each([
   [" 1.5 gb", 1.5e9],
   ["64M", 2 ** 26],
   ["4096", 4096],
-])("the size %j", (text, bytes) => expect(parseSize(text)).toBe(bytes));
+])("parseSize accepts %j", (text, bytes) => expect(parseSize(text)).toBe(bytes));
 
-it.each(["", "1,5GB", "-1", "1000TB"])("%j is no size", (text) =>
+it.each(["", "1,5GB", "-1", "1000TB"])("parseSize rejects %j", (text) =>
   expect(() => parseSize(text)).toThrow("such as 500MiB"),
 );
 

@@ -1,4 +1,4 @@
-/** Four named parties, three of which sign, and proposals whose steps a liar made by hand. */
+/** Four named parties with a threshold of three, and helpers that build and review proposals, also dishonest ones. */
 import { type Review, type ReviewContext, reviewOf } from "../../../../client/governance/review.ts";
 import { type ProposedChange, type StepContext, stepsOf } from "../../../../client/governance/steps.ts";
 import { hex } from "../../../../protocol/base/bytes.ts";

@@ -21,8 +21,8 @@ import { NOW } from "../../service/upgrade-fixture.ts";
 
 const APP = newIdentity(crypto);
 const MOVE: Change = { type: "setAddress", id: 3, address: addressOf(9) };
-/** For reads that must fail by their time-out. */
-const SOON = { timeoutMs: 60 };
+/** For reads that must time out. */
+const SHORT_TIMEOUT = { timeoutMs: 60 };
 
 type Behaviour = "silent" | "not-ready" | MemberAnswer | (() => void);
 
@@ -88,20 +88,20 @@ class Cluster {
 
 const instancesOf = ({ entries }: LogPage): number[] => entries.map(({ instance }) => instance);
 
-describe("equal answers", () => {
-  test("f replicas cannot falsify a name", async () => {
+describe("governance reads, which need a quorum of equal answers", () => {
+  test("do not accept a false name from f replicas", async () => {
     const cluster = new Cluster();
     cluster.order(naming(1, BOB, "bob"));
     cluster.replicas[0]?.order(naming(2, BOB, "mallory"));
     expect([...(await cluster.reads().names())]).toEqual([[hex(BOB), "bob"]]);
     cluster.behaviours.set(3, "silent");
-    await expect(cluster.reads().names(SOON)).rejects.toMatchObject({
+    await expect(cluster.reads().names(SHORT_TIMEOUT)).rejects.toMatchObject({
       code: "QUORUM_UNAVAILABLE",
       message: expect.stringMatching(/2 replicas .* 3 are needed; replica 0: different answer; replica 3: no answer/),
     });
   });
 
-  test("a liar and a replica that lags cannot hide a statement", async () => {
+  test("return the newest name although one replica lies and another lags", async () => {
     const cluster = new Cluster();
     for (const replica of cluster.replicas.slice(2)) replica.order(naming(1, BOB, "bob"));
     cluster.behaviours.set(1, () => cluster.replicas[1]?.order(naming(1, BOB, "bob")));
@@ -112,22 +112,22 @@ describe("equal answers", () => {
     ["is silent", "silent"],
     ["is not ready", "not-ready"],
     ["refuses", { problem: null, status: 403, body: EMPTY }],
-    ["sends no answer's bytes", { problem: null, status: 200, body: Uint8Array.of(0xff, 1) }],
+    ["sends a malformed answer", { problem: null, status: 200, body: Uint8Array.of(0xff, 1) }],
     ["runs an older release", { problem: "is old", cause: "unsupported" }],
-  ])("one replica that %s costs no second request", async (_, behaviour) => {
+  ])("need no retry if one replica %s", async (_, behaviour) => {
     const cluster = new Cluster();
     cluster.behaviours.set(0, behaviour);
     expect(await cluster.reads().standing()).toEqual({ level: 6, highest: 0, statements: [] });
     expect(cluster.requests).toBe(4);
   });
 
-  test("replicas that may answer no reads do not count", async () => {
+  test("do not count replicas that are not ready", async () => {
     const cluster = new Cluster();
     for (const id of [0, 1]) cluster.behaviours.set(id, "not-ready");
-    await expect(cluster.reads().clients(SOON)).rejects.toThrow(/replica 0: is not ready/);
+    await expect(cluster.reads().clients(SHORT_TIMEOUT)).rejects.toThrow(/replica 0: is not ready/);
   });
 
-  test("too many older releases are named as the cause, and a signal ends the wait", async () => {
+  test("fail with OLDER_RELEASE if too many replicas run an older release, and stop on an abort signal", async () => {
     const cluster = new Cluster();
     for (const id of [0, 1]) cluster.behaviours.set(id, { problem: "is old", cause: "unsupported" });
     await expect(cluster.reads().names()).rejects.toMatchObject({
@@ -135,12 +135,12 @@ describe("equal answers", () => {
       detail: { reason: "OLDER_RELEASE" },
     });
     cluster.behaviours.set(1, "silent");
-    await expect(cluster.reads().names(SOON)).rejects.toMatchObject({ detail: { reason: "OLDER_RELEASE" } });
+    await expect(cluster.reads().names(SHORT_TIMEOUT)).rejects.toMatchObject({ detail: { reason: "OLDER_RELEASE" } });
     await expect(cluster.reads().names({ signal: AbortSignal.abort() })).rejects.toMatchObject({ code: "ABORTED" });
   });
 });
 
-test("any client reads names; the rest needs an administrator or the right to read everything", async () => {
+test("any client may read names; other governance reads need an administrator or read access to all keys", async () => {
   const cluster = new Cluster();
   cluster.order(granting(1, APP));
   const reads = cluster.reads(APP);
@@ -164,7 +164,7 @@ test("a replica refuses a limited client on every route except those for names",
   );
 });
 
-test("long lists come in pages, and show the newest change", async () => {
+test("long lists of names and clients are read in pages and reflect the latest change", async () => {
   const keyOf = (number: number) => bytesOf(`${number}`.padStart(32));
   const names = Array.from({ length: NAMES_PAGE_MAX + 1 }, (_, number) => ({ key: keyOf(number), name: `n${number}` }));
   const grants = names
@@ -186,11 +186,11 @@ test("long lists come in pages, and show the newest change", async () => {
   expect([(await reads.names()).size, (await reads.clients()).clients.length]).toEqual([NAMES_PAGE_MAX, 601]);
 });
 
-describe("the standing", () => {
+describe("the standing of administrators' statements", () => {
   const states = async (cluster: Cluster, statements: Statement[]): Promise<string[]> =>
     (await cluster.reads().standing(statements)).statements.map(({ state }) => state);
 
-  test("says what became of each statement, also of many", async () => {
+  test("reports each statement as open, executed, refused, overtaken or forgotten, also for 1,400 at once", async () => {
     const cluster = new Cluster({ level: 5 });
     const [early, upgrade, refused] = [limiting(5, 9), upgrading(10, 6), revoking(30, APP)];
     cluster.order(early);
@@ -215,8 +215,8 @@ describe("the standing", () => {
   });
 });
 
-describe("the log", () => {
-  test("has statements and changes of the view, newest first, with times, signers and results", async () => {
+describe("the governance log", () => {
+  test("lists statements and view changes, newest first, with times, signers and results", async () => {
     const cluster = new Cluster();
     cluster.order(granting(1, APP));
     cluster.reconfigure(MOVE);
@@ -261,7 +261,7 @@ describe("the log", () => {
     await expect(reads.log({ limit: 0 })).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 
-  test("says why older statements are missing", async () => {
+  test("reports why older statements are missing", async () => {
     const cluster = new Cluster({ level: 5 }, 2);
     const shown = async () => {
       const page = await cluster.reads().log();

@@ -1,4 +1,4 @@
-/** What an approver sees, and what it refuses, when a liar made the steps (protocol section 11, "What an approver sees"). */
+/** What an approver sees and refuses if the proposer is dishonest (protocol section 11, "What an approver sees"). */
 import { describe, expect, it } from "vitest";
 import { describeStatement, descriptionLines } from "../../../../client/governance/describe.ts";
 import { type Finding, requireApprovable, reviewLines } from "../../../../client/governance/review.ts";
@@ -57,7 +57,7 @@ function signedWithReady(change: Change): Step {
   };
 }
 
-describe("the text", () => {
+describe("the review text of a proposal", () => {
   const every: Step[] = [
     ...steps({ type: "replaceParty", name: "dave", party: joiningParty("erin") }).slice(0, 4),
     ...join.slice(1, 2),
@@ -74,7 +74,7 @@ describe("the text", () => {
     ...steps({ type: "upgrade" }, { level: 5 }),
   ];
 
-  it("comes from the signed bytes: no byte of any step can change without changing it", () => {
+  it("changes if any byte of any signed step changes", () => {
     const context = { crypto, chain: ViewChain.of(view), names };
     const textOf = (step: Step): string => descriptionLines(describeStatement(context, step)).join("\n");
     for (const step of every) {
@@ -85,7 +85,7 @@ describe("the text", () => {
     }
   });
 
-  it("has every other signed field, and never takes the note's word", () => {
+  it("shows every signed field, and takes its title from the steps, not from the proposer's note", () => {
     const proposal = proposalOf(grant, { note: "revoke client 1234" });
     const others: Partial<Proposal>[] = [
       {},
@@ -103,7 +103,7 @@ describe("the text", () => {
     expect(reviewed(proposal).title).toMatch(/^grant rights to client \w{8}$/);
   });
 
-  it("keeps a note and prefixes from posing as lines, words or other letters", () => {
+  it("escapes notes and prefixes so that they cannot fake lines, keywords or look-alike letters", () => {
     const read = ['a"\n  write:   nothing', "every key", "\u0430lice/", "x\u200b", new Uint8Array([0xff, 0x1b])];
     const note = "ok\r\u001b[2K\u202estep 9: nothing\u2028";
     const lines = reviewLines(reviewed(proposalOf(steps({ type: "grant", keys, read, write: [""] }), { note })));
@@ -118,7 +118,7 @@ describe("the text", () => {
     ]);
   });
 
-  it("names in its title what stands behind a harmless first step", () => {
+  it("mentions in its title the steps that follow a harmless first step", () => {
     const takeOver = steps({ type: "administrators", keys: [stranger.signKey], threshold: 1 });
     expect(reviewed([...limit, ...grant, ...takeOver]).title).toBe(
       "allow at most 9 clients; also grant, change of members or administrators",
@@ -126,36 +126,42 @@ describe("the text", () => {
   });
 });
 
-describe("an approver refuses", () => {
-  it("nothing in what the builder makes, and force does not lift a refusal", () => {
+describe("the review of a proposal", () => {
+  it("accepts correctly built proposals, and does not let force override a refusal", () => {
     for (const list of [limit, grant, join]) expect(reviewed(list)).toMatchObject({ refusals: [], risks: [] });
     expect(() => requireApprovable(reviewed(join.slice(0, 1)), { force: true })).toThrow("this cannot be approved");
   });
 
-  it("a number more than 10 minutes ahead", () => {
+  it("refuses a proposal number more than 10 minutes in the future", () => {
     const ahead = (minutes: number) => refusalsOf(proposalOf(limit, { number: (NOW_MS + minutes * 60_000) * 1_000 }));
     expect([ahead(10), ahead(11)]).toEqual([[], ["NUMBER_AHEAD"]]);
   });
 
-  it("a validity above 30 days, or one that is over", () => {
+  it("refuses a proposal that has expired or is valid for more than 30 days", () => {
     const valid = (ms: number) => refusalsOf(proposalOf(limit, { notAfterMs: NOW_MS + ms }));
     expect([valid(30 * DAY_MS), valid(30 * DAY_MS + 1), valid(-1)]).toEqual([[], ["VALIDITY"], ["EXPIRED"]]);
   });
 
   it.each<[string, Step]>([
     ["an unreadable step", { type: "grant", body: utf8("x") }],
-    ["a step that is no change", { type: "list", body: new Uint8Array(0) }],
-    ["a level of a later release", { type: "upgrade", body: encodeUpgrade(LEVEL_NEWEST + 1) }],
-    ["too little history", { type: "history", body: encodeRetention({ seconds: 0, changes: 0, bytes: 0 }) }],
+    ["a step that changes nothing", { type: "list", body: new Uint8Array(0) }],
     [
-      "keys that anybody has",
+      "an upgrade to a level that this release does not know",
+      { type: "upgrade", body: encodeUpgrade(LEVEL_NEWEST + 1) },
+    ],
+    [
+      "a history retention below the minimum",
+      { type: "history", body: encodeRetention({ seconds: 0, changes: 0, bytes: 0 }) },
+    ],
+    [
+      "a grant to a weak public key",
       { type: "grant", body: (grant[0] as Step).body.map((byte, at) => (at < 32 ? Number(at === 0) : byte)) },
     ],
-  ])("%s", (_, step) => {
+  ])("refuses %s", (_, step) => {
     expect(refusalsOf([...limit, step])).toEqual(["STEP_INVALID"]);
   });
 
-  it("an invitation for another replica than the one that joins", () => {
+  it("refuses an invitation that does not match the joining replica", () => {
     const inviting = (other: Member, during: string | null = view.digest): string[] =>
       refusalsOf([{ type: "invite", body: encodeInvitation(other, during) }, ...join]);
     expect(inviting(member)).toEqual([]);
@@ -171,7 +177,7 @@ describe("an approver refuses", () => {
     expect(refusalsOf([...limit, ...join.slice(0, 1)])).toEqual(["INVITATION"]);
   });
 
-  it("a change of the view whose digests are not the computed ones", () => {
+  it("refuses a view change whose digests differ from the computed ones", () => {
     const [step] = steps({ type: "setF", f: 0 }) as [Step];
     const forged = (part: object): Step[] => [
       { ...step, body: encodeReconfiguration({ ...decodeReconfiguration(step.body), ...part }) },
@@ -181,24 +187,24 @@ describe("an approver refuses", () => {
     expect(refusalsOf(forged({ expected: other }))).toEqual(["STEP_INVALID"]);
   });
 
-  it("two changes of one view, between which the sender could choose", () => {
+  it("refuses two changes of the same view, between which the sender could choose", () => {
     expect(refusalsOf([...steps({ type: "setF", f: 0 }), ...join])).toEqual(["OTHER_VIEW"]);
   });
 
-  it("a change of a view that has ended, unless it is the change that ended it", () => {
+  it("refuses a change of a past view, unless it is the change that ended that view", () => {
     const { link } = world.step(view, () => ({ type: "setF", f: 0 }), 100);
     const chain = ViewChain.of(view).extended(crypto, link) as ViewChain;
     expect(refusalsOf(steps({ type: "setF", f: 0 }), { chain })).toEqual([]);
     expect(refusalsOf(join, { chain })).toEqual(["OTHER_VIEW"]);
   });
 
-  it("what the level lacks, and a skipped level", () => {
+  it("refuses steps that need a higher level, and an upgrade that skips a level", () => {
     expect(refusalsOf(join, { level: 5 })).toEqual(["LEVEL", "LEVEL"]);
     expect(refusalsOf([...steps({ type: "upgrade" }, { level: 5 }), ...join], { level: 5 })).toEqual([]);
     expect(refusalsOf(steps({ type: "upgrade" }, { level: 5 }), { level: 4 })).toEqual(["LEVEL"]);
   });
 
-  it("a join that released clients cannot follow, unless the proposal says so or the parties founded the cluster", () => {
+  it("refuses a join that old clients cannot follow, unless the proposal declares it or parties founded the cluster", () => {
     expect(refusalsOf(join, { chartered: false })).toEqual(["OLD_CLIENTS"]);
     const saying = reviewed(proposalOf(join, { dropsOldClients: true }), { chartered: false });
     expect(saying.refusals).toEqual([]);
@@ -206,8 +212,8 @@ describe("an approver refuses", () => {
   });
 });
 
-describe("an administrator, once t approved a join", () => {
-  it("cannot change the keys or the address", () => {
+describe("after the required administrators approved a join", () => {
+  it("the submitter cannot substitute other keys or another address for the new replica", () => {
     const signers = world.administrators
       .slice(0, 3)
       .map(({ signKey, signSeed }) => ({ signKey, sign: crypto.signer(signSeed) }));
@@ -236,10 +242,10 @@ describe("an administrator, once t approved a join", () => {
   });
 });
 
-describe("a party with two names or keys", () => {
+describe("the review of a proposal that concentrates power in one party", () => {
   const second = steps({ type: "administrators", keys: [...administrators, stranger.signKey] });
 
-  it("gets a second administrator's key or replica only if each approver forces it", () => {
+  it("requires force if a party gets a second administrator key or replica", () => {
     for (const list of [
       [...naming(stranger.signKey, "dave/spare"), ...second],
       steps({ type: "add", member, name: "dave" }),
@@ -251,26 +257,26 @@ describe("a party with two names or keys", () => {
     }
   });
 
-  it("cannot avoid that with a key without a name, or by deleting a name", () => {
+  it("reports a risk if an administrator key has no name or loses its name", () => {
     expect(codes(reviewed(second).risks)).toEqual(["UNNAMED_KEY"]);
     expect(codes(reviewed(naming(administrators[3] as Uint8Array, "")).risks)).toEqual(["UNNAMED_KEY"]);
   });
 
-  it("cannot avoid that by a later step that takes the key away again, and that it need not send", () => {
+  it("reports the risk even if a later step, which the sender could omit, removes the extra key", () => {
     const back = steps({ type: "administrators", keys: administrators }, { view: after(view, second[0] as Step) });
     const review = reviewed([...naming(stranger.signKey, "dave"), ...second, ...back]);
     expect(review.parties.map(({ administrators: count }) => count)).toEqual([1, 1, 1, 1]);
     expect(codes(review.risks)).toEqual(["PARTY_POWER"]);
   });
 
-  it("passes under a second name, which no program can see; approvers are told to compare the whole keys", () => {
+  it("cannot detect a party that joins under a second name, so it shows the new keys in full", () => {
     const party = joiningParty("not-dave");
     const review = reviewed(steps({ type: "addParty", party }));
     expect([review.risks, codes(review.warnings)]).toEqual([[], ["NEW_KEYS"]]);
     expect(reviewLines(review).join("\n")).toContain(party.file.keys.admin.signKey);
   });
 
-  it("needs no force for what was so before, nor for keys without a name below level 6", () => {
+  it("reports no risk for power that a party already had, or for unnamed keys below level 6", () => {
     const one = new Map([...names.keys()].map((key) => [key, "owner"]));
     for (const present of [one, new Map()]) expect(reviewed(grant, { names: present }).risks).toEqual([]);
     const review = reviewed(second, { level: 5, names: new Map() });
@@ -278,14 +284,14 @@ describe("a party with two names or keys", () => {
   });
 });
 
-describe("an approver is told of pending proposals", () => {
+describe("the review's warnings about other pending proposals", () => {
   const pendingOf = (list: Step[], offset: number, approvals = 1) => {
     const proposal = proposalOf(list, { number: NOW_MS * 1_000 + offset });
     return [{ id: reviewed(proposal).id, proposal, approvers: administrators.slice(0, approvals) }];
   };
   const told = (...given: Parameters<typeof reviewed>) => codes(reviewed(...given).warnings);
 
-  it("that this one voids: of its subject, of the view, and below level 6 all earlier ones", () => {
+  it("name those that this proposal voids: same subject, same view, or below level 6 any earlier one", () => {
     const pending = pendingOf(grant, -5);
     expect(reviewed(grant, { pending }).warnings).toEqual([
       { code: "VOIDS", text: expect.stringContaining(pending[0]?.id.slice(0, 12) as string) },
@@ -297,12 +303,12 @@ describe("an approver is told of pending proposals", () => {
     expect(told(grant, { pending: pendingOf(grant, 0) })).toEqual([]);
   });
 
-  it("that could undo it", () => {
+  it("include a pending grant that could undo this revocation", () => {
     const revoke = steps({ type: "revoke", id: reviewed(grant).steps[0]?.fields[0]?.value as string });
     expect(told(revoke, { pending: pendingOf(grant, 5) })).toEqual(["UNDONE_BY"]);
   });
 
-  it("that it completes by lowering the threshold", () => {
+  it("include one that a lower threshold would complete, and a threshold that is too low", () => {
     const lower = (threshold: number) => steps({ type: "administrators", keys: administrators, threshold });
     expect(told(lower(2), { pending: pendingOf(grant, -5, 1) })).toEqual([]);
     expect(told(lower(2), { pending: pendingOf(grant, -5, 2) })).toEqual(["COMPLETES"]);

@@ -12,21 +12,21 @@ const client = (digit: string, state: ClientRights["state"] = "granted"): Client
 };
 const typesOf = (list: readonly { type: string }[]): string => list.map(({ type }) => type).join(" ");
 
-describe("a new address", () => {
+describe("a proposal for a replica's new address", () => {
   const move = (host: string) =>
     steps({ type: "setAddress", id: 3, address: { host, clientPort: 7030, peerPort: 7031, adminPort: 7032 } });
 
-  it.each(["localhost:7030", "1.2.3.4.5", ":::"])("is refused if no client could connect to %s", (host) => {
+  it.each(["localhost:7030", "1.2.3.4.5", ":::"])("is rejected for the invalid host %s", (host) => {
     expect(() => move(host)).toThrow(`"${host}" is not a host name or address`);
   });
 
-  it.each(["q.erin.example", "::1", "10.0.0.7"])("may have the host %s", (host) => {
+  it.each(["q.erin.example", "::1", "10.0.0.7"])("is accepted for the host %s", (host) => {
     expect(typesOf(move(host))).toBe("reconfigure");
   });
 });
 
-describe("a change of parties", () => {
-  it("invites, changes the members, the rights and the names, and last the administrators", () => {
+describe("the steps of a proposal that changes parties", () => {
+  it("come in the order: invitation, members, rights, names, administrators", () => {
     const clients = [client("1"), client("2", "founding"), client("3"), client("4"), client("5", "revoked")];
     const given = ["dave", "dave/app", "daveson", undefined, "dave/old"];
     const all = new Map([...names, ...clients.flatMap(({ id }, at) => (given[at] ? [[id, given[at]] as const] : []))]);
@@ -38,19 +38,19 @@ describe("a change of parties", () => {
     expect(review.parties.map(({ party }) => party)).toEqual(["alice", "bob", "carol", "erin"]);
   });
 
-  it("grants nothing in an open cluster, which would refuse that step", () => {
+  it("include no grant in an open cluster, which would refuse it", () => {
     const list = steps({ type: "addParty", party: joiningParty("erin") }, { clients: { open: true, clients: [] } });
     expect(typesOf(list)).toBe("invite reconfigure name name name reconfigure");
   });
 
-  it("keeps the threshold at the quorum, unless one is given", () => {
+  it("set the administrator threshold to the quorum, unless a threshold is given", () => {
     const last = (threshold?: number) =>
       reviewed(steps({ type: "addParty", party: joiningParty("erin"), threshold })).steps.at(-1);
     expect(last()?.title).toContain("4 of 5 must sign");
     expect(last(3)?.title).toContain("3 of 5 must sign");
   });
 
-  it("lowers f before a removal that leaves too few replicas, which needs force if f becomes 0", () => {
+  it("lower f before a removal that leaves too few replicas, and need force if f becomes 0", () => {
     const review = reviewed(steps({ type: "removeParty", name: "dave" }));
     expect(review.steps.map(({ title }) => title)).toEqual([
       "set f from 1 to 0: view 0 -> 1",
@@ -65,7 +65,7 @@ describe("a change of parties", () => {
     expect(review.risks[0]).toMatchObject({ code: "UNGUARDED_REMOVAL", text: expect.stringMatching(/^replica 3 /) });
   });
 
-  it("lets a party replace itself, and refuses a name in use, an unknown party and a changed file", () => {
+  it("may replace a party with itself, but fail for a name in use, an unknown party or a modified party file", () => {
     expect(reviewed(steps({ type: "replaceParty", name: "dave", party: joiningParty("dave") })).risks).toEqual([]);
     expect(() => steps({ type: "addParty", party: joiningParty("bob") })).toThrow("the party bob already exists");
     expect(() => steps({ type: "removeParty", name: "erin" })).toThrow("the parties are alice, bob, carol, dave");
@@ -74,14 +74,14 @@ describe("a change of parties", () => {
   });
 });
 
-it("a replica's new keys keep its name", () => {
+it("a key rotation proposal gives the replica's new key its existing name", () => {
   const { signKey, boxKey } = newIdentity(crypto);
   const review = reviewed(steps({ type: "rotateKey", id: 2, signKey, boxKey }));
   expect(review.steps.at(-1)?.title).toBe(`name replica 2: carol (${hex(signKey).slice(0, 8)})`);
   expect(review.risks).toEqual([]);
 });
 
-it("an upgrade has one step for each level", () => {
+it("an upgrade proposal has one step per level", () => {
   const levels = (to?: number) => steps({ type: "upgrade", to }, { level: 3 }).map(({ body }) => decodeUpgrade(body));
   expect([levels(), levels(4)]).toEqual([[4, 5, 6, 7, 8], [4]]);
   expect(() => levels(3)).toThrow("level 3 is in force");

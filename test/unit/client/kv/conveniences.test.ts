@@ -1,4 +1,4 @@
-/** What spares callers a search: JSON of entries, errors that name the key, misspelt options, updates. */
+/** Conveniences of the SDK: JSON of entries, errors that name the key, misspelt options and `update`. */
 import { afterEach, describe, expect, test, vi } from "vitest";
 import { bytes, json } from "../../../../client/base/codecs.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
@@ -26,7 +26,7 @@ describe("JSON.stringify of an entry", () => {
   });
 });
 
-test("a value that does not fit the codec: the error names the key, and its advice works", async () => {
+test("if the codec rejects a value, the error names the key and suggests a codec that works", async () => {
   const { clock, kv } = await connected();
   await awaitResult(clock, kv.withCodec(bytes).put("color/sky", Uint8Array.of(0xff)));
   for (const read of [() => kv.get("color/sky"), () => kv.page({ prefix: "color/" })]) {
@@ -37,7 +37,7 @@ test("a value that does not fit the codec: the error names the key, and its advi
   expect((await awaitResult(clock, kv.withCodec(bytes).get("color/sky"), 100))?.value).toEqual(Uint8Array.of(0xff));
 });
 
-test("a misspelt option is named once, with the one that was meant; known ones are not", async () => {
+test("warns once about a misspelt option and suggests the right name, but not about valid options", async () => {
   const warn = vi.spyOn(process, "emitWarning").mockImplementation(() => undefined);
   const { clock, kv } = await connected();
   await awaitResult(
@@ -54,8 +54,8 @@ test("a misspelt option is named once, with the one that was meant; known ones a
   expect(said[1]).toContain('get() has no option "timeout"');
 });
 
-describe("update", () => {
-  test("begins anew when somebody else wrote the key meanwhile", async () => {
+describe("kv.update", () => {
+  test("retries if the key was written concurrently", async () => {
     const { kv, clock } = await connected();
     const numbers = kv.withCodec(json<number>());
     let calls = 0;
@@ -69,7 +69,7 @@ describe("update", () => {
     expect(calls).toBe(2);
   });
 
-  test("writes nothing when the change throws", async () => {
+  test("writes nothing if the update function throws", async () => {
     const { kv, clock } = await connected();
     const stop = new Error("sold out");
     const update = kv.update("n", () => {

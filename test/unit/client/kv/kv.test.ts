@@ -16,8 +16,8 @@ async function collected<T>(entries: AsyncIterable<T>): Promise<T[]> {
   return all;
 }
 
-describe("writes", () => {
-  test("put with conditions, delete, compare-and-swap", async () => {
+describe("writes through the SDK", () => {
+  test("put, delete and compare-and-swap honour their conditions and return the revision", async () => {
     const { clock, kv } = await connected();
     const run = <T>(promise: Promise<T>) => awaitResult(clock, promise);
     expect(await run(kv.put("a", "1", { ifAbsent: true }))).toEqual({ revision: 1n, createRevision: 1n, version: 1n });
@@ -37,7 +37,7 @@ describe("writes", () => {
     ["KEY_TOO_LARGE", "k".repeat(KEY_BYTES_MAX + 1)],
     ["KEY_TOO_LARGE", new Uint8Array(KEY_BYTES_MAX + 1)],
     ["INVALID_ARGUMENT", "\ud800"],
-  ])("%s is found before anything is sent", async (code, key) => {
+  ])("an invalid key fails with %s before anything is sent", async (code, key) => {
     const { clock, cluster, kv } = await connected();
     for (const promise of [kv.put(key, ""), kv.get(key), kv.delete(key), kv.cas(key, { expect: 1n, value: "" })]) {
       expect(await errorOf(clock, promise)).toMatchObject({ code });
@@ -45,7 +45,7 @@ describe("writes", () => {
     expect(cluster.replica(0).received).toHaveLength(0);
   });
 
-  test("the largest key and value pass; a larger value, a wrong revision and both conditions do not", async () => {
+  test("accept the largest key and value, and reject oversized values, invalid revisions and conflicting conditions", async () => {
     const { clock, kv } = await connected();
     const key = "k".repeat(KEY_BYTES_MAX);
     await awaitResult(clock, kv.put(key, "v".repeat(EARLIER_LIMITS.valueBytes)));
@@ -66,7 +66,7 @@ describe("writes", () => {
     for (const [promise, code] of wrong) expect(await errorOf(clock, promise)).toMatchObject({ code });
   });
 
-  test("times and counts that are none are refused; Infinity is for ever", async () => {
+  test("reject invalid timeouts, deadlines and limits before sending, and accept Infinity", async () => {
     const { clock, cluster, kv } = await connected({ timeoutMs: Number.POSITIVE_INFINITY });
     const forEver = { timeoutMs: Number.POSITIVE_INFINITY, deadlineMs: Number.POSITIVE_INFINITY };
     await awaitResult(clock, kv.put("a", "1", forEver));
@@ -95,15 +95,15 @@ describe("writes", () => {
     expect(cluster.replica(0).received).toHaveLength(sent);
   });
 
-  test("a refusal by the service carries its code", async () => {
+  test("invokeOrdered resolves with result bytes for a malformed command", async () => {
     const { clock, kv } = await connected();
     const result = await awaitResult(clock, kv.service.invokeOrdered(utf8Bytes("nonsense")));
     expect(result).toBeInstanceOf(Uint8Array);
   });
 });
 
-describe("reads", () => {
-  test("results of another service are said to be that, perhaps", async () => {
+describe("reads through the SDK", () => {
+  test("fail with DECODE_FAILED on an unknown result format, and suggest that the cluster runs another service", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas)
       replica.behaviour = behaviours.says("OK", encodeResults([Uint8Array.of(1)]));
@@ -111,7 +111,7 @@ describe("reads", () => {
     expect(error).toMatchObject({ code: "DECODE_FAILED", message: expect.stringContaining("a service other than") });
   });
 
-  test("keys and values are bytes, whatever they are", async () => {
+  test("return arbitrary binary keys and values unchanged", async () => {
     const { clock, kv } = await connected();
     const raw = kv.withCodec(bytes);
     const key = new Uint8Array([0, 255, 128, 10]);
@@ -123,7 +123,7 @@ describe("reads", () => {
     expect(await errorOf(clock, kv.get(key))).toMatchObject({ code: "DECODE_FAILED" });
   });
 
-  test("text comes back as it was, a byte order mark included", async () => {
+  test("return text unchanged, including a byte order mark", async () => {
     const { clock, kv } = await connected();
     for (const text of ["", "\ufeffmark", "grüße 🙂", "\0"]) {
       await awaitResult(clock, kv.put("\ufeffkey", text));
@@ -132,7 +132,7 @@ describe("reads", () => {
     expect((await awaitResult(clock, kv.page())).entries[0]?.key).toBe("\ufeffkey");
   });
 
-  test("range: prefix, bounds, limit, reverse, keysOnly, over pages of any size", async () => {
+  test("range honours prefix, bounds, limit, reverse and keysOnly with any page size", async () => {
     const { clock, kv } = await connected();
     const keys = ["a", "b/1", "b/2", "b/3", "b\uffff", "c"];
     await awaitResult(clock, Promise.all(keys.map((key) => kv.put(key, `v ${key}`))));
@@ -153,7 +153,7 @@ describe("reads", () => {
     expect(only.map((entry) => "value" in entry)).toEqual(keys.map(() => false));
   });
 
-  test("page: atomic, with the store revision and a continuation", async () => {
+  test("page returns the store revision and a continuation, and rejects invalid options", async () => {
     const { clock, kv } = await connected();
     await awaitResult(clock, Promise.all(["a", "b", "c"].map((key) => kv.put(key, key))));
     const first = await awaitResult(clock, kv.page({ limit: 2 }));
@@ -175,7 +175,7 @@ describe("reads", () => {
     }
   });
 
-  test("an abort ends a range between and within pages", async () => {
+  test("range stops before the next page after an abort", async () => {
     const { clock, kv } = await connected();
     await awaitResult(clock, Promise.all(["a", "b", "c"].map((key) => kv.put(key, key))));
     const controller = new AbortController();
@@ -192,7 +192,7 @@ describe("reads", () => {
 });
 
 describe("codecs", () => {
-  test("json: typed, and checked by a schema both ways", async () => {
+  test("json validates values against its schema on both write and read", async () => {
     const { clock, kv } = await connected();
     const users = kv.withCodec(json(z.object({ name: z.string() })));
     await awaitResult(clock, users.put("u", { name: "Ada" }));
@@ -211,7 +211,7 @@ describe("codecs", () => {
     });
   });
 
-  test("utf8 and bytes refuse what they are not for", () => {
+  test("utf8 and bytes reject values of the wrong type, and utf8 rejects invalid UTF-8", () => {
     expect(() => utf8.encode(1 as unknown as string)).toThrow(/must be a string, not number/);
     expect(() => bytes.encode("x" as unknown as Uint8Array)).toThrow(/must be a Uint8Array, not string/);
     expect(() => utf8.decode(new Uint8Array([255]))).toThrow(/not UTF-8/);
@@ -219,7 +219,7 @@ describe("codecs", () => {
     expect(bytes.decode(raw)).not.toBe(raw);
   });
 
-  test("an asynchronous schema is refused", () => {
+  test("json rejects an asynchronous schema", () => {
     const codec = json<number>({ "~standard": { validate: (value) => Promise.resolve({ value: value as number }) } });
     expect(() => codec.decode(utf8Bytes("1"))).toThrow(/asynchronous/);
   });

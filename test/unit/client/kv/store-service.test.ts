@@ -1,4 +1,4 @@
-/** The SDK and the key-value service at level 2 understand each other. */
+/** The SDK against the real key-value service at level 2. */
 import { expect, test } from "vitest";
 import { compare, op } from "../../../../client/kv/operations.ts";
 import { awaitResult, errorOf, opened } from "../fixture.ts";
@@ -10,7 +10,7 @@ async function collected<T>(entries: AsyncIterable<T>): Promise<T[]> {
   return all;
 }
 
-test("history", async () => {
+test("the SDK reads a key's history and past revisions from the real service until they are compacted", async () => {
   const { clock, kv } = await connectedToService();
   for (const value of ["1", "2", "3"]) await awaitResult(clock, kv.put("a", value));
   await awaitResult(clock, kv.delete("a"));
@@ -33,7 +33,7 @@ test("history", async () => {
   expect(await awaitResult(clock, kv.historyState())).toMatchObject({ revision: 6n, oldest: 3n });
 });
 
-test("ranges of one revision, in both directions", async () => {
+test("the SDK reads all pages of a range from the real service at one revision, in both directions", async () => {
   const { clock, kv } = await connectedToService();
   for (const key of ["a", "b", "c", "d"]) await awaitResult(clock, kv.put(key, "1"));
   for (const reverse of [false, true]) {
@@ -54,7 +54,7 @@ test("ranges of one revision, in both directions", async () => {
   expect(await awaitResult(clock, kv.count())).toBe(0);
 });
 
-test("transactions", async () => {
+test("the real service executes the SDK's transactions with conditions, every operation and nesting", async () => {
   const { clock, cluster, kv } = await connectedToService();
   await awaitResult(clock, kv.put("a", "1"));
   await awaitResult(clock, kv.put("b", "2"));
@@ -88,7 +88,7 @@ test("transactions", async () => {
   expect(cluster.executed).toHaveLength(ordered);
 });
 
-test("leases, locks and elections", async () => {
+test("the SDK's leases, locks and elections work against the real service", async () => {
   const { clock, cluster, kv } = await connectedToService();
   const other = await awaitResult(clock, opened(cluster, clock));
   const lease = await awaitResult(clock, kv.lease(60));

@@ -1,4 +1,4 @@
-/** Transactions of the SDK: their results and the types of these, conditions, nesting, what is found before sending, unknown outcomes. */
+/** Transactions in the SDK: results and their types, conditions, nesting, validation and unknown outcomes. */
 import { describe, expect, expectTypeOf, test } from "vitest";
 import { json } from "../../../../client/base/codecs.ts";
 import { UnknownOutcomeError } from "../../../../client/base/errors.ts";
@@ -9,8 +9,8 @@ import { TXN_DEPTH_MAX, TXN_LIST_MAX } from "../../../../protocol/base/limits.ts
 import { behaviours } from "../fake-replicas.ts";
 import { awaitResult, connectedToStore, errorOf } from "../fixture.ts";
 
-describe("the results of a transaction", () => {
-  test("each has the type that follows from its operation", async () => {
+describe("a transaction", () => {
+  test("returns one result per operation, typed by that operation", async () => {
     const { clock, kv } = await connectedToStore();
     await awaitResult(clock, Promise.all([kv.put("a", "1"), kv.put("b", "2")]));
     const txn = kv
@@ -53,7 +53,7 @@ describe("the results of a transaction", () => {
     expect(entries.map(({ key }) => key)).toEqual(["c"]);
   });
 
-  test("when a condition does not hold, they are those of else", async () => {
+  test("returns the results of the else branch if a condition fails", async () => {
     const { clock, kv } = await connectedToStore();
     await awaitResult(clock, kv.put("seat", "Ada"));
     const taken = await awaitResult(
@@ -67,7 +67,7 @@ describe("the results of a transaction", () => {
     expect(taken).toMatchObject({ succeeded: false, revision: 1n, results: [{ value: "Ada" }] });
   });
 
-  test("a transaction within another one has typed results, too", async () => {
+  test("returns typed results for a nested transaction", async () => {
     const { clock, kv } = await connectedToStore();
     // The inner condition looks at the state before the outer put.
     const inner = kv.txn().if(compare("a").missing()).do(op.put("b", "1")).else(op.get("a"));
@@ -80,7 +80,7 @@ describe("the results of a transaction", () => {
     });
   });
 
-  test("a transaction without writes is asked like a read, without being ordered", async () => {
+  test("is sent as an unordered read if it has no writes", async () => {
     const { clock, cluster, kv } = await connectedToStore();
     await awaitResult(clock, kv.put("a", "1"));
     const ordered = cluster.executed.length;
@@ -90,13 +90,13 @@ describe("the results of a transaction", () => {
   });
 });
 
-test("a quorum answers, also where reads are local by default", async () => {
+test("a read-only transaction goes to all replicas even if reads are local by default", async () => {
   const { clock, cluster, kv } = await connectedToStore({ consistency: "local" });
   await awaitResult(clock, kv.txn().do(op.get("a")).commit());
   expect(cluster.replicas.filter(({ received }) => received.length > 0)).toHaveLength(4);
 });
 
-test("conditions: on each target, on keys and ranges", async () => {
+test("transaction conditions compare values, revisions, versions and leases, of keys and of ranges", async () => {
   const { clock, kv } = await connectedToStore();
   const lease = await awaitResult(clock, kv.lease(60));
   await awaitResult(clock, kv.put("a", "m"));
@@ -135,7 +135,7 @@ test("conditions: on each target, on keys and ranges", async () => {
   expect(await holds()).toBe(true);
 });
 
-test("values and conditions have the codec's type", async () => {
+test("a transaction's values and conditions are typed by the codec", async () => {
   const { clock, kv } = await connectedToStore();
   const colors = kv.withCodec(json<"red" | "blue">());
   const users = kv.withCodec(json<{ name: string; tags: string[] }>());
@@ -159,7 +159,7 @@ test("values and conditions have the codec's type", async () => {
   users.txn().do(colors.txn().do(op.put("color", "red")));
 });
 
-test("each step returns a new transaction, so that a common beginning can be used again", async () => {
+test("each builder call returns a new transaction, so a common prefix can be reused", async () => {
   const { clock, kv } = await connectedToStore();
   const free = kv.txn().if(compare("a").missing());
   const first = free.do(op.put("a", "1"));
@@ -169,7 +169,7 @@ test("each step returns a new transaction, so that a common beginning can be use
   expect(await awaitResult(clock, kv.get("a"))).toMatchObject({ value: "1" });
 });
 
-test("in a namespace all keys lie below its prefix", async () => {
+test("a transaction in a namespace applies the prefix to all conditions and operations", async () => {
   const { clock, kv } = await connectedToStore();
   const app = kv.namespace("app/");
   await awaitResult(clock, kv.put("a", "outside"));
@@ -184,8 +184,8 @@ test("in a namespace all keys lie below its prefix", async () => {
   expect(await awaitResult(clock, kv.get("app/a"))).toMatchObject({ value: "1" });
 });
 
-describe("a transaction that is not executed", () => {
-  test("wrong arguments and too many parts are found before anything is sent", async () => {
+describe("a rejected transaction", () => {
+  test("fails before anything is sent if it has invalid arguments, too many operations or too deep nesting", async () => {
     const { clock, kv, store } = await connectedToStore();
     const many = Array.from({ length: TXN_LIST_MAX }, (_, index) => op.put(`${index}`, ""));
     const [one, two] = [kv.txn().do(op.get("a")), kv.txn().do(kv.txn().do(op.get("a")))];
@@ -209,7 +209,7 @@ describe("a transaction that is not executed", () => {
     expect(await awaitResult(clock, one.do(...many.slice(1)).commit())).toMatchObject({ succeeded: true });
   });
 
-  test("a refusal changes nothing", async () => {
+  test("changes nothing if it writes a key twice or uses an unknown lease", async () => {
     const { clock, kv } = await connectedToStore();
     const twice = kv.txn().do(op.put("b", "1"), op.put("a", "1"), op.put("a", "2"));
     expect(await errorOf(clock, twice.commit())).toMatchObject({ code: "DUPLICATE_KEY" });
@@ -218,7 +218,7 @@ describe("a transaction that is not executed", () => {
     expect(await awaitResult(clock, kv.page())).toMatchObject({ revision: 0n, entries: [] });
   });
 
-  test("one that found no room in the reply is sent again, but not for ever", async () => {
+  test("is retried a limited number of times if its results did not fit in the reply", async () => {
     const { clock, kv, store } = await connectedToStore();
     let left = 2;
     store.crowdedOut = ({ type }) => type === "txn" && left-- > 0;
@@ -230,7 +230,7 @@ describe("a transaction that is not executed", () => {
   });
 });
 
-test("an unknown outcome can be asked for, and is that of the whole transaction", async () => {
+test("after a transaction times out, kv.outcome returns the result of the whole transaction", async () => {
   const { clock, cluster, kv } = await connectedToStore();
   for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
   const txn = kv.txn().do(op.put("a", "1"), op.put("b", "1"));

@@ -8,7 +8,7 @@ import { awaitResult, connectedToStore, errorOf, opened } from "../fixture.ts";
 const reasonOf = ({ signal }: Lease) => (signal.aborted ? signal.reason.code : "in use");
 
 describe("a lease in use", () => {
-  test("is renewed, with all others of the connection in one command", async () => {
+  test("is renewed in one command with all other leases of the connection", async () => {
     const { clock, kv, store } = await connectedToStore();
     const long = await awaitResult(clock, kv.lease(60));
     const short = await awaitResult(clock, kv.namespace("n/").lease(30));
@@ -24,7 +24,7 @@ describe("a lease in use", () => {
     expect(store.seen.at(-1)).toMatchObject({ type: "keepLeases", ids: [expect.anything()] });
   });
 
-  test("is renewed with at most 4,999 others, and the next group at another time, also after the program was suspended", async () => {
+  test("is renewed in groups of at most 5,000 at staggered times, also after the process was suspended", async () => {
     const { clock, kv, store } = await connectedToStore();
     const count = GROUP_LEASES_MAX + 2;
     const leases = await awaitResult(clock, Promise.all(Array.from({ length: count }, () => kv.lease(60))));
@@ -46,7 +46,7 @@ describe("a lease in use", () => {
     expect(new Set(leases.map(reasonOf))).toEqual(new Set(["in use"]));
   });
 
-  test("ends with its keys when it is released, and a second time nothing happens", async () => {
+  test("deletes its keys on release, and ignores a second release", async () => {
     const { clock, kv } = await connectedToStore();
     const lease = await awaitResult(clock, kv.lease(60));
     await awaitResult(clock, kv.put("a", "1", { lease }));
@@ -60,7 +60,7 @@ describe("a lease in use", () => {
   });
 });
 
-test("any lease of this client can be renewed once by its id", async () => {
+test("renewLease renews a lease by its id from another connection, and fails for an unknown id", async () => {
   const { clock, cluster, kv, store } = await connectedToStore();
   const lease = await awaitResult(clock, kv.lease(60));
   const other = await awaitResult(clock, opened(cluster, clock));
@@ -73,13 +73,13 @@ test("any lease of this client can be renewed once by its id", async () => {
   });
 });
 
-describe("the signal aborts", () => {
-  // A lease is safe for so long after the renewal: seconds - 10, or two thirds of a short lease.
+describe("a lease's signal aborts", () => {
+  // A lease is safe after a renewal for its TTL minus 10 s, or for two thirds of a short TTL.
   test.each([
     [60, 50],
     [30, 20],
     [15, 10],
-  ])("when no renewal of a lease of %i s succeeds for %i s, before the lease can end", async (seconds, safe) => {
+  ])("before a TTL of %i s can expire, if no renewal succeeds for %i s", async (seconds, safe) => {
     const { clock, cluster, kv, store } = await connectedToStore();
     const lease = await awaitResult(clock, kv.lease(seconds));
     await clock.advance((seconds / 3) * 1_000);
@@ -91,7 +91,7 @@ describe("the signal aborts", () => {
     expect(reasonOf(lease)).toBe("LEASE_NOT_FOUND");
   });
 
-  test("counted from when the renewal was sent, however late its answer came", async () => {
+  test("at a deadline counted from when the last renewal was sent, not from its late reply", async () => {
     const { clock, cluster, kv } = await connectedToStore();
     const lease = await awaitResult(clock, kv.lease(60));
     for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(8_000);
@@ -103,7 +103,7 @@ describe("the signal aborts", () => {
     expect(reasonOf(lease)).toBe("LEASE_NOT_FOUND");
   });
 
-  test("at once when the cluster says that the lease is over", async () => {
+  test("at the next renewal after the lease was revoked", async () => {
     const { clock, cluster, kv } = await connectedToStore();
     const [lease, other] = [await awaitResult(clock, kv.lease(60)), await awaitResult(clock, kv.lease(60))];
     const admin = await awaitResult(clock, opened(cluster, clock));
@@ -113,7 +113,7 @@ describe("the signal aborts", () => {
     expect([reasonOf(lease), reasonOf(other)]).toEqual(["LEASE_NOT_FOUND", "in use"]);
   });
 
-  test("first of all when the process goes on after it was suspended for too long", async () => {
+  test("before anything is sent, if the process resumes after being suspended for too long", async () => {
     const { clock, kv, store } = await connectedToStore();
     const lease = await awaitResult(clock, kv.lease(60));
     const sent = store.seen.length;
@@ -126,7 +126,7 @@ describe("the signal aborts", () => {
     expect([reasonOf(lease), sentBefore]).toEqual(["LEASE_NOT_FOUND", sent]);
   });
 
-  test("when the connection is closed; no timer is left", async () => {
+  test("with CLOSED when the connection is closed, and no timer remains", async () => {
     const { clock, kv } = await connectedToStore();
     const lease = await awaitResult(clock, kv.lease(60));
     await awaitResult(clock, kv.close());
@@ -135,7 +135,7 @@ describe("the signal aborts", () => {
   });
 });
 
-test("a failed renewal is repeated sooner, and a short failure costs nothing", async () => {
+test("a failed lease renewal is retried early, so a brief failure does not lose the lease", async () => {
   const { clock, kv, store } = await connectedToStore();
   const lease = await awaitResult(clock, kv.lease(15));
   let refused = 0;
@@ -146,7 +146,7 @@ test("a failed renewal is repeated sooner, and a short failure costs nothing", a
   expect(reasonOf(lease)).toBe("in use");
 });
 
-test("leases are listed page by page, and seconds must be possible", async () => {
+test("kv.leases() lists leases across pages, and invalid TTLs and lease ids are rejected", async () => {
   const { clock, kv, store } = await connectedToStore();
   const ids: string[] = [];
   for (let count = 0; count < 3; count++) ids.push((await awaitResult(clock, kv.lease(60))).id);

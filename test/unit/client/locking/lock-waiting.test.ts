@@ -1,4 +1,4 @@
-/** Locks in ordinary life: tries, losses, outages, crowds, and callers that give up (docs/internals/store.md, "Locks and elections"). */
+/** Locks under failures and contention: tryLock, loss, outages and aborts (docs/internals/store.md, "Locks and elections"). */
 import { describe, expect, test, vi } from "vitest";
 import type { Lock } from "../../../../client/locking/lock.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
@@ -35,8 +35,8 @@ const keyOf = (lock: Lock): string => Buffer.from(lock.held.of as Uint8Array).to
 const leaseOf = (lock: Lock): string => keyOf(lock).slice(-18, -2);
 const REPLACED = { hello: { cluster: crypto.sha256(Uint8Array.of(1)) } };
 
-describe("a try", () => {
-  test("gets a free lock, and leaves nothing behind at a taken one", async () => {
+describe("tryLock", () => {
+  test("acquires a free lock, and leaves no key or lease behind if the lock is held", async () => {
     const { clock, kv, lock, left } = await held();
     expect(await awaitResult(clock, kv.tryLock("l"))).toBeNull();
     expect(left()).toEqual({ keys: 1, leases: 1 });
@@ -46,15 +46,15 @@ describe("a try", () => {
     expect(left()).toEqual({ keys: 1, leases: 1 });
   });
 
-  test("fails in an outage, and does not call the lock taken", async () => {
+  test("fails with QUORUM_UNAVAILABLE during an outage instead of reporting the lock as held", async () => {
     const { clock, kv, restart } = await held();
     restart({ down: true });
     expect(await errorOf(clock, kv.tryLock("free"), 6_000)).toMatchObject({ code: "QUORUM_UNAVAILABLE" });
   });
 });
 
-describe("the holder learns within a second", () => {
-  test.each([0, 5_000])("that its key was deleted or its lease revoked, %i ms after it got the lock", async (ms) => {
+describe("a lock's signal aborts within a second", () => {
+  test.each([0, 5_000])("if its key is deleted or its lease revoked %i ms after it was acquired", async (ms) => {
     const { clock, kv, holder, lock } = await held();
     const leadership = await awaitResult(clock, holder.elect("e", "me"));
     await clock.advance(ms);
@@ -68,7 +68,7 @@ describe("the holder learns within a second", () => {
     }
   });
 
-  test("also with more locks than a connection has watches, which stay usable", async () => {
+  test("if its key is deleted, even with more locks than the watch limit, and other watches still work", async () => {
     const { clock, cluster, kv } = await connectedToService();
     const holder = await awaitResult(clock, opened(cluster, clock));
     const names = Array.from({ length: WATCH_RANGES_MAX + 100 }, (_, name) => `${name}`);
@@ -83,11 +83,11 @@ describe("the holder learns within a second", () => {
   });
 });
 
-describe("holder and waiters end with the true cause", () => {
+describe("errors of lock holders and waiters", () => {
   test.each([
     ["CLUSTER_MISMATCH", REPLACED],
     ["REFUSED", { closeCode: CLOSE_CODES.NOT_A_CLIENT }],
-  ])("%s", async (code, as) => {
+  ])("carry the code %s if all replicas reject the connection for that reason", async (code, as) => {
     const { clock, kv, lock, restart } = await held();
     const waiters = [handled(kv.lock("l")), handled(kv.elect("l", "me"))];
     await clock.advance(1_000);
@@ -97,7 +97,7 @@ describe("holder and waiters end with the true cause", () => {
     expect(lock.signal.reason).toMatchObject({ code });
   });
 
-  test("but not because of one liar", async () => {
+  test("are not triggered by a single lying replica", async () => {
     const { clock, cluster, kv, lock, restart } = await held();
     const waiter = kv.lock("l");
     const refusal = encodeResults([encodeStoreResult({ type: "refused", code: "NOT_PERMITTED", message: "no" })]);
@@ -110,7 +110,7 @@ describe("holder and waiters end with the true cause", () => {
     await awaitResult(clock, waiter, 3_000);
   });
 
-  test("a lost lease of the caller is not the caller's abort", async () => {
+  test("report LEASE_NOT_FOUND, not ABORTED, if the caller's lease is lost in an outage", async () => {
     const { clock, kv, lock, restart } = await held();
     const waiter = handled(kv.lock("l", { lease: await awaitResult(clock, kv.lease(30)) }));
     await clock.advance(1_000);
@@ -120,7 +120,7 @@ describe("holder and waiters end with the true cause", () => {
     expect(lock.signal.reason).toMatchObject(lost);
   });
 
-  test("a name that is too long is measured as the caller gave it", async () => {
+  test("state the length of an overlong lock name as the caller passed it", async () => {
     const { clock, kv } = await held();
     await awaitResult(clock, kv.lock("n".repeat(4_077)));
     expect(await errorOf(clock, kv.lock("n".repeat(4_078)))).toMatchObject({
@@ -129,24 +129,27 @@ describe("holder and waiters end with the true cause", () => {
   });
 });
 
-describe("a waiter", () => {
-  test.each([25_000, 120_000])("waits through an outage of %i ms, and is told of it", async (ms) => {
-    const { clock, kv, lock, restart, left } = await held();
-    await clock.advance(9_000);
-    const told: boolean[] = [];
-    const waiter = kv.lock("l", { onQuorum: (reached) => told.push(reached) });
-    await clock.advance(100);
-    restart({ down: true });
-    await clock.advance(ms);
-    restart({ down: false });
-    const next = await awaitResult(clock, waiter, 40_000);
-    // It keeps its place if its lease is still there.
-    expect(next.fencingNumber === lock.fencingNumber + 1n).toBe(ms < 30_000);
-    await clock.advance(60_000);
-    expect([told[0], next.signal.aborted, left()]).toEqual([false, false, { keys: 1, leases: 1 }]);
-  });
+describe("a client waiting for a lock", () => {
+  test.each([25_000, 120_000])(
+    "keeps waiting through an outage of %i ms, and is notified through onQuorum",
+    async (ms) => {
+      const { clock, kv, lock, restart, left } = await held();
+      await clock.advance(9_000);
+      const told: boolean[] = [];
+      const waiter = kv.lock("l", { onQuorum: (reached) => told.push(reached) });
+      await clock.advance(100);
+      restart({ down: true });
+      await clock.advance(ms);
+      restart({ down: false });
+      const next = await awaitResult(clock, waiter, 40_000);
+      // It keeps its place if its lease is still there.
+      expect(next.fencingNumber === lock.fencingNumber + 1n).toBe(ms < 30_000);
+      await clock.advance(60_000);
+      expect([told[0], next.signal.aborted, left()]).toEqual([false, false, { keys: 1, leases: 1 }]);
+    },
+  );
 
-  test("outlasts the refusals of a liar and of one replica that is late", async () => {
+  test("acquires it despite temporary rejections by a lying replica and a lagging one", async () => {
     const { clock, kv, restart } = await held();
     restart({ closeCode: CLOSE_CODES.NOT_A_CLIENT }, [0, 1]);
     await clock.advance(1_000);
@@ -156,7 +159,7 @@ describe("a waiter", () => {
     expect((await awaitResult(clock, waiter, 10_000)).signal.aborted).toBe(false);
   });
 
-  test("may begin during an outage", async () => {
+  test("acquires it after an outage if it started waiting during the outage", async () => {
     const { clock, kv, restart } = await held();
     restart({ down: true });
     const waiter = kv.lock("free");
@@ -165,7 +168,7 @@ describe("a waiter", () => {
     expect((await awaitResult(clock, waiter, 5_000)).signal.aborted).toBe(false);
   });
 
-  test("is one of four hundred in two programs, which get the lock in order and read little", async () => {
+  test("acquires it in order among 400 waiters on two connections, with fewer than 30 reads and watches in total", async () => {
     const { clock, cluster, kv, holder, lock, left } = await held();
     const numbers: bigint[] = [];
     const { signal } = new AbortController();
@@ -186,7 +189,7 @@ describe("a waiter", () => {
   });
 });
 
-describe("a waiter that gives up holds nothing", () => {
+describe("a lock waiter that gives up leaves no key behind", () => {
   test.each(["close", "abort and close"])("after %s", async (how) => {
     const { clock, kv, left } = await held();
     const stop = new AbortController();
@@ -198,11 +201,11 @@ describe("a waiter that gives up holds nothing", () => {
     expect(await errorOf(clock, waiters[0] as Promise<Lock>)).toMatchObject({
       code: how === "close" ? "CLOSED" : "ABORTED",
     });
-    // The holder's, and the lease that the program has asked for itself.
+    // The holder's lease and the one that the caller created itself remain.
     expect(left()).toEqual({ keys: 1, leases: 2 });
   });
 
-  test("if its lease is granted after that", async () => {
+  test("and no lease, if its lease is granted only after the abort", async () => {
     const { clock, cluster, kv, left } = await held();
     cluster.paused = true;
     const stop = new AbortController();
@@ -215,7 +218,7 @@ describe("a waiter that gives up holds nothing", () => {
     expect(left()).toEqual({ keys: 1, leases: 1 });
   });
 
-  test("also if the outcome of its first deletion is unknown", async () => {
+  test("even if the first attempt to delete the key has an unknown outcome", async () => {
     const { clock, kv, left } = await held();
     const stop = new AbortController();
     handled(kv.lock("l", { signal: stop.signal, lease: await awaitResult(clock, kv.lease(600)) }));
@@ -228,7 +231,7 @@ describe("a waiter that gives up holds nothing", () => {
     expect([write.mock.calls.length, left().keys]).toEqual([2, 1]);
   });
 
-  test("as soon as the cluster is back", async () => {
+  test("once the cluster is back, if it gave up during an outage", async () => {
     const { clock, kv, restart, left } = await held();
     const stop = new AbortController();
     handled(kv.lock("l", { signal: stop.signal }));

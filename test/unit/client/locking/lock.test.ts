@@ -1,4 +1,4 @@
-/** Locks and elections: turns in order, a holder that is frozen, fencing, and clients that give up (docs/internals/store.md, "Clients"). */
+/** Locks and elections: ordering, a frozen holder, fencing, and waiters that give up (docs/internals/store.md, "Clients"). */
 import { describe, expect, test } from "vitest";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { compare, op } from "../../../../client/kv/operations.ts";
@@ -6,8 +6,12 @@ import type { Lock, LockOptions } from "../../../../client/locking/lock.ts";
 import { behaviours } from "../fake-replicas.ts";
 import { awaitResult, connectedToStore, errorOf, type Fixture, opened } from "../fixture.ts";
 
-/** Asks for the lock, and notes when it is this client's turn. */
-function wanted(kv: Kv<string>, turns: string[], { name, ...options }: LockOptions & { name: string }): Promise<Lock> {
+/** Requests the lock, and appends `name` to `turns` when it is acquired. */
+function requestLock(
+  kv: Kv<string>,
+  turns: string[],
+  { name, ...options }: LockOptions & { name: string },
+): Promise<Lock> {
   const lock = kv.lock("l", options);
   lock.then(
     () => turns.push(name),
@@ -25,13 +29,13 @@ async function clients({ cluster, clock }: Fixture, count: number): Promise<Kv<s
 const write = (kv: Kv<string>, lock: Lock, value: string) => kv.txn().if(lock.held).do(op.put("data", value)).commit();
 
 describe("a lock", () => {
-  test("goes from client to client in the order in which they asked, each with a higher fencing number", async () => {
+  test("is granted in request order, each time with a higher fencing number", async () => {
     const fixture = await connectedToStore();
     const { clock, store } = fixture;
     const turns: string[] = [];
     const locks: Promise<Lock>[] = [];
     for (const [index, kv] of (await clients(fixture, 4)).entries()) {
-      locks.push(wanted(kv, turns, { name: `${index}` }));
+      locks.push(requestLock(kv, turns, { name: `${index}` }));
       await clock.advance(5);
     }
     const numbers: bigint[] = [];
@@ -46,28 +50,28 @@ describe("a lock", () => {
     expect([store.leases.size, [...store.store.scan({ from: "", to: null, reverse: false })]]).toEqual([0, []]);
   });
 
-  test("does not wait for other keys below its name", async () => {
+  test("ignores unrelated keys under its name", async () => {
     const { clock, kv } = await connectedToStore();
     for (const key of ["l/last", "l/last-1", "l/42", "l/0/1", "l/"]) await awaitResult(clock, kv.put(key, ""));
     const lock = await awaitResult(clock, kv.lock("l"), 1_000);
     expect(lock.fencingNumber).toBe(6n);
   });
 
-  test("waits for a client of etcd's libraries, whose key has only the id of its lease", async () => {
+  test("waits for a holder that uses etcd's key format, which has only the lease id", async () => {
     const fixture = await connectedToStore();
     const { clock } = fixture;
     const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
     const lease = await awaitResult(clock, first.lease(3_600));
     await awaitResult(clock, first.put(`l/${BigInt(`0x${lease.id}`).toString(16)}`, "", { lease }));
     const turns: string[] = [];
-    const waiting = wanted(second, turns, { name: "second" });
+    const waiting = requestLock(second, turns, { name: "second" });
     await clock.advance(10_000);
     expect(turns).toEqual([]);
     await awaitResult(clock, lease.release());
     await awaitResult(clock, waiting, 3_000);
   });
 
-  test("becomes free after the cluster was out of reach at its release, although its lease is renewed", async () => {
+  test("is eventually freed if its release times out in an outage, although its lease stays alive", async () => {
     const fixture = await connectedToStore();
     const { clock, cluster } = fixture;
     const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
@@ -80,14 +84,14 @@ describe("a lock", () => {
     expect(lease.signal.aborted).toBe(false);
   });
 
-  test("goes on when its holder is frozen, and never lets that holder write again", async () => {
+  test("passes to the next waiter if its holder freezes, and fences off the old holder's writes", async () => {
     const fixture = await connectedToStore();
     const { clock, cluster, store } = fixture;
     const [first, second] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];
     const frozen = await awaitResult(clock, first.lock("l"));
     expect(await awaitResult(clock, write(first, frozen, "first"))).toMatchObject({ succeeded: true });
     const turns: string[] = [];
-    const waiting = wanted(second, turns, { name: "second" });
+    const waiting = requestLock(second, turns, { name: "second" });
     await clock.advance(25_000);
     expect(turns).toEqual([]);
 
@@ -105,17 +109,17 @@ describe("a lock", () => {
     expect(cluster.faults).toEqual([]);
   });
 
-  test("is not kept from others by a client that gave up waiting", async () => {
+  test("passes to the next waiter if an earlier waiter has aborted", async () => {
     const fixture = await connectedToStore();
     const { clock, store } = fixture;
     const [first, second, third] = (await clients(fixture, 3)) as [Kv<string>, Kv<string>, Kv<string>];
     const turns: string[] = [];
     const lease = await awaitResult(clock, second.lease(60));
-    const held = await awaitResult(clock, wanted(first, turns, { name: "1" }));
+    const held = await awaitResult(clock, requestLock(first, turns, { name: "1" }));
     const controller = new AbortController();
-    const impatient = wanted(second, turns, { name: "2", signal: controller.signal, lease });
+    const impatient = requestLock(second, turns, { name: "2", signal: controller.signal, lease });
     await clock.advance(100);
-    const last = wanted(third, turns, { name: "3" });
+    const last = requestLock(third, turns, { name: "3" });
     await clock.advance(100);
     controller.abort(new Error("enough"));
     expect(await errorOf(clock, impatient)).toMatchObject({ code: "ABORTED", cause: { message: "enough" } });
@@ -124,7 +128,7 @@ describe("a lock", () => {
     await awaitResult(clock, held.release());
     await awaitResult(clock, last, 3_000);
     expect(turns).toEqual(["1", "not 2", "3"]);
-    // The lease of the second client is its own affair.
+    // The lease that the second client supplied is not revoked.
     expect(lease.signal.aborted).toBe(false);
     expect([...store.store.scan({ from: "l/", to: "l0", reverse: false })]).toHaveLength(1);
   });
@@ -152,8 +156,8 @@ describe("a lock", () => {
     const { clock, kv } = await connectedToStore();
     const lease = await awaitResult(clock, kv.lease(60));
     const turns: string[] = [];
-    const held = await awaitResult(clock, wanted(kv, turns, { name: "a", lease }));
-    const next = wanted(kv, turns, { name: "b", lease });
+    const held = await awaitResult(clock, requestLock(kv, turns, { name: "a", lease }));
+    const next = requestLock(kv, turns, { name: "b", lease });
     await clock.advance(3_000);
     expect(turns).toEqual(["a"]);
     await awaitResult(clock, held.release());
@@ -161,7 +165,7 @@ describe("a lock", () => {
     expect(turns).toEqual(["a", "b"]);
   });
 
-  test("has a name of its own, also if another lock has a longer one or it lies in a namespace", async () => {
+  test("is independent of locks with a longer name or with the same name in a namespace", async () => {
     const { clock, kv } = await connectedToStore();
     const app = kv.namespace("app/");
     for (const [client, name] of [
@@ -179,7 +183,7 @@ describe("a lock", () => {
 });
 
 describe("an election", () => {
-  test("has one leader at a time, whose value all can read", async () => {
+  test("has one leader at a time, whose value every client can read", async () => {
     const fixture = await connectedToStore();
     const { clock, kv } = fixture;
     const [one, two] = (await clients(fixture, 2)) as [Kv<string>, Kv<string>];

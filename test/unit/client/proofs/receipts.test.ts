@@ -20,8 +20,8 @@ const raw =
   (result: Uint8Array, status: Answer["status"] = "OK"): Lie =>
   () => [{ status, body: "full", result }];
 
-describe("what a receipt says", () => {
-  test("a key, an absent key, a prefix, a range and several ranges", async () => {
+describe("a receipt", () => {
+  test("proves a key, an absent key, a prefix, a range and several ranges", async () => {
     const { put, verified, kv } = await signingCluster();
     for (const key of ["a/1", "a/2", "b"]) await put(key, `of ${key}`);
     const keysOf = async (asked: ReceiptOptions) => (await verified(asked)).entries.map(({ key }) => key);
@@ -37,14 +37,14 @@ describe("what a receipt says", () => {
     expect(await keysOf({ ranges: ["b", { prefix: "a/2" }, utf8("a/2")] })).toEqual(["a/2", "b"]);
   });
 
-  test("an empty store, equal values and an empty value", async () => {
+  test("proves an empty store, equal values and an empty value", async () => {
     const { put, verified } = await signingCluster();
     expect(await verified({ key: "a" })).toMatchObject({ revision: 0n, entries: [] });
     for (const [key, value] of Object.entries({ a: "same", b: "same", c: "" })) await put(key, value);
     expect((await verified({})).entries).toMatchObject([{ value: "same" }, { value: "same" }, { value: "" }]);
   });
 
-  test("an old revision has its own time, and the newest state has the time of the call", async () => {
+  test("has the write time for a past revision, and the current time for the newest state", async () => {
     const { put, verified, clock } = await signingCluster();
     const writtenMs = clock.wallMs();
     const { revision } = await put("a", "old");
@@ -55,7 +55,7 @@ describe("what a receipt says", () => {
     expect(await verified({ key: "a" })).toMatchObject({ timeMs: clock.wallMs(), entries: [{ value: "new" }] });
   });
 
-  test("the changes of a transaction", async () => {
+  test("proves the changes of a transaction", async () => {
     const { put, verified, kv, clock } = await signingCluster();
     await put("b", "1");
     const { revision } = await awaitResult(
@@ -70,7 +70,7 @@ describe("what a receipt says", () => {
     ]);
   });
 
-  test("a namespace adds its prefix, and reaches no key outside it", async () => {
+  test("for a namespace has the full keys, and none outside the prefix", async () => {
     const { put, receipt, clock, cluster } = await signingCluster();
     for (const key of ["n/a", "o"]) await put(key, "1");
     const { text } = await awaitResult(clock, receipt({}, new Scope(textCodec).namespace("n/")));
@@ -78,8 +78,8 @@ describe("what a receipt says", () => {
   });
 });
 
-describe("what a receipt costs", () => {
-  test("one ordered request and one round of signatures; for a write, that write", async () => {
+describe("getting a receipt", () => {
+  test("takes one round of signatures, plus one ordered request unless a revision is given", async () => {
     const { put, verified, cluster } = await signingCluster();
     const { revision } = await put("a", "1");
     await verified({ key: "a", revision });
@@ -91,14 +91,14 @@ describe("what a receipt costs", () => {
     ).toEqual([2, 2, 2, 2]);
   });
 
-  test("large values come from one replica, in the same round", async () => {
+  test("fetches large values from only one replica, in the same round as the signatures", async () => {
     const { put, verified, cluster } = await signingCluster();
     await put("a", LARGE);
     expect((await verified({ key: "a" })).get("a")).toMatchObject({ value: LARGE });
     expect([cluster.asked.length, cluster.sentValues.length]).toEqual([4, 1]);
   });
 
-  test("no timer is left", async () => {
+  test("leaves no timer behind", async () => {
     const { put, verified, cluster, clock } = await signingCluster();
     const { revision } = await put("a", "1");
     await clock.advance(100);
@@ -127,15 +127,15 @@ const LIES: Record<string, Lie> = {
   "a huge refusal": raw(new Uint8Array(7_000_000), "REFUSED"),
   "bytes that are no answer": raw(utf8("nonsense")),
   "NOT_READY for ever": () => [NOT_READY],
-  "MUST_SIGN for ever": raw(EMPTY, "MUST_SIGN"),
+  "MUST_SIGN forever": raw(EMPTY, "MUST_SIGN"),
   "a view that does not exist": (honest) => saying(honest, { view: 9 }),
-  "that it knows no such command": raw(encodeResults([encodeStoreResult(NO_COMMAND)])),
-  "that the client has no rights": raw(utf8("NOT_PERMITTED"), "REFUSED"),
+  "an unknown-command error": raw(encodeResults([encodeStoreResult(NO_COMMAND)])),
+  "a NOT_PERMITTED refusal": raw(utf8("NOT_PERMITTED"), "REFUSED"),
   ...Object.fromEntries(DECLINES.map((reason) => [reason, declining(reason)])),
 };
 
-describe("liars: f replicas can delay a receipt, but neither prevent nor falsify it", () => {
-  test.each(Object.entries(LIES))("two of seven send %s, before the others answer", async (_, lie) => {
+describe("getting a receipt with lying replicas", () => {
+  test.each(Object.entries(LIES))("succeeds if two of seven answer first with: %s", async (_, lie) => {
     const { put, verified, cluster } = await signingCluster({ n: 7 });
     await put("a", "true");
     for (const { id } of cluster.replicas) cluster.lies.set(id, id < 2 ? lie : late);
@@ -144,7 +144,7 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
   });
 
   test.each(["silence", "false values", "no values", "NOT_READY for ever", "a note without the key", "COMPACTED"])(
-    "the replica that is asked for large values sends %s",
+    "succeeds if the replica chosen to send large values answers with: %s",
     async (name) => {
       const { put, verified, cluster } = await signingCluster();
       await put("a", LARGE);
@@ -158,7 +158,7 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
     },
   );
 
-  test("f + 1 replicas prevent it, and the error says what each one did", async () => {
+  test("times out if f+1 replicas lie, and the error states what each of them did", async () => {
     const { put, receipt, cluster, clock } = await signingCluster();
     await put("a", "true");
     cluster.lies.set(0, hidingKeys).set(1, LIES["a false signature on the true note"] as Lie);
@@ -169,7 +169,7 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
     });
   });
 
-  test("a liar and a replica that does not know of a grant yet do not end the call", async () => {
+  test("succeeds although a liar and a replica that has not yet seen a grant answer NOT_PERMITTED", async () => {
     const { put, receipt, cluster, clock } = await signingCluster();
     await put("a", "true");
     cluster.lies.set(0, declining("NOT_PERMITTED")).set(1, declining("NOT_PERMITTED"));
@@ -177,7 +177,7 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
     expect((await awaitResult(clock, receipt({ key: "a" }), 1_100)).signers).toEqual([1, 2, 3]);
   });
 
-  test("a liar does not choose the oldest revision of an error", async () => {
+  test("does not let one liar determine the oldest revision in a COMPACTED error", async () => {
     const { put, receipt, cluster, clock } = await signingCluster();
     const { revision } = await put("a", "true");
     for (const { id } of cluster.replicas) cluster.lies.set(id, declining("COMPACTED", id === 0 ? 999 : 5));
@@ -187,7 +187,7 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
     });
   });
 
-  test("a liar cannot take back its signature while the client waits for a further replica", async () => {
+  test("keeps a valid signature even if its replica later signs a different note", async () => {
     const { put, verified, cluster, clock } = await signingCluster();
     await put("a", "true");
     cluster.lies.set(3, silent);
@@ -195,7 +195,7 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
     expect((await verified({ key: "a", graceMs: 1_500 }, 1_600)).signers).toEqual([0, 1, 2]);
   });
 
-  test("a replica is heard once for each request", async () => {
+  test("counts only a replica's first answer to each request", async () => {
     const { put, receipt, cluster, clock } = await signingCluster();
     await put("a", "true");
     cluster.lies.set(0, (honest, replica) => [...hidingKeys(honest, replica), ...saying(honest)]);
@@ -203,8 +203,8 @@ describe("liars: f replicas can delay a receipt, but neither prevent nor falsify
   });
 });
 
-describe("replicas that cannot sign yet", () => {
-  test("are asked again, and the others are not", async () => {
+describe("getting a receipt from replicas that cannot sign yet", () => {
+  test("retries only the replica that was not ready", async () => {
     const { put, verified, cluster, clock } = await signingCluster();
     await put("a", "1");
     cluster.lies.set(0, silent).set(1, () => [NOT_READY]);
@@ -213,7 +213,7 @@ describe("replicas that cannot sign yet", () => {
     expect(cluster.asked.filter((id) => id !== 1).length).toBe(3);
   });
 
-  test("a replica is asked when its connection is back", async () => {
+  test("asks a replica again after it reconnects", async () => {
     const { put, verified, cluster, clock } = await signingCluster();
     const { revision } = await put("a", "1");
     cluster.lies.set(0, silent).set(1, silent);
@@ -224,7 +224,7 @@ describe("replicas that cannot sign yet", () => {
     expect((await verified({ key: "a", revision }, 900)).signers).toEqual([1, 2, 3]);
   });
 
-  test("a request is signed for a replica that demands it", async () => {
+  test("signs the request for a replica that answers MUST_SIGN", async () => {
     const { put, verified, cluster } = await signingCluster();
     await put("a", "1");
     const demanding: Lie = (honest, replica) =>
@@ -235,7 +235,7 @@ describe("replicas that cannot sign yet", () => {
     expect((await verified({ key: "a" }, 100)).signers).toEqual([1, 2, 3]);
   });
 
-  test("if the view changes in between, the new members sign, and the receipt has the view link", async () => {
+  test("collects the new members' signatures and includes the view link if the view changes meanwhile", async () => {
     const { put, receipt, cluster, clock } = await signingCluster();
     const { revision } = await put("a", "1");
     cluster.lies.set(2, () => [NOT_READY]).set(3, () => [NOT_READY]);
@@ -249,7 +249,7 @@ describe("replicas that cannot sign yet", () => {
     expect(proven.signers).not.toContain(0);
   });
 
-  test("if the history of the present is removed before the replicas sign, a later revision is taken", async () => {
+  test("retries at a later revision if the current one is compacted before the replicas sign", async () => {
     const { put, verified, cluster } = await signingCluster();
     await put("a", "1");
     for (const { id } of cluster.replicas) cluster.lies.set(id, declining("COMPACTED", 2));
@@ -259,8 +259,8 @@ describe("replicas that cannot sign yet", () => {
   });
 });
 
-describe("refusals come at once", () => {
-  test.each([{}, { revision: 1n }])("below level 6, %o", async (asked) => {
+describe("a receipt request fails immediately", () => {
+  test.each([{}, { revision: 1n }])("below level 6, with options %o", async (asked) => {
     const { put, receipt, clock } = await signingCluster({ level: 5 });
     await put("a", "1");
     expect(await errorOf(clock, receipt(asked))).toMatchObject({ code: "LEVEL_TOO_LOW", detail: { needed: 6 } });
@@ -272,7 +272,7 @@ describe("refusals come at once", () => {
     expect(cluster.replicas.flatMap(({ received }) => received)).toEqual([]);
   });
 
-  test.each([{}, { revision: 1n }])("with another service, %o", async (asked) => {
+  test.each([{}, { revision: 1n }])("if the cluster runs another service, with options %o", async (asked) => {
     const service = () => ({ load: () => undefined, execute: () => utf8("42"), query: () => null });
     const { receipt, clock } = await signingCluster({ service });
     expect(await errorOf(clock, receipt(asked))).toMatchObject({
@@ -280,13 +280,13 @@ describe("refusals come at once", () => {
     });
   });
 
-  test.each([{ revision: 9n }, { changesAfter: 9n }])("for a revision that does not exist, %o", async (asked) => {
+  test.each([{ revision: 9n }, { changesAfter: 9n }])("for a future revision, with options %o", async (asked) => {
     const { put, receipt, clock } = await signingCluster();
     await put("a", "1");
     expect(await errorOf(clock, receipt(asked))).toMatchObject({ code: "FUTURE_REVISION" });
   });
 
-  test("for too many values", async () => {
+  test("if the values exceed the size limit", async () => {
     const { put, receipt, clock } = await signingCluster();
     for (const key of "abc") await put(key, "v".repeat(1_500_000));
     expect(await errorOf(clock, receipt({}))).toMatchObject({ code: "NOTE_TOO_LARGE" });
@@ -307,12 +307,12 @@ describe("refusals come at once", () => {
     { revision: 1 as never },
     { revision: 1n, changesAfter: 2n },
     { graceMs: -1 },
-  ])("for %o", async (asked) => {
+  ])("for the invalid options %o", async (asked) => {
     const { receipt, clock } = await signingCluster();
     expect(await errorOf(clock, receipt(asked))).toMatchObject({ code: "INVALID_ARGUMENT" });
   });
 
-  test("after a signal, and after close", async () => {
+  test("on an abort signal or when the connection is closed", async () => {
     const { put, receipt, clock, cluster, kv } = await signingCluster();
     const { revision } = await put("a", "1");
     for (const { id } of cluster.replicas) cluster.lies.set(id, silent);

@@ -36,7 +36,7 @@ export function declining(reason: Decline, oldest = 0): Lie {
   return () => saying({ type: "declined", reason, oldest });
 }
 
-/** Signs another note, with the right key. */
+/** Signs a modified note with the replica's real key. */
 export function signing(change: (note: Note) => Note, more: Partial<Answer> = {}): Lie {
   return (honest, { identity }) => {
     const text = bytesOf(noteText(change(parseNote(latin1(honest.text)))));
@@ -107,7 +107,7 @@ export async function signingCluster(options: Partial<ConstructorParameters<type
     kv,
     receipt,
     put: (key: string, value: string) => awaitResult(clock, kv.put(key, value), 1_000),
-    /** The receipt must come within this time. */
+    /** Gets and verifies a receipt, which must arrive within `ms`. */
     verified: async (asked: ReceiptOptions, ms = 0) =>
       verifyReceipt((await awaitResult(clock, receipt(asked), ms)).text, { cluster: cluster.file }),
   };

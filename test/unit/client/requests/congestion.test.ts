@@ -23,7 +23,7 @@ function afterRounds({ congestion, latency }: ReturnType<typeof newWindow>, roun
   return congestion.bytes / KIB;
 }
 
-describe("the byte window", () => {
+describe("the congestion window for bytes", () => {
   test("grows up to 16 MiB while answers are quick, and shrinks down to 256 KiB while they are slow", () => {
     const window = newWindow();
     expect(afterRounds(window, 1, 10)).toBe(384);
@@ -33,20 +33,20 @@ describe("the byte window", () => {
     expect(afterRounds(window, 20, 300)).toBe(256);
   });
 
-  test("grows on a long way to the replicas, but not if answers take nearly a second", () => {
+  test("grows at a steady latency of 600 ms, but not at 800 ms", () => {
     expect(afterRounds(newWindow(), 20, 600)).toBe(16 * KIB);
     expect(afterRounds(newWindow(), 20, 800)).toBe(256);
   });
 
-  test("does not grow while the client does not make use of it", () => {
+  test("does not grow while the client does not fill it", () => {
     const { congestion } = newWindow();
     for (let at = 0; at < 1_000; at++) congestion.carried({ latencyMs: 10, bytes: 64 * KIB, inFlight: 64 * KIB });
     expect(congestion.bytes).toBe(256 * KIB);
   });
 });
 
-describe("the window of requests", () => {
-  test("half as many after each BUSY, once per pause, at least one; one more for as many as were answered", () => {
+describe("the congestion window for requests", () => {
+  test("halves on BUSY, at most once per pause and down to 1, and grows back to 64 with replies", () => {
     const { congestion } = newWindow();
     expect(congestion.requests).toBe(64);
     let now = 1_000;
@@ -65,7 +65,7 @@ describe("the window of requests", () => {
     expect(congestion.requests).toBe(64);
   });
 
-  test("a session that was told BUSY has half as many requests in flight", async () => {
+  test("limits a session to about half as many requests in flight after BUSY", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.says("BUSY");
     const first = kv.put("a", "0");
@@ -79,7 +79,7 @@ describe("the window of requests", () => {
       puts.push(kv.put(`k${at}`, ""));
       await clock.settle();
     }
-    // One answer since: a little more than half, and so one more.
+    // Half of 64, plus one because of the one reply since BUSY.
     expect(ordered(cluster).length - before).toBe(33);
     cluster.resume();
     await awaitResult(clock, Promise.all(puts));
@@ -90,7 +90,7 @@ describe("a client with large values", () => {
   test.each([
     { bytes: 100, leastMs: 200 * 0.75, mostMs: 200 * 1.25 },
     { bytes: KIB * 1_000, leastMs: 1_200 * 0.75, mostMs: 1_200 * 1.25 },
-  ])("sends $bytes bytes again after 200 ms and a millisecond for each KiB", async ({ bytes, leastMs, mostMs }) => {
+  ])("resends a value of $bytes bytes after 200 ms plus 1 ms per KiB", async ({ bytes, leastMs, mostMs }) => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
     kv.put("a", "x".repeat(bytes)).catch(() => undefined);
@@ -100,7 +100,7 @@ describe("a client with large values", () => {
     expect(cluster.replica(0).received).toHaveLength(2);
   });
 
-  test("keeps most writes back while nothing is answered, but sends ordered reads", async () => {
+  test("holds back most writes while none is answered, but still sends ordered reads", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
     const puts = Promise.all(Array.from({ length: 40 }, (_, at) => kv.put(`k${at}`, VALUE)));
@@ -113,7 +113,7 @@ describe("a client with large values", () => {
     expect(cluster.faults).toEqual([]);
   });
 
-  test("gives a small write the time that the large ones before it need", async () => {
+  test("extends a small write's retry timeout by the transfer time of large writes ahead of it", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
     const puts = Promise.all([kv.put("large", "x".repeat(250 * KIB)), kv.put("small", "v")]);
@@ -125,7 +125,7 @@ describe("a client with large values", () => {
     await awaitResult(clock, puts, 5_000);
   });
 
-  test("waits longer for large results before it orders a read, but not much longer than a second", async () => {
+  test("waits about a second for large unordered reads before it falls back to ordered reads", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", VALUE));
     await awaitResult(clock, kv.get("a"));

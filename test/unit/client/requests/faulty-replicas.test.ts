@@ -55,8 +55,8 @@ function corrupt(
 
 const sizes = fc.constantFrom({ n: 4, f: 1 }, { n: 5, f: 1 }, { n: 7, f: 2 });
 
-describe("f faulty replicas", () => {
-  test("never change an answer, and never keep it from coming", async () => {
+describe("a client with faulty replicas", () => {
+  test("gets a correct answer to every call if at most f replicas are faulty", async () => {
     const property = fc.asyncProperty(
       sizes,
       fc.array(lie, { minLength: 1, maxLength: 5 }),
@@ -117,7 +117,7 @@ describe("f faulty replicas", () => {
     await fc.assert(property, { numRuns: searched(80) });
   });
 
-  test("f + 1 colluding liars are one too many for n = 4: the fake is able to deceive", async () => {
+  test("accepts a forged value from three of four colluding replicas, which shows that the test's lies work", async () => {
     const { clock, cluster, kv } = await connected();
     const lies = (honest: Answer) => ({
       ...honest,
@@ -129,7 +129,7 @@ describe("f faulty replicas", () => {
     expect((await awaitResult(clock, kv.get("k")))?.value).toBe("lie");
   });
 
-  test("a write that ends in an error was either surely not executed or is said to be unknown", async () => {
+  test("reports a timed-out write as unknown, and kv.outcome then tells whether it was executed", async () => {
     const property = fc.asyncProperty(
       fc.array(fc.array(lie, { minLength: 1, maxLength: 3 }), { minLength: 4, maxLength: 4 }),
       async (lies) => {

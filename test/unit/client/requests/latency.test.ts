@@ -9,18 +9,26 @@ function usually(latencyMs: number): Latency {
 }
 
 test.each<[string, (latency: Latency) => void, number]>([
-  ["a sample moves it by the gain", (latency) => latency.sampled(180), 110],
-  ["a sample that was sent again counts as at most 400 ms", (latency) => latency.sampled(9_000, true), 137.5],
-  ["a sample that was sent again does not lower it", (latency) => latency.sampled(20, true), 100],
-  ["a slow answer on a shortcut does not raise it", (latency) => latency.undercut(9_000), 100],
-  ["a somewhat quicker answer on a shortcut leaves it", (latency) => latency.undercut(60), 100],
-  ["a much quicker answer on a shortcut counts with twice its time", (latency) => latency.undercut(10), 90],
-])("from 100 ms: %s", (_, happens, usualMs) => {
+  ["moves towards a new sample by the gain of 1/8", (latency) => latency.sampled(180), 110],
+  ["counts a retransmitted sample as at most 400 ms", (latency) => latency.sampled(9_000, true), 137.5],
+  ["is not lowered by a retransmitted sample", (latency) => latency.sampled(20, true), 100],
+  [
+    "is not raised by a slow reply to a request that went to only some replicas",
+    (latency) => latency.undercut(9_000),
+    100,
+  ],
+  [
+    "ignores a slightly faster reply to a request that went to only some replicas",
+    (latency) => latency.undercut(60),
+    100,
+  ],
+  ["counts a much faster reply from only some replicas at twice its latency", (latency) => latency.undercut(10), 90],
+])("a latency estimate of 100 ms %s", (_, happens, usualMs) => {
   const latency = usually(100);
   happens(latency);
   expect(latency.usualMs).toBe(usualMs);
 });
 
-test("the client waits three times the usual latency, but not less than it is told", () => {
+test("the retry timeout is three times the estimated latency, but at least the given minimum", () => {
   expect([usually(10).waitMs(200), usually(100).waitMs(200)]).toEqual([200, 300]);
 });

@@ -1,6 +1,6 @@
 /**
- * Requests that go to the leader alone, which answers for a quorum (protocol section 3, "Collected replies"), against fake replicas
- * in fake time. Whatever the leader does, the answer is right, and comes soon.
+ * Requests that go only to the leader, which replies for a quorum (protocol section 3, "Collected replies"), against fake
+ * replicas in fake time. Whatever the leader does, the result is correct and its delay is bounded.
  */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -13,8 +13,8 @@ import { behaviours, type Collected, type FakeClock, type FakeCluster, type Fake
 import { awaitResult, connected, errorOf, type Fixture } from "../fixture.ts";
 import { LARGE } from "../received.ts";
 
-/** A client that has its keys known and its sample taken, so that its next request may go to the leader alone. */
-async function led(options: Parameters<typeof connected>[0] = {}): Promise<Fixture> {
+/** A client whose keys are known and whose latency is sampled, so its next request may go only to the leader. */
+async function connectedToLeader(options: Parameters<typeof connected>[0] = {}): Promise<Fixture> {
   const fixture = await connected({
     ...options,
     prepare: (cluster) => {
@@ -28,28 +28,28 @@ async function led(options: Parameters<typeof connected>[0] = {}): Promise<Fixtu
 
 async function sampled({ clock, cluster, kv }: Fixture): Promise<void> {
   for (let at = 0; at < 2; at++) await awaitResult(clock, kv.put("warm", `${at}`), 1_000);
-  forget(cluster);
+  clearReceived(cluster);
 }
 
-function forget(cluster: FakeCluster): void {
+function clearReceived(cluster: FakeCluster): void {
   for (const { received } of cluster.replicas) received.length = 0;
 }
 
 const isAlone = ({ envelope }: FakeReplica["received"][number]): boolean => envelope.replier === COLLECTOR;
 
-/** After so many faults in a row a leader is distrusted, if not before. */
+/** The client distrusts a leader after at most this many consecutive faults. */
 const FAULTS = 4;
 
-/** How many requests each replica got alone. */
+/** The number of leader-only requests that each replica received. */
 const alone = (cluster: FakeCluster): number[] =>
   cluster.replicas.map(({ received }) => received.filter(isAlone).length);
 
 /** How many frames with requests each replica got. */
 const frames = (cluster: FakeCluster): number[] => cluster.replicas.map(({ received }) => received.length);
 
-/** Where the next write goes. Nothing may delay its answer. */
+/** Sends a write, which must be answered without delay, and returns where it went. */
 async function next({ clock, cluster, kv }: Fixture): Promise<"leader" | "all"> {
-  forget(cluster);
+  clearReceived(cluster);
   await awaitResult(clock, kv.put("next", "v"));
   const sent = frames(cluster);
   const toLeader = sent.reduce((sum, count) => sum + count) === 1 && alone(cluster).includes(1);
@@ -67,9 +67,9 @@ async function writes({ clock, kv }: { clock: FakeClock; kv: Kv<string> }, count
   for (let at = 0; at < count; at++) await awaitResult(clock, kv.put(`k${at}`, "v"), ms);
 }
 
-describe("a request that goes to the leader alone", () => {
-  test("is one frame, to one replica, answered by one frame; ordered reads too, unordered ones go to all", async () => {
-    const { clock, cluster, kv } = await led();
+describe("sending requests only to the leader, which collects the replies", () => {
+  test("takes one frame for a write or an ordered read, while unordered reads go to all replicas", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
     expect([frames(cluster), alone(cluster)]).toEqual([
       [1, 0, 0, 0],
@@ -82,15 +82,15 @@ describe("a request that goes to the leader alone", () => {
     expectOnce(cluster);
   });
 
-  test("has its large result from the leader alone", async () => {
-    const { clock, cluster, kv } = await led();
+  test("returns a large result without contacting the followers", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     await awaitResult(clock, kv.put("a", LARGE));
     expect((await awaitResult(clock, kv.get("a", { ordered: true })))?.value).toBe(LARGE);
     expect(frames(cluster)).toEqual([2, 0, 0, 0]);
   });
 
-  test("without a result, each replica answers for itself", async () => {
-    const fixture = await led();
+  test("gets a DEADLINE error from each replica directly, and keeps trusting the leader", async () => {
+    const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     cluster.paused = true;
     const late = kv.put("a", "1", { deadlineMs: clock.wallMs() + 10 });
@@ -102,8 +102,8 @@ describe("a request that goes to the leader alone", () => {
     expect(await next(fixture), "an honest leader stays trusted").toBe("leader");
   });
 
-  test("is not one that wants each replica's reply, or all of them in full", async () => {
-    const { clock, cluster, kv } = await led();
+  test("is not used if the caller wants each replica's reply or all results in full", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     const command = Uint8Array.from(encodeCommand({ type: "get", key: utf8("a") }));
     await awaitResult(clock, kv.service.invokeOrdered(command));
     const heard: number[] = [];
@@ -117,31 +117,31 @@ describe("a request that goes to the leader alone", () => {
     expect(frames(cluster)).toEqual([3, 2, 2, 2]);
   });
 
-  test("signed requests go to all", async () => {
-    const fixture = await led({ signed: true });
+  test("is not used for signed requests", async () => {
+    const fixture = await connectedToLeader({ signed: true });
     expect(await next(fixture)).toBe("all");
   });
 });
 
-describe("a leader that does not prove its answer costs one resend, without any time", () => {
+describe("a client that checks the leader's collected reply", () => {
   type Fault = Partial<Pick<FakeReplica, "behaviour" | "collecting">>;
   const macs = (others: (honest: Collected["others"]) => Collected["others"]): Fault => ({
     collecting: (honest) => ({ own: honest.own, others: others(honest.others) }),
   });
   test.each<[string, Fault]>([
     ["forges MACs", macs((others) => others.map(({ replica }) => ({ replica, mac: new Uint8Array(16).fill(7) })))],
-    ["leaves MACs out", macs((others) => others.slice(1))],
+    ["omits a MAC", macs((others) => others.slice(1))],
     ["names one replica twice", macs((others) => [...others.slice(1), ...others.slice(1)])],
     [
-      "gives one replica's MAC for another",
+      "passes off one replica's MAC as another's",
       macs((others) => others.map(({ replica }) => ({ ...others[0], replica }) as never)),
     ],
-    ["says that the result is gone", { behaviour: behaviours.gone }],
-    ["keeps the bytes", { behaviour: behaviours.withholding }],
-    ["sends other bytes", { behaviour: behaviours.wrongBody }],
-    ["sends another result", { behaviour: behaviours.wrongResult }],
-  ])("%s", async (_, fault) => {
-    const fixture = await led();
+    ["claims that the result is gone", { behaviour: behaviours.gone }],
+    ["withholds the result", { behaviour: behaviours.withholding }],
+    ["sends a result that does not match its digest", { behaviour: behaviours.wrongBody }],
+    ["sends a false result", { behaviour: behaviours.wrongResult }],
+  ])("resends to all replicas at once, and then distrusts the leader, if the leader %s", async (_, fault) => {
+    const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     Object.assign(cluster.leader, fault);
     expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
@@ -155,8 +155,8 @@ describe("a leader that does not prove its answer costs one resend, without any 
     expectOnce(cluster);
   });
 
-  test("a wrong MAC of its own ends the connection, and all replicas get the request", async () => {
-    const { clock, cluster, kv } = await led();
+  test("records a fault and still completes the write if the leader's own MAC is wrong", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     cluster.plain = true;
     cluster.leader.behaviour = behaviours.wrongMac;
     expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
@@ -164,24 +164,24 @@ describe("a leader that does not prove its answer costs one resend, without any 
     expectOnce(cluster);
   });
 
-  test("a follower with a wrong MAC costs a resend as well, and is not believed", async () => {
-    const { clock, cluster, kv } = await led();
+  test("resends to all replicas if a follower's MAC is wrong", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     cluster.replica(1).behaviour = behaviours.wrongMac;
     expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
     expect(frames(cluster)).toEqual([2, 1, 1, 1]);
     expectOnce(cluster);
   });
 
-  test("a silent follower costs nothing, others make the quorum", async () => {
-    const { clock, cluster, kv } = await led();
+  test("needs no resend if one follower is silent", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     cluster.replica(1).behaviour = behaviours.silent;
     await awaitResult(clock, kv.put("a", "1"));
     expect(frames(cluster)).toEqual([1, 0, 0, 0]);
   });
 });
 
-describe("a leader that is late", () => {
-  /** The leader does not answer some requests that it gets one after the other. */
+describe("a client that sends requests only to the leader", () => {
+  /** The leader ignores `FAULTS` consecutive requests. */
   async function keepsSilent({ clock, cluster, kv }: Fixture): Promise<void> {
     cluster.leader.behaviour = behaviours.silent;
     const written: Promise<unknown>[] = [];
@@ -193,17 +193,17 @@ describe("a leader that is late", () => {
     cluster.leader.behaviour = null;
   }
 
-  test("silent: all replicas get the request after the usual time, and it is distrusted for 10 s, then twice as long", async () => {
-    const fixture = await led();
+  test("falls back to all replicas if the leader is silent, and avoids it for 10 s, doubling each time", async () => {
+    const fixture = await connectedToLeader();
     const { clock, cluster } = fixture;
     for (const distrustMs of [10_000, 20_000, 40_000]) {
-      forget(cluster);
+      clearReceived(cluster);
       const startMs = clock.now;
       await keepsSilent(fixture);
       expect(alone(cluster)).toEqual([FAULTS, 0, 0, 0]);
       const foundMs = clock.now;
       expect(foundMs - startMs).toBeLessThanOrEqual(300);
-      // With some requests on the way, or the silent connection would count as lost.
+      // Keep sending requests, or the idle connection would count as lost.
       while (clock.now < foundMs + distrustMs - 2_000) {
         expect(await next(fixture)).toBe("all");
         await clock.advance(2_000);
@@ -223,9 +223,9 @@ describe("a leader that is late", () => {
   });
 
   test.each([20, 140, 190])(
-    "by %i ms, always in time or nearly so: found out by comparison with the samples",
+    "detects from latency samples a leader that delays every reply by %i ms",
     async (delayMs) => {
-      const { clock, cluster, kv } = await led();
+      const { clock, cluster, kv } = await connectedToLeader();
       cluster.leader.behaviour = behaviours.delayed(delayMs);
       await writes({ clock, kv }, 200, 600);
       const [slow = 0] = alone(cluster);
@@ -235,8 +235,8 @@ describe("a leader that is late", () => {
     },
   );
 
-  test.each([1, 20, 100])("once, at its request %i: that is no fault yet", async (late) => {
-    const { clock, cluster, kv } = await led();
+  test.each([1, 20, 100])("keeps trusting a leader that drops only request number %i", async (late) => {
+    const { clock, cluster, kv } = await connectedToLeader();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(1);
     let taken = 0;
     cluster.leader.behaviour = (honest, _, { received }) => {
@@ -247,8 +247,8 @@ describe("a leader that is late", () => {
     expect(taken).toBeGreaterThan(180);
   });
 
-  test("now and then, by the whole time-out: found out as well", async () => {
-    const { clock, cluster, kv } = await led();
+  test("limits the total delay from a leader that drops every tenth request", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     let taken = 0;
     cluster.leader.behaviour = (honest, _, { received }) => {
       const last = received.at(-1);
@@ -259,25 +259,25 @@ describe("a leader that is late", () => {
     expect(clock.now - startMs).toBeLessThan(6_000);
   });
 
-  test("no later than others is no fault: everybody takes longer than before", async () => {
-    const { clock, cluster, kv } = await led();
+  test("keeps trusting the leader if all replicas slow down equally", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     const slower = (delayMs: number) => {
       for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(delayMs);
     };
     slower(5);
     await writes({ clock, kv }, 200, 600);
     slower(50);
-    forget(cluster);
+    clearReceived(cluster);
     await writes({ clock, kv }, 200, 600);
     const [few = 0] = alone(cluster);
     expect(few).toBeGreaterThan(150);
   });
 
-  test("because the whole cluster is slow: the client learns it, and then sends each request once", async () => {
-    const { clock, cluster, kv } = await led();
+  test("adapts its timeout to a slow cluster, and then sends each request only once", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(300);
     await writes({ clock, kv }, 60, 600);
-    forget(cluster);
+    clearReceived(cluster);
     await writes({ clock, kv }, 40, 600);
     const [leader, ...others] = frames(cluster);
     expect(leader).toBe(40);
@@ -285,104 +285,107 @@ describe("a leader that is late", () => {
     expectOnce(cluster);
   });
 
-  const allTake = (cluster: FakeCluster, delayMs: number): void => {
+  const delayAll = (cluster: FakeCluster, delayMs: number): void => {
     for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(delayMs);
   };
 
   test.each([300, 800])(
-    "all take %i ms: all replicas see eight requests, then the leader is asked alone again",
+    "sends eight requests to all replicas when all slow down to %i ms, then uses only the leader again",
     async (delayMs) => {
-      const { clock, cluster, kv } = await led();
-      allTake(cluster, delayMs);
+      const { clock, cluster, kv } = await connectedToLeader();
+      delayAll(cluster, delayMs);
       await writes({ clock, kv }, 9, delayMs + 100);
       expect(alone(cluster)[0], "only the first one, which was late").toBe(1);
-      forget(cluster);
+      clearReceived(cluster);
       await writes({ clock, kv }, 30, delayMs + 100);
       expect(frames(cluster)).toEqual([30, 0, 0, 0]);
       expectOnce(cluster);
     },
   );
 
-  test("all take longer than a small request may wait for the leader: each goes to all replicas, once", async () => {
-    const { clock, cluster, kv } = await led();
-    allTake(cluster, 1_200);
+  test("switches to sending each request once to all replicas if the latency exceeds a second", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
+    delayAll(cluster, 1_200);
     await writes({ clock, kv }, 20, 1_300);
-    forget(cluster);
+    clearReceived(cluster);
     await writes({ clock, kv }, 10, 1_300);
     expect(frames(cluster)).toEqual([10, 10, 10, 10]);
   });
 
-  test("a leader that has inflated the usual latency still keeps a small request for less than a second", async () => {
-    const { clock, cluster, kv } = await led();
-    allTake(cluster, 800);
+  test("waits at most a second for a silent leader that has inflated the latency estimate", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
+    delayAll(cluster, 800);
     await writes({ clock, kv }, 20, 900);
-    allTake(cluster, 0);
+    delayAll(cluster, 0);
     (cluster.replicas[0] as FakeReplica).behaviour = behaviours.silent;
-    forget(cluster);
+    clearReceived(cluster);
     await awaitResult(clock, kv.put("a", "v"), 1_000);
     expect(alone(cluster)).toEqual([1, 0, 0, 0]);
   });
 
-  test("once a replica has executed a small request, it is repeated every second, whatever the backoff", async () => {
-    const { clock, cluster, kv } = await led();
+  test("resends a small request every second despite backoff once a replica has executed it", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     for (const replica of cluster.replicas.slice(0, 2)) replica.behaviour = behaviours.silent;
     const put = kv.put("a", "v", { timeoutMs: 60_000 });
     await clock.advance(20_000);
-    forget(cluster);
+    clearReceived(cluster);
     await clock.advance(10_000);
     expect(frames(cluster)[1]).toBeGreaterThanOrEqual(10);
-    allTake(cluster, 0);
+    delayAll(cluster, 0);
     await awaitResult(clock, put, 1_000);
   });
 
-  test("all are slow for a moment, again and again: the leader stays trusted", async () => {
-    const fixture = await led();
+  test("keeps trusting the leader through repeated brief slowdowns of all replicas", async () => {
+    const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     for (let round = 0; round < 2 * FAULTS; round++) {
-      allTake(cluster, 1_500);
+      delayAll(cluster, 1_500);
       await writes({ clock, kv }, 3, 2_000);
-      allTake(cluster, 0);
+      delayAll(cluster, 0);
       await writes({ clock, kv }, 1);
       expect(await next(fixture)).toBe("leader");
     }
   });
 
-  test("a slow start does not make the client wait longer for a silent leader later", async () => {
+  test("does not wait longer for a silent leader because its first requests were slow", async () => {
     const { clock, cluster, kv } = await connected({ prepare: (made) => Object.assign(made, { regency: 0 }) });
-    allTake(cluster, 400);
+    delayAll(cluster, 400);
     await writes({ clock, kv }, 2, 500);
-    allTake(cluster, 0);
+    delayAll(cluster, 0);
     await writes({ clock, kv }, 30);
     cluster.leader.behaviour = behaviours.silent;
     await awaitResult(clock, kv.put("a", "1"), 300);
   });
 
-  test.each([20, 50, 150])("by %i ms after a long good time: found out within a second", async (delayMs) => {
-    const fixture = await led();
-    const { clock, cluster, kv } = fixture;
-    allTake(cluster, 2);
-    await writes({ clock, kv }, 300, 10);
-    cluster.leader.behaviour = behaviours.delayed(delayMs);
-    forget(cluster);
-    await writes({ clock, kv }, 200, 200);
-    const [slow = 0] = alone(cluster);
-    expect(slow * delayMs).toBeLessThanOrEqual(1_000);
-  });
+  test.each([20, 50, 150])(
+    "loses at most a second to a long-trusted leader that starts delaying replies by %i ms",
+    async (delayMs) => {
+      const fixture = await connectedToLeader();
+      const { clock, cluster, kv } = fixture;
+      delayAll(cluster, 2);
+      await writes({ clock, kv }, 300, 10);
+      cluster.leader.behaviour = behaviours.delayed(delayMs);
+      clearReceived(cluster);
+      await writes({ clock, kv }, 200, 200);
+      const [slow = 0] = alone(cluster);
+      expect(slow * delayMs).toBeLessThanOrEqual(1_000);
+    },
+  );
 
-  test("the slowness of one leader is not held against the next", async () => {
-    const fixture = await led();
+  test("trusts a new leader although the previous one was slow", async () => {
+    const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     cluster.leader.behaviour = behaviours.delayed(140);
     await writes({ clock, kv }, 30, 600);
     cluster.lead(1);
-    forget(cluster);
+    clearReceived(cluster);
     await writes({ clock, kv }, 60);
     expect(alone(cluster)[1]).toBeGreaterThan(55);
     expect(await next(fixture)).toBe("leader");
   });
 
-  test("a large request is a sample less often: 10 ms later for each KiB", async () => {
-    const fixture = await led();
+  test("postpones a latency sample to all replicas if the request is large", async () => {
+    const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     await clock.advance(4_500);
     await awaitResult(clock, kv.put("large", "v".repeat(200_000)));
@@ -390,11 +393,11 @@ describe("a leader that is late", () => {
     expect(await next(fixture)).toBe("all");
   });
 
-  test("samples go to all: one request in 256, and one in four seconds", async () => {
-    const { clock, cluster, kv } = await led();
+  test("sends one request in 256, and one every four seconds, to all replicas as a latency sample", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     await writes({ clock, kv }, 512);
     expect(frames(cluster)).toEqual([512, 2, 2, 2]);
-    forget(cluster);
+    clearReceived(cluster);
     for (let at = 0; at < 32; at++) {
       await clock.advance(500);
       await awaitResult(clock, kv.put("k", "v"));
@@ -403,9 +406,9 @@ describe("a leader that is late", () => {
   });
 });
 
-describe("a leader that does not take a request", () => {
-  test("always BUSY: it is asked alone no more", async () => {
-    const { clock, cluster, kv } = await led();
+describe("a client whose leader rejects leader-only requests", () => {
+  test("stops sending them if the leader always answers BUSY", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     cluster.leader.refusesAlone = "BUSY";
     await writes({ clock, kv }, 200, 600);
     expect(alone(cluster)[0]).toBeLessThanOrEqual(40);
@@ -413,9 +416,9 @@ describe("a leader that does not take a request", () => {
   });
 
   test.each(["BUSY", "MUST_SIGN", "NEWER_VIEW", "REFUSED", "NOT_READY"] as const)(
-    "%s alone: all are asked at once",
+    "resends to all replicas at once after %s",
     async (status) => {
-      const { clock, cluster, kv } = await led();
+      const { clock, cluster, kv } = await connectedToLeader();
       cluster.leader.refusesAlone = status;
       expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ version: 1n });
       expect(frames(cluster)).toEqual([2, 1, 1, 1]);
@@ -423,17 +426,17 @@ describe("a leader that does not take a request", () => {
     },
   );
 
-  test("BUSY for a write that it has ordered: the write is executed once", async () => {
-    const { clock, cluster, kv } = await led();
+  test("has a write executed only once if the leader answers BUSY but orders it anyway", async () => {
+    const { clock, cluster, kv } = await connectedToLeader();
     cluster.leader.behaviour = behaviours.says("BUSY", EMPTY);
     expect(await awaitResult(clock, kv.put("a", "1"), 150)).toMatchObject({ version: 1n });
     expectOnce(cluster);
   });
 });
 
-describe("who leads", () => {
-  test("the connection to the leader is lost: the others get at once what it had alone", async () => {
-    const fixture = await led();
+describe("a client tracking the leader", () => {
+  test("resends leader-only requests to the other replicas at once if the leader's connection drops", async () => {
+    const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     cluster.paused = true;
     const written = kv.put("a", "1");
@@ -453,8 +456,8 @@ describe("who leads", () => {
     expectOnce(cluster);
   });
 
-  test("another leader: all get at once what the last one had alone, and the next request goes to the new one", async () => {
-    const fixture = await led();
+  test("resends pending requests to all replicas after a leader change, then uses the new leader", async () => {
+    const fixture = await connectedToLeader();
     const { clock, cluster, kv } = fixture;
     cluster.paused = true;
     const written = kv.put("a", "1");
@@ -469,30 +472,30 @@ describe("who leads", () => {
     expectOnce(cluster);
   });
 
-  test("a leader that does not collect now gets nothing alone", async () => {
-    const fixture = await led();
+  test("sends requests to all replicas while the leader does not collect replies", async () => {
+    const fixture = await connectedToLeader();
     fixture.cluster.leader.hint = { collects: false };
     fixture.cluster.lead(0);
     expect(await next(fixture)).toBe("all");
   });
 
-  test("a leader that advises against collecting gets only large requests alone", async () => {
-    const fixture = await led();
+  test("uses leader-only sending just for large requests if the leader advises direct replies", async () => {
+    const fixture = await connectedToLeader();
     const { cluster, clock, kv } = fixture;
     cluster.leader.hint = { direct: true };
     cluster.lead(0);
     expect(await next(fixture)).toBe("all");
-    forget(cluster);
+    clearReceived(cluster);
     await awaitResult(clock, kv.put("large", "v".repeat(70_000)));
     expect(alone(cluster)).toEqual([1, 0, 0, 0]);
   });
 
-  test("gateways that tell nothing, or too few that do: all get every request", async () => {
+  test("sends every request to all replicas if too few of them send leader hints", async () => {
     const old = await connected();
     await sampled(old);
     expect(await next(old)).toBe("all");
     expect(old.kv.replicas().map(({ faults }) => faults)).toEqual([0, 0, 0, 0]);
-    const mixed = await led({
+    const mixed = await connectedToLeader({
       prepare: (cluster) => {
         for (const id of [2, 3]) cluster.replica(id).silentAboutLinks = true;
       },
@@ -503,8 +506,8 @@ describe("who leads", () => {
   test.each([
     { n: 4, liars: [3] },
     { n: 7, liars: [5, 6] },
-  ])("f liars of $n that claim to lead a later regency are not believed", async ({ n, liars }) => {
-    const fixture = await led({ n });
+  ])("ignores f of $n replicas that claim to lead a later regency", async ({ n, liars }) => {
+    const fixture = await connectedToLeader({ n });
     const { cluster } = fixture;
     for (const id of liars) cluster.replica(id).hint = { regency: n * 100 + id, collects: true };
     cluster.lead(0);
@@ -512,8 +515,8 @@ describe("who leads", () => {
     expect(alone(cluster)[0]).toBe(1);
   });
 
-  test("a former leader that claims to lead still is not believed", async () => {
-    const fixture = await led();
+  test("ignores a former leader that still claims to lead", async () => {
+    const fixture = await connectedToLeader();
     const { cluster } = fixture;
     cluster.replica(0).hint = { regency: 0, collects: true };
     cluster.lead(1);
@@ -521,8 +524,8 @@ describe("who leads", () => {
     expect(alone(cluster)).toEqual([0, 1, 0, 0]);
   });
 
-  test("another view: what the leader had alone is sent to the new members, and they have a leader too", async () => {
-    const fixture = await led({ n: 5, f: 1 });
+  test("completes a pending leader-only write exactly once after a view change", async () => {
+    const fixture = await connectedToLeader({ n: 5, f: 1 });
     const { clock, cluster, kv } = fixture;
     cluster.paused = true;
     const written = kv.put("a", "1");
@@ -537,7 +540,7 @@ describe("who leads", () => {
   });
 });
 
-test("whatever happens to the leader, each write is answered once, and executed once", async () => {
+test("each write is answered once and executed once under any sequence of leader faults", async () => {
   const trouble = fc.constantFrom<(cluster: FakeCluster) => void>(
     (cluster) => cluster.lead((cluster.regency ?? 0) + 1),
     (cluster) => cluster.disconnect(cluster.leader),
@@ -553,7 +556,7 @@ test("whatever happens to the leader, each write is answered once, and executed 
   );
   const steps = fc.array(fc.tuple(trouble, fc.nat({ max: 400 })), { minLength: 1, maxLength: 12 });
   const property = fc.asyncProperty(steps, async (script) => {
-    const { clock, cluster, kv } = await led({ timeoutMs: 60_000 });
+    const { clock, cluster, kv } = await connectedToLeader({ timeoutMs: 60_000 });
     const before = cluster.executed.length;
     const answers: bigint[][] = [];
     for (const [at, [happens, ms]] of script.entries()) {

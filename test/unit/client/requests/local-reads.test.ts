@@ -1,4 +1,4 @@
-/** Reads that take one replica's word (protocol section 3, "Local reads"), against fake replicas in fake time. */
+/** Reads from a single replica (protocol section 3, "Local reads"), against fake replicas in fake time. */
 
 import { describe, expect, test } from "vitest";
 import { QuorateError } from "../../../../client/base/errors.ts";
@@ -11,19 +11,19 @@ import { ordered } from "../received.ts";
 
 const local = { consistency: "local" } as const;
 
-/** Which replicas were asked something unordered. */
+/** The ids of the replicas that received an unordered request. */
 const asked = (cluster: FakeCluster): number[] =>
   cluster.replicas.flatMap(({ id, received }) =>
     received.some(({ request }) => request.kind === "unordered") ? [id] : [],
   );
 
 describe("a local read", () => {
-  test("asks one replica, and believes it, whatever it says", async () => {
+  test("asks one replica and accepts its answer unchecked", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     expect((await awaitResult(clock, kv.get("a", local)))?.value).toBe("1");
     expect(asked(cluster)).toHaveLength(1);
-    // What a quorum would expose is taken from one.
+    // A false result, which a quorum would expose, is accepted from one replica.
     for (const replica of cluster.replicas) {
       replica.behaviour = (honest, request) => (request.kind === "unordered" ? behaviours.wrongResult(honest) : honest);
     }
@@ -32,7 +32,7 @@ describe("a local read", () => {
     expect(ordered(cluster)).toHaveLength(1);
   });
 
-  test("goes to another replica when the one asked cannot answer, or does not; it is never ordered", async () => {
+  test("tries another replica if one is not ready or silent, and is never ordered", async () => {
     for (const behaviour of [behaviours.says("NOT_READY"), () => null]) {
       const { clock, cluster, kv } = await connected();
       await awaitResult(clock, kv.put("a", "1"));
@@ -44,7 +44,7 @@ describe("a local read", () => {
     }
   });
 
-  test("is marked as local, and no other read is", async () => {
+  test("is marked as local in the request, unlike a linearizable read", async () => {
     const { clock, cluster, kv } = await connected();
     const marks = () =>
       cluster.replicas.flatMap(({ received }) => received.splice(0).map(({ request }) => request.ackedBelow));
@@ -55,7 +55,7 @@ describe("a local read", () => {
     expect(new Set(marks())).toEqual(new Set([0]));
   });
 
-  test("asks the next replica for a revision that one has not reached", async () => {
+  test("tries the next replica after FUTURE_REVISION", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     const future = encodeResults([encodeResult({ type: "refused", code: "FUTURE_REVISION", message: "" })]);
@@ -63,7 +63,7 @@ describe("a local read", () => {
     for (const _ of cluster.replicas) expect((await awaitResult(clock, kv.get("a", local)))?.value).toBe("1");
   });
 
-  test("fails when nobody answers, and says so; a quorum is not asked instead", async () => {
+  test("times out if no replica is ready, without falling back to an ordered read", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.says("NOT_READY");
     const error = await errorOf(clock, kv.get("a", { ...local, timeoutMs: 1_000 }), 2_000);
@@ -71,7 +71,7 @@ describe("a local read", () => {
     expect(ordered(cluster)).toHaveLength(0);
   });
 
-  test("is answered without a quorum, where a linearizable one is not", async () => {
+  test("succeeds without a quorum, while linearizable reads and writes fail", async () => {
     const clock = new FakeClock();
     const cluster = new FakeCluster({ n: 4, mode: "bft", clock });
     for (const id of [0, 1, 2]) cluster.replica(id).down = true;
@@ -85,14 +85,14 @@ describe("a local read", () => {
   });
 });
 
-describe("what was asked for", () => {
-  test("linearizable by default: a quorum is asked", async () => {
+describe("the consistency option", () => {
+  test("defaults to linearizable, which asks a quorum", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.get("a"));
     expect(asked(cluster).length).toBeGreaterThanOrEqual(cluster.cluster.view.quorum);
   });
 
-  test("the connection's default, unless the call says otherwise; pages too", async () => {
+  test("follows the connection's default, also for pages, unless the call overrides it", async () => {
     const { clock, cluster, kv } = await connected({ consistency: "local" });
     await awaitResult(clock, kv.page());
     expect(asked(cluster)).toHaveLength(1);
@@ -100,7 +100,7 @@ describe("what was asked for", () => {
     expect(asked(cluster).length).toBeGreaterThanOrEqual(cluster.cluster.view.quorum);
   });
 
-  test("contradictions and other words are errors", async () => {
+  test("rejects unknown values, and local combined with ordered reads", async () => {
     const { clock, kv } = await connected();
     expect(await errorOf(clock, kv.get("a", { ...local, ordered: true }))).toMatchObject({ code: "INVALID_ARGUMENT" });
     const wrong = { consistency: "eventual" as never };

@@ -10,7 +10,7 @@ import { LARGE, ordered } from "../received.ts";
 
 const frames = (cluster: FakeCluster): number[] => cluster.replicas.map(({ received }) => received.length);
 
-function forget(cluster: FakeCluster): void {
+function clearReceived(cluster: FakeCluster): void {
   for (const { received } of cluster.replicas) received.length = 0;
 }
 
@@ -37,14 +37,14 @@ async function reading(value = "1", fixture?: Fixture): Promise<Fixture> {
   const { clock, cluster, kv } = fixture;
   await awaitResult(clock, kv.put("a", value));
   cluster.replica(1).behaviour = (honest) => ({ ...honest, delayMs: value === LARGE ? 0 : 1 });
-  forget(cluster);
+  clearReceived(cluster);
   await reads(fixture, 16, value);
   expect(frames(cluster), "the first reads go to all").toEqual([16, 16, 16, 16]);
-  forget(cluster);
+  clearReceived(cluster);
   return fixture;
 }
 
-test("if all replicas are slow, only the first reads are ordered; if they are quick again, the client waits 100 ms again", async () => {
+test("the fallback from unordered to ordered reads adapts to a slow cluster, and returns to 100 ms afterwards", async () => {
   const fixture = await reading();
   const { clock, cluster, kv } = fixture;
   for (const replica of cluster.replicas) replica.behaviour = behaviours.delayed(400);
@@ -59,7 +59,7 @@ test("if all replicas are slow, only the first reads are ordered; if they are qu
 });
 
 describe("a client that reads often", () => {
-  test("asks only the quorum that answered first, and all replicas once in 32 reads or after two seconds", async () => {
+  test("asks only the fastest quorum, and all replicas every 32 reads or two seconds", async () => {
     const fixture = await reading();
     await reads(fixture, 64);
     expect(frames(fixture.cluster)).toEqual([64, 2, 64, 64]);
@@ -68,13 +68,13 @@ describe("a client that reads often", () => {
     expect(frames(fixture.cluster)).toEqual([66, 3, 66, 66]);
   });
 
-  test("gets large results from a replica that it asks", async () => {
+  test("gets large results without delay from a replica in its chosen quorum", async () => {
     const fixture = await reading(LARGE);
     expect(await reads(fixture, 64, LARGE)).toBe(0);
     expect(ordered(fixture.cluster)).toEqual([]);
   });
 
-  test("asks all if the caller has little time, or if a replica is not connected", async () => {
+  test("asks all replicas if the timeout is short or a replica is disconnected", async () => {
     const fixture = await reading();
     const { clock, cluster, kv } = fixture;
     await awaitResult(clock, kv.get("a", { timeoutMs: 500 }));
@@ -90,7 +90,7 @@ describe("a client that reads often", () => {
     ["is not ready", 1, behaviours.says("NOT_READY")],
     ["is busy", 1, behaviours.says("BUSY")],
     ["is silent", 51, behaviours.silent],
-  ])("asks the others if a chosen replica %s, and then chooses again", async (_, delayMs, behaviour) => {
+  ])("asks the remaining replicas if a chosen one %s, and then chooses a new quorum", async (_, delayMs, behaviour) => {
     const fixture = await reading();
     const { cluster } = fixture;
     cluster.replica(2).behaviour = behaviour;
@@ -101,7 +101,7 @@ describe("a client that reads often", () => {
   });
 
   test.each([20, 45, 1_000])(
-    "loses at most half of the usual time if a replica waits %i ms whenever it is needed",
+    "takes at most 1.5 times as long if a replica adds %i ms whenever its reply is needed",
     async (delayMs) => {
       const fixture = await reading();
       const { cluster } = fixture;
@@ -120,25 +120,25 @@ describe("a client that reads often", () => {
   );
 });
 
-describe("a page at a past revision", () => {
+describe("reading a page at a past revision", () => {
   async function paging() {
     const fixture = await reading("1", await connectedToStore());
     const { clock, cluster, kv } = fixture;
     const revision = Number((await awaitResult(clock, kv.get("a")))?.modRevision);
-    forget(cluster);
+    clearReceived(cluster);
     const commands = new Commands(kv.service, { clock, orderedReads: false, consistency: "linearizable" });
     const range = { type: "rangeAt", from: utf8("a"), to: null, limit: 0, reverse: false, keysOnly: false } as const;
     return { ...fixture, page: (at = revision) => commands.readPast({}, { ...range, revision: at }) };
   }
   const PAGE = { type: "pageAt", entries: [{ version: 1 }] };
 
-  test("is asked of f+1 replicas", async () => {
+  test("asks only f+1 replicas", async () => {
     const { clock, cluster, page } = await paging();
     expect(await awaitResult(clock, page(), 1_000)).toMatchObject(PAGE);
     expect(frames(cluster)).toEqual([0, 0, 1, 1]);
   });
 
-  test("needs a quorum at the newest revision, and in one request with another read", async () => {
+  test("asks a quorum instead of f+1 if it is for the newest revision or bundled with another read", async () => {
     const { clock, cluster, kv, page } = await paging();
     await awaitResult(clock, page(0));
     await awaitResult(clock, Promise.all([page(), kv.get("a")]));
@@ -148,7 +148,7 @@ describe("a page at a past revision", () => {
   test.each([
     ["lies", behaviours.wrongResult],
     ["is silent", behaviours.silent],
-  ])("is asked of all if one of them %s", async (_, behaviour) => {
+  ])("asks all replicas if one of the f+1 chosen %s", async (_, behaviour) => {
     const { clock, cluster, page } = await paging();
     cluster.replica(2).behaviour = behaviour;
     cluster.replica(3).behaviour = behaviours.delayed(1);
@@ -156,7 +156,7 @@ describe("a page at a past revision", () => {
     expect(frames(cluster)).toEqual([1, 1, 1, 1]);
   });
 
-  test("is not refused by a liar and a replica that is behind", async () => {
+  test("succeeds although a liar and a lagging replica both refuse it", async () => {
     const { clock, cluster, page } = await paging();
     const refusal = behaviours.says("OK", encodeResults([encodeStoreResult({ type: "compacted", oldest: 9 })]));
     for (const id of [2, 3])

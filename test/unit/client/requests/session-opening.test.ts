@@ -4,14 +4,14 @@ import { FakeClock } from "../fake-replicas.ts";
 
 const MINUTE_US = 60_000_000;
 
-test("numbers rise, also when the clock is set back by some minutes", () => {
+test("session numbers keep increasing if the clock is set back by 16 minutes", () => {
   const clock = new FakeClock();
   const numbers = new SessionNumbers();
   const first = numbers.next(clock, 0, 16 * 60_000);
   expect(numbers.next(clock)).toBe(first + 1);
 });
 
-test("after a number that replicas refuse as too far ahead, the next one follows the clock", () => {
+test("after replicas reject a session number as too far ahead, the next one follows the clock", () => {
   const clock = new FakeClock();
   const numbers = new SessionNumbers();
   numbers.next(clock, 0, 16 * 60_000);

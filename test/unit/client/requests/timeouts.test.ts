@@ -1,4 +1,4 @@
-/** Bursts of more than the cluster serves within a time-out (client/requests/timeouts.ts). */
+/** Bursts of more calls than the cluster serves within the timeout (client/requests/timeouts.ts). */
 import { describe, expect, test } from "vitest";
 import type { Kv } from "../../../../client/kv/kv.ts";
 import { type Answer, behaviours, type FakeClock, type FakeCluster } from "../fake-replicas.ts";
@@ -7,7 +7,7 @@ import { awaitResult, connected } from "../fixture.ts";
 const PUTS = 10_000;
 const REQUEST_MS = 2_000;
 
-/** Every replica takes so long for each request, one after the other, and answers no more than the first `answered`. */
+/** Each replica serves requests serially, in `REQUEST_MS` each, and answers only the first `answered`. */
 function slow(cluster: FakeCluster, clock: FakeClock, answered = Number.POSITIVE_INFINITY): void {
   for (const replica of cluster.replicas) {
     const ends = new Map<number, number>();
@@ -28,8 +28,8 @@ const burst = (kv: Kv<string>, options: object = {}): Promise<PromiseSettledResu
 const codesOf = (results: readonly PromiseSettledResult<unknown>[]): Set<string> =>
   new Set(results.map((result) => (result.status === "fulfilled" ? "written" : result.reason.code)));
 
-describe("a burst that takes four times the connection's time-out", () => {
-  test("is written whole: time behind earlier calls does not count", async () => {
+describe("a burst of writes that takes four times the connection's timeout", () => {
+  test("succeeds, because time queued behind earlier calls does not count", async () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock);
     const begun = clock.now;
@@ -37,7 +37,7 @@ describe("a burst that takes four times the connection's time-out", () => {
     expect(clock.now - begun).toBeGreaterThan(15_000);
   });
 
-  test("ends on time where calls have a time-out of their own", async () => {
+  test("fails on time if the calls have their own timeout", async () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock);
     const begun = clock.now;
@@ -47,7 +47,7 @@ describe("a burst that takes four times the connection's time-out", () => {
     expect(codes).toContain("UNKNOWN_OUTCOME");
   });
 
-  test("ends when nothing has been answered for that long", async () => {
+  test("fails once no reply has arrived for the length of the timeout", async () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock, 3);
     const begun = clock.now;
@@ -57,8 +57,8 @@ describe("a burst that takes four times the connection's time-out", () => {
   });
 });
 
-describe("a burst on busy machines is written whole", () => {
-  test("when the replicas have no room for its first request while they answer the later ones", async () => {
+describe("a burst of writes succeeds completely", () => {
+  test("if the replicas answer its first request with BUSY while they serve later ones", async () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock);
     const begun = clock.now;
@@ -72,7 +72,7 @@ describe("a burst on busy machines is written whole", () => {
     expect(codesOf(await awaitResult(clock, burst(kv), 60_000))).toEqual(new Set(["written"]));
   });
 
-  test("when it takes the caller longer than the time-out to issue it", async () => {
+  test("if the caller takes longer than the timeout to issue it", async () => {
     const { clock, cluster, kv } = await connected();
     slow(cluster, clock);
     const puts = burst(kv);

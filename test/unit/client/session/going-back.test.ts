@@ -4,7 +4,10 @@ import type { Kv } from "../../../../client/kv/kv.ts";
 import { ModelStore } from "../../service/store/model-store.ts";
 import { awaitResult, connectedToStore, errorOf } from "../fixture.ts";
 
-const WENT_BACK = { code: "CLUSTER_MISMATCH", message: expect.stringContaining("was rolled back from revision 5 to ") };
+const ROLLED_BACK = {
+  code: "CLUSTER_MISMATCH",
+  message: expect.stringContaining("was rolled back from revision 5 to "),
+};
 
 /** A client that has seen revision 5, and a way to replace the store by its state at an earlier revision. */
 async function atRevision5(options: Parameters<typeof connectedToStore>[0] = {}) {
@@ -40,39 +43,39 @@ const CALLS: Record<string, (kv: Kv<string>) => Promise<unknown>> = {
 describe.each([
   ["bft", 4],
   ["cft", 3],
-] as const)("in mode %s", (mode, n) => {
-  test.each(Object.entries(CALLS))("a %s that waits for the restart fails", async (_, call) => {
+] as const)("after the cluster is rolled back in mode %s", (mode, n) => {
+  test.each(Object.entries(CALLS))("the first %s fails with CLUSTER_MISMATCH", async (_, call) => {
     const { clock, kv, goBackTo } = await atRevision5({ mode, n });
     goBackTo(2);
-    expect(await errorOf(clock, call(kv), 2_000)).toMatchObject(WENT_BACK);
+    expect(await errorOf(clock, call(kv), 2_000)).toMatchObject(ROLLED_BACK);
   });
 });
 
-test("a write that would hide the loss by reaching the old revision fails, and says that it was executed", async () => {
+test("a write that brings a rolled-back cluster to the last seen revision fails, and is reported as executed", async () => {
   const { clock, kv, goBackTo } = await atRevision5();
   goBackTo(4);
   const error = await errorOf(clock, kv.put("other", "1"), 2_000);
-  expect(error).toMatchObject({ ...WENT_BACK, detail: { outcome: "executed", seen: 5n, revision: 4n } });
+  expect(error).toMatchObject({ ...ROLLED_BACK, detail: { outcome: "executed", seen: 5n, revision: 4n } });
 });
 
-test("an idle client notices at once, and sends nothing when the cluster has passed its revision again", async () => {
+test("an idle client detects a rollback on reconnect, and sends nothing even after the revision has caught up", async () => {
   const { clock, kv, store, resetTo, goBackTo } = await atRevision5();
   goBackTo(2);
   await clock.advance(2_000);
   resetTo(9);
-  expect(await errorOf(clock, kv.put("other", "1"))).toMatchObject({ ...WENT_BACK, detail: { outcome: "not-sent" } });
-  expect(await errorOf(clock, kv.watch().next())).toMatchObject(WENT_BACK);
+  expect(await errorOf(clock, kv.put("other", "1"))).toMatchObject({ ...ROLLED_BACK, detail: { outcome: "not-sent" } });
+  expect(await errorOf(clock, kv.watch().next())).toMatchObject(ROLLED_BACK);
   expect(store.store.revision).toBe(9);
 });
 
-test("a mere restart fails nothing", async () => {
+test("a cluster restart without a rollback causes no error", async () => {
   const { clock, kv, restart } = await atRevision5();
   restart();
   expect(await awaitResult(clock, kv.get("deed"), 2_000)).toMatchObject({ value: "5" });
   expect(await awaitResult(clock, kv.put("deed", "6"))).toMatchObject({ revision: 6n });
 });
 
-test("one member that keeps closing its connection causes no check", async () => {
+test("one replica that keeps closing its connection triggers no rollback check", async () => {
   const { clock, kv, restart } = await atRevision5();
   const check = vi.spyOn(kv.service.floor, "check");
   for (let round = 0; round < 5; round++) {
@@ -83,7 +86,7 @@ test("one member that keeps closing its connection causes no check", async () =>
   expect(check).not.toHaveBeenCalled();
 });
 
-test("a local read, which one liar can answer, does not raise the floor", async () => {
+test("a local read, which one liar could answer, does not raise the revision used to detect rollbacks", async () => {
   const { clock, kv, resetTo } = await atRevision5();
   resetTo(1_000);
   await awaitResult(clock, kv.page({ consistency: "local" }));

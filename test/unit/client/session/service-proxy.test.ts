@@ -20,8 +20,8 @@ const found = (result: Uint8Array): string => {
 };
 const repliers = (cluster: FakeCluster) => requestsOf(cluster).map(({ envelope }) => envelope.replier === EVERYBODY);
 
-describe("who sends the result", () => {
-  test("plain: everybody; hashed: one, and the others its digest; each in requests of their own", async () => {
+describe("plain and hashed invocations", () => {
+  test("get the full result from all replicas and from one replica respectively, in separate requests", async () => {
     const { clock, cluster, kv } = await connected();
     const { service } = kv;
     await awaitResult(clock, service.invokeOrdered(put("a", LARGE)));
@@ -44,7 +44,7 @@ describe("who sends the result", () => {
     expect(one.filter(({ result }) => result !== null)).toHaveLength(2);
   });
 
-  test("a replica that withholds the bytes costs the hashed variant a resend, the plain one nothing", async () => {
+  test("if replicas withhold the result, only the hashed invocation needs a resend", async () => {
     const { clock, cluster, kv } = await connected();
     const { service } = kv;
     await awaitResult(clock, service.invokeOrdered(put("a", LARGE)));
@@ -59,7 +59,7 @@ describe("who sends the result", () => {
     expect(frames() - before).toBeGreaterThan(8);
   });
 
-  test("no replica alone is believed, however it is asked", async () => {
+  test("never accept a false result from a single replica, ordered or unordered", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.service.invokeOrdered(put("a")));
     cluster.replica(2).behaviour = behaviours.wrongResult;
@@ -71,7 +71,7 @@ describe("who sends the result", () => {
   });
 });
 
-test("ordered commands with large results travel in bundles whose results the replicas keep", async () => {
+test("ordered commands with large results are bundled only up to the size of the replicas' reply cache", async () => {
   const { clock, cluster, kv } = await connected();
   const bytes = 20_000;
   await awaitResult(clock, kv.service.invokeOrdered(noop(bytes)));
@@ -82,8 +82,8 @@ test("ordered commands with large results travel in bundles whose results the re
   expect(Math.max(...sizes)).toBeGreaterThan(1);
 });
 
-describe("single replies", () => {
-  test("each is heard once verified, with this command's own result, and a liar's differs", async () => {
+describe("the onReply listener", () => {
+  test("receives each authenticated reply with its own command's result, and a different digest from a liar", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.plain = true;
     cluster.replica(1).behaviour = behaviours.wrongMac;
@@ -101,7 +101,7 @@ describe("single replies", () => {
     expect(lie?.result).toBeNull();
   });
 
-  test("a listener that throws ends its own waiting, and nobody else's", async () => {
+  test("aborts only its own call if it throws", async () => {
     const { clock, kv } = await connected();
     const wrong = new Error("no");
     const throwing = kv.service.invokeOrdered(put("a"), {
@@ -117,8 +117,8 @@ describe("single replies", () => {
   });
 });
 
-describe("with a handle", () => {
-  test("the result, and the outcome of what was answered", async () => {
+describe("the handle of an asynchronous invocation", () => {
+  test("returns the result and the outcome, and ignores cancel after completion", async () => {
     const { clock, kv } = await connected();
     const write = kv.service.invokeOrderedAsync(put("a"), { hashed: true });
     expect(decodeResult(await awaitResult(clock, write.result)).type).toBe("written");
@@ -130,7 +130,7 @@ describe("with a handle", () => {
     expect(found(await read.result)).toBe("1");
   });
 
-  test("cancelled before it left: never executed", async () => {
+  test("prevents execution if it is cancelled before the request is sent", async () => {
     const { clock, cluster, kv } = await connected();
     const write = kv.service.invokeOrderedAsync(put("a"));
     write.cancel("changed my mind");
@@ -139,7 +139,7 @@ describe("with a handle", () => {
     expect(ordered(cluster)).toHaveLength(0);
   });
 
-  test("cancelled under way: asking finds what became of it, or rules it out for ever", async () => {
+  test("after cancelling a sent request, outcome() returns its result or cancels it permanently", async () => {
     const { clock, cluster, kv } = await connected();
     const executed = kv.service.invokeOrderedAsync(put("a"));
     cluster.paused = true;
@@ -160,7 +160,7 @@ describe("with a handle", () => {
     expect(await awaitResult(clock, kv.get("b"))).toBeNull();
   });
 
-  test("the caller's own signal still counts", async () => {
+  test("also aborts on the caller's signal", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const controller = new AbortController();

@@ -8,8 +8,8 @@ import { behaviours } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { LARGE, ordered, requestsOf } from "../received.ts";
 
-describe("what ends an ordered request", () => {
-  test("Q matching results: one silent replica is no obstacle, two are", async () => {
+describe("an ordered request", () => {
+  test("needs a quorum of matching results: it succeeds with one silent replica of four, but not with two", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(0).behaviour = behaviours.silent;
     await awaitResult(clock, kv.put("a", "1"));
@@ -23,7 +23,7 @@ describe("what ends an ordered request", () => {
     expect(await errorOf(clock, kv.put("a", "3", { timeoutMs: 100 }), 200)).toMatchObject({ outcome: "unknown" });
   });
 
-  test("n = 6, f = 1: the quorum is 4, not 2f + 1", async () => {
+  test("needs 4 matching results, not 2f+1, for n = 6 and f = 1", async () => {
     const { clock, cluster, kv } = await connected({ n: 6, f: 1 });
     cluster.replica(0).behaviour = behaviours.silent;
     cluster.replica(1).behaviour = behaviours.silent;
@@ -32,7 +32,7 @@ describe("what ends an ordered request", () => {
     await errorOf(clock, kv.put("a", "2", { timeoutMs: 500 }), 600);
   });
 
-  test("a wrong MAC never counts, and closes the connection", async () => {
+  test("does not count a reply with a wrong MAC, and records a fault of its sender", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.plain = true;
     cluster.replica(0).behaviour = behaviours.silent;
@@ -44,7 +44,7 @@ describe("what ends an ordered request", () => {
     await awaitResult(clock, kv.put("a", "2"), 300);
   });
 
-  test("a reply in another replica's name never counts, and closes the connection, encrypted or not", async () => {
+  test("does not count a reply in another replica's name, even on an encrypted connection", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(0).behaviour = behaviours.silent;
     cluster.replica(1).behaviour = (honest) => ({ ...honest, replica: 0 });
@@ -52,14 +52,14 @@ describe("what ends an ordered request", () => {
     expect(kv.replicas()[1]?.faults).toBeGreaterThan(0);
   });
 
-  test("replies that name another view or another request never count", async () => {
+  test("does not count replies that name another view or another request", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(0).behaviour = (honest) => ({ ...honest, view: 1 });
     cluster.replica(1).behaviour = (honest) => ({ ...honest, requestDigest: "\0".repeat(32) });
     await errorOf(clock, kv.put("a", "1", { timeoutMs: 500 }), 600);
   });
 
-  test("whom too many replicas turn away is told at once, and goes on when they let it in again", async () => {
+  test("fails at once if f+1 replicas reject the client, and later ones succeed once it is admitted again", async () => {
     const { clock, cluster, kv } = await connected();
     const turnAway = (ids: readonly number[], closeCode: number | null) => {
       for (const id of ids) {
@@ -77,7 +77,7 @@ describe("what ends an ordered request", () => {
     expect(cluster.executed).toHaveLength(1);
   });
 
-  test("a revoked client gets NOT_PERMITTED, and its first call after a new grant succeeds", async () => {
+  test("fails with NOT_PERMITTED for a revoked client, and succeeds right after a new grant", async () => {
     const { clock, cluster, kv } = await connected();
     const refuse = (revoking: readonly number[]): void => {
       for (const replica of cluster.replicas) {
@@ -100,14 +100,14 @@ describe("what ends an ordered request", () => {
     expect(await errorOf(clock, kv.get("a"), 200)).toMatchObject({ code: "REFUSED" });
   });
 
-  test("one replica repeating itself is one vote", async () => {
+  test("counts repeated replies of one replica as one vote", async () => {
     const { clock, cluster, kv } = await connected();
     for (const id of [0, 1]) cluster.replica(id).behaviour = behaviours.silent;
     cluster.replica(2).behaviour = (honest) => [honest, honest, honest];
     await errorOf(clock, kv.put("a", "1", { timeoutMs: 500 }), 600);
   });
 
-  test("DEADLINE by a quorum: not executed", async () => {
+  test("fails as not executed if a quorum answers DEADLINE", async () => {
     const { clock, cluster, kv } = await connected();
     const error = await errorOf(clock, kv.put("a", "1", { deadlineMs: clock.wallMs() - 1 }));
     expect(error).toMatchObject({ code: "DEADLINE", detail: { outcome: "not-executed" } });
@@ -116,7 +116,7 @@ describe("what ends an ordered request", () => {
     expect(cluster.executed).toHaveLength(0);
   });
 
-  test("SEQUENCE_CONFLICT by a quorum ends it, and a new session is opened", async () => {
+  test("fails if a quorum answers SEQUENCE_CONFLICT, and the client opens a new session", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.says("SEQUENCE_CONFLICT");
     expect(await errorOf(clock, kv.put("a", "1"))).toMatchObject({ code: "SEQUENCE_CONFLICT" });
@@ -126,14 +126,14 @@ describe("what ends an ordered request", () => {
     expect(sessions[1]).toBeGreaterThan(sessions[0] ?? 0);
   });
 
-  test("REFUSED by a quorum for one reason ends it with the reason", async () => {
+  test("fails with the reason if a quorum answers REFUSED for the same reason", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.says("REFUSED", utf8("CLIENTS_FULL"));
     const error = await errorOf(clock, kv.put("a", "1"));
     expect(error).toMatchObject({ code: "REFUSED", detail: { reason: "CLIENTS_FULL", outcome: "unknown" } });
   });
 
-  test("what one command of a bundle was refused for holds up no others: they travel alone afterwards", async () => {
+  test("carries only one command after a bundle was refused, so one command cannot block others", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.says("REFUSED", utf8("MEMORY_FULL"));
     const error = await errorOf(clock, Promise.all([kv.put("new", "1"), kv.delete("old")]));
@@ -144,10 +144,10 @@ describe("what ends an ordered request", () => {
   });
 
   test.each(["BUSY", "MUST_SIGN", "NEWER_VIEW", "NOT_READY", "REFUSED"] as const)(
-    "%s by f replicas ends nothing",
+    "succeeds although f replicas answer %s",
     async (status) => {
       const { clock, cluster, kv } = await connected();
-      // It answers first, so its word is there before the quorum's.
+      // Replica 0 answers first, so its reply arrives before the quorum's.
       cluster.replica(0).behaviour = behaviours.says(status, utf8("NO"));
       await awaitResult(clock, kv.put("a", "1"));
       await awaitResult(clock, Promise.all([kv.put("a", "2"), kv.put("b", "2")]));
@@ -156,17 +156,20 @@ describe("what ends an ordered request", () => {
     },
   );
 
-  test.each(["BUSY", "NEWER_VIEW", "NOT_READY"] as const)("%s by all of them only delays it", async (status) => {
-    const { clock, cluster, kv } = await connected();
-    for (const replica of cluster.replicas) replica.behaviour = behaviours.says(status);
-    const put = kv.put("a", "1", { timeoutMs: 60_000 });
-    await clock.advance(2_000);
-    for (const replica of cluster.replicas) replica.behaviour = null;
-    await awaitResult(clock, put, 10_000);
-    expect(cluster.executed).toHaveLength(1);
-  });
+  test.each(["BUSY", "NEWER_VIEW", "NOT_READY"] as const)(
+    "is retried, not failed, if all replicas answer %s",
+    async (status) => {
+      const { clock, cluster, kv } = await connected();
+      for (const replica of cluster.replicas) replica.behaviour = behaviours.says(status);
+      const put = kv.put("a", "1", { timeoutMs: 60_000 });
+      await clock.advance(2_000);
+      for (const replica of cluster.replicas) replica.behaviour = null;
+      await awaitResult(clock, put, 10_000);
+      expect(cluster.executed).toHaveLength(1);
+    },
+  );
 
-  test("BUSY by W holds new requests back, at most 5 s; by fewer it does not", async () => {
+  test("is held back for up to 5 s after BUSY from all replicas, but not after BUSY from one", async () => {
     const { clock, cluster, kv } = await connected();
     const busy = (count: number) => {
       for (const replica of cluster.replicas) replica.behaviour = replica.id < count ? behaviours.says("BUSY") : null;
@@ -184,7 +187,7 @@ describe("what ends an ordered request", () => {
     await awaitResult(clock, Promise.all([first, second]), 5_100);
   });
 
-  test("MUST_SIGN is obeyed on W: the same request again, signed, and all later ones", async () => {
+  test("is resent with a signature after MUST_SIGN from f+1 replicas, and later requests are signed too", async () => {
     const { clock, cluster, kv } = await connected();
     const mustSign = behaviours.says("MUST_SIGN");
     const signed = new Set<string>();
@@ -204,7 +207,7 @@ describe("what ends an ordered request", () => {
     expect(cluster.executed).toHaveLength(2);
   });
 
-  test("advice of one round is not added to that of the next", async () => {
+  test("does not add up MUST_SIGN replies from different retries", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const put = kv.put("a", "1", { timeoutMs: 60_000 });
@@ -222,7 +225,7 @@ describe("what ends an ordered request", () => {
     expect(new Set(types)).toEqual(new Set(["vector"]));
   });
 
-  test("signed: true signs from the first request on", async () => {
+  test("is signed from the start with the option signed: true", async () => {
     const { clock, cluster, kv } = await connected({ signed: true });
     await awaitResult(clock, kv.put("a", "1"));
     expect(cluster.faults).toEqual([]);
@@ -231,7 +234,7 @@ describe("what ends an ordered request", () => {
 });
 
 describe("full results and digests", () => {
-  test("a large result comes in full from one replica, from the others as its digest", async () => {
+  test("a large result is read without a resend, although only one replica sends it in full", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", LARGE));
     expect((await awaitResult(clock, kv.get("a")))?.value).toBe(LARGE);
@@ -239,7 +242,7 @@ describe("full results and digests", () => {
     expect(cluster.replica(0).received).toHaveLength(3);
   });
 
-  test("a body that contradicts its digest is dropped, and everybody is asked", async () => {
+  test("a result that does not match its digest is dropped, and all replicas are asked for it", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", LARGE));
     cluster.replica(0).behaviour = behaviours.wrongBody;
@@ -249,7 +252,7 @@ describe("full results and digests", () => {
     expect(cluster.replica(1).received.some(({ envelope }) => envelope.replier === EVERYBODY)).toBe(true);
   });
 
-  test("a replica that withholds large results is asked once, then passed over for a while", async () => {
+  test("a replica that withholds a large result is asked once, then skipped for a while", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", LARGE));
     cluster.replica(1).behaviour = behaviours.withholding;
@@ -260,7 +263,7 @@ describe("full results and digests", () => {
     expect(asked.length).toBeLessThanOrEqual(1);
   });
 
-  test("gone: a read is issued again under a new sequence", async () => {
+  test("a read whose result was evicted from the reply cache is reissued with a new sequence number", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", LARGE));
     const first = new Set<string>();
@@ -275,7 +278,7 @@ describe("full results and digests", () => {
     expect(sequences).toEqual([1, 2, 3]);
   });
 
-  test("gone: a write was executed, its result is not known", async () => {
+  test("a write whose result was evicted from the reply cache is reported as executed with an unknown result", async () => {
     const { clock, cluster, kv } = await connected();
     for (const replica of cluster.replicas) replica.behaviour = behaviours.gone;
     const error = await errorOf(clock, kv.put("a", "1"));
@@ -284,7 +287,7 @@ describe("full results and digests", () => {
     expect(cluster.executed).toHaveLength(1);
   });
 
-  test("gone from f replicas only does not end anything: the others' bytes are waited for", async () => {
+  test("the client keeps waiting for the full result if only f replicas report it as evicted", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", LARGE));
     for (const replica of cluster.replicas) {
@@ -297,7 +300,7 @@ describe("full results and digests", () => {
     expect((await awaitResult(clock, read, 6_000))?.value).toBe(LARGE);
   });
 
-  test("gone from one replica does not hide a small result", async () => {
+  test("a small result is returned although one replica reports it as evicted", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(0).behaviour = behaviours.gone;
     expect((await awaitResult(clock, kv.put("a", "1"))).revision).toBe(1n);

@@ -7,7 +7,7 @@ import { behaviours, FakeClock, type FakeCluster } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { ordered, requestsOf } from "../received.ts";
 
-describe("giving up", () => {
+describe("timeouts and aborts", () => {
   test("a read times out with TIMEOUT", async () => {
     const { clock, cluster, kv } = await connected({ timeoutMs: 700 });
     for (const replica of cluster.replicas) replica.behaviour = behaviours.silent;
@@ -17,7 +17,7 @@ describe("giving up", () => {
     expect(error).toMatchObject({ code: "TIMEOUT" });
   });
 
-  test("an abort before sending: ABORTED, surely not executed", async () => {
+  test("a write that is aborted before sending fails with ABORTED and the outcome not-sent", async () => {
     const { clock, cluster, kv } = await connected();
     expect(await errorOf(clock, kv.put("a", "1", { signal: AbortSignal.abort() }))).toMatchObject({ code: "ABORTED" });
     const controller = new AbortController();
@@ -30,7 +30,7 @@ describe("giving up", () => {
     expect(cluster.replica(0).received).toHaveLength(0);
   });
 
-  test("an abort after sending: ABORTED with outcome unknown, and not resent", async () => {
+  test("a write that is aborted after sending has an unknown outcome and is not resent", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const controller = new AbortController();
@@ -44,7 +44,7 @@ describe("giving up", () => {
     expect(cluster.replica(0).received).toHaveLength(1);
   });
 
-  test("an abort of one command leaves the others of its request alone", async () => {
+  test("aborting one command does not affect the others in its request", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const controller = new AbortController();
@@ -63,7 +63,7 @@ describe("giving up", () => {
 });
 
 describe("unknown outcomes", () => {
-  test("ackedBelow never falls, and an unresolved sequence holds it back until RESOLVE", async () => {
+  test("ackedBelow never decreases, and does not pass a timed-out write until its outcome is resolved", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     cluster.paused = true;
@@ -81,7 +81,7 @@ describe("unknown outcomes", () => {
     expect(acked()).toEqual([...acked()].sort((a, b) => a - b));
   });
 
-  test("outcome() of a write that never arrived cancels it for ever", async () => {
+  test("outcome() permanently cancels a write that never arrived", async () => {
     const { clock, cluster, kv } = await connected();
     const lost: string[] = [];
     for (const replica of cluster.replicas) {
@@ -97,7 +97,7 @@ describe("unknown outcomes", () => {
     expect(await awaitResult(clock, kv.outcome(error.requestId))).toEqual({ type: "cancelled" });
   });
 
-  test("a late quorum answers outcome() without asking", async () => {
+  test("outcome() uses a quorum of late replies without sending a request", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const error = await errorOf(clock, kv.put("a", "1", { timeoutMs: 100 }), 200);
@@ -113,7 +113,7 @@ describe("unknown outcomes", () => {
     expect(cluster.replica(0).received).toHaveLength(before);
   });
 
-  test("a write that a quorum refused, and that was executed all the same, has its result", async () => {
+  test("a write that a quorum refused but that was executed anyway returns its result", async () => {
     const { clock, cluster, kv } = await connected();
     // The leader has room on its disk: it takes the request, and all execute it.
     for (const id of [1, 2, 3]) {
@@ -123,7 +123,7 @@ describe("unknown outcomes", () => {
     expect(await awaitResult(clock, kv.put("a", "1"))).toMatchObject({ revision: 1n });
   });
 
-  test("a refused write is known as not executed if the cluster can say so", async () => {
+  test("a refused write is reported as not executed if the cluster confirms that", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const write = kv.put("a", "1");
@@ -134,7 +134,7 @@ describe("unknown outcomes", () => {
     expect(await errorOf(clock, write)).toMatchObject({ code: "REFUSED", detail: { outcome: "not-executed" } });
   });
 
-  test("outcome() of a write that was refused and not executed: it never will be", async () => {
+  test("outcome() cancels a refused write that was not executed", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const write = kv.put("a", "1");
@@ -146,7 +146,7 @@ describe("unknown outcomes", () => {
     expect(await awaitResult(clock, kv.outcome(requestId), 5_000)).toEqual({ type: "cancelled" });
   });
 
-  test("outcome() that is refused can be asked again", async () => {
+  test("outcome() can be retried after it was refused", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const error = await errorOf(clock, kv.put("a", "1", { timeoutMs: 100 }), 200);
@@ -159,7 +159,7 @@ describe("unknown outcomes", () => {
     expect(await awaitResult(clock, kv.outcome(error.requestId))).toEqual({ type: "cancelled" });
   });
 
-  test("outcome() itself times out, aborts and can be asked again", async () => {
+  test("outcome() can time out or be aborted, and can then be retried", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const error = await errorOf(clock, kv.put("a", "1", { timeoutMs: 100 }), 200);
@@ -173,7 +173,7 @@ describe("unknown outcomes", () => {
     expect(await awaitResult(clock, kv.outcome(error.requestId), 6_000)).toMatchObject({ type: "replied" });
   });
 
-  test("unknown outcomes never fill the window: they are resolved unasked", async () => {
+  test("the client resolves an unknown outcome on its own before it fills the sequence window", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     await errorOf(clock, kv.put("lost", "1", { timeoutMs: 100 }), 200);
@@ -187,7 +187,7 @@ describe("unknown outcomes", () => {
   });
 
   // The replicas lie about the session only: the write is executed, which is why its outcome is "unknown" and not "failed".
-  test("SESSION_EXPIRED: a new session above a credible watermark; writes are unknown, reads issued again", async () => {
+  test("after SESSION_EXPIRED, writes are unknown and reads are reissued in a session above the watermark of f+1", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     const [old] = cluster.replica(0).sessions;
@@ -209,7 +209,7 @@ describe("unknown outcomes", () => {
   });
 
   describe("a write in an expired session", () => {
-    /** The second write of a session waits at the replicas. `say` is what they tell the client about it. */
+    /** The second write of a session waits at the replicas. `say` makes them report on it to the client. */
     async function ending(say: (cluster: FakeCluster, clock: FakeClock) => unknown) {
       const { clock, cluster, kv } = await connected();
       await awaitResult(clock, kv.put("a", "1"));
@@ -231,17 +231,20 @@ describe("unknown outcomes", () => {
       { reports: [2, 2, 2, 2], outcome: "unknown" },
       { reports: [0, 2, 2, 2], outcome: "unknown" },
       { reports: [null, null, null, null], outcome: "unknown" },
-    ])("is $outcome if the replicas report executions up to $reports", async ({ reports, outcome }) => {
-      const say = (cluster: FakeCluster) => {
-        for (const [id, upTo] of reports.entries()) {
-          if (upTo === null) cluster.advise(cluster.replica(id), "SESSION_EXPIRED");
-          else cluster.expire(cluster.replica(id), upTo);
-        }
-      };
-      expect(await ending(say)).toBe(outcome);
-    });
+    ])(
+      "is $outcome if the replicas report $reports as their highest executed sequences",
+      async ({ reports, outcome }) => {
+        const say = (cluster: FakeCluster) => {
+          for (const [id, upTo] of reports.entries()) {
+            if (upTo === null) cluster.advise(cluster.replica(id), "SESSION_EXPIRED");
+            else cluster.expire(cluster.replica(id), upTo);
+          }
+        };
+        expect(await ending(say)).toBe(outcome);
+      },
+    );
 
-    test("is not cleared by the absence of replies, because they may have been lost", async () => {
+    test("stays unknown if no reply has arrived, because replies may have been lost", async () => {
       const { clock, cluster, kv } = await connected();
       cluster.paused = true;
       const write = kv.put("a", "1", { timeoutMs: 20_000 });
@@ -252,7 +255,7 @@ describe("unknown outcomes", () => {
       await expect(awaitResult(clock, write, 2_000)).rejects.toBeInstanceOf(UnknownOutcomeError);
     });
 
-    test("is not cleared by a report on a connection that is younger than the write", async () => {
+    test("stays unknown if the expiry report comes on a connection opened after the write was sent", async () => {
       const say = async (cluster: FakeCluster, clock: FakeClock) => {
         for (const id of [1, 2, 3]) cluster.disconnect(cluster.replica(id));
         await clock.advance(500);
@@ -262,7 +265,7 @@ describe("unknown outcomes", () => {
     });
   });
 
-  test("two processes whose clocks are late, with one identity: neither takes the other's write for its own", async () => {
+  test("two processes with slow clocks choose different session numbers above the same floor", async () => {
     const numbers = [new SessionNumbers(), new SessionNumbers()].map((each, index) => {
       const clock = new FakeClock();
       for (let draws = 0; draws < index; draws++) clock.random();
@@ -273,7 +276,7 @@ describe("unknown outcomes", () => {
   });
 
   test.each(["WINDOW_FULL", "ACKED"] as const)(
-    "%s leaves a sent write unknown; a read is issued again",
+    "after %s, a sent write has an unknown outcome and a read is reissued",
     async (status) => {
       const { clock, cluster, kv } = await connected();
       await awaitResult(clock, kv.put("a", "1"));

@@ -7,7 +7,7 @@ import { awaitResult, connected } from "../fixture.ts";
 import { ordered } from "../received.ts";
 
 describe("unordered reads", () => {
-  test("Q matching answers suffice: nothing is ordered", async () => {
+  test("complete on a quorum of matching replies, without being ordered", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     cluster.replica(0).behaviour = behaviours.wrongResult;
@@ -17,9 +17,9 @@ describe("unordered reads", () => {
   });
 
   test.each([
-    ["answers that differ", (id: number) => (honest: Answer) => (id < 2 ? behaviours.wrongResult(honest) : honest)],
-    ["NOT_READY", (id: number) => (honest: Answer) => (id < 2 ? behaviours.says("NOT_READY")() : honest)],
-  ])("%s that rule a quorum out order the read at once", async (_, behaviour) => {
+    ["differing replies", (id: number) => (honest: Answer) => (id < 2 ? behaviours.wrongResult(honest) : honest)],
+    ["NOT_READY replies", (id: number) => (honest: Answer) => (id < 2 ? behaviours.says("NOT_READY")() : honest)],
+  ])("fall back to an ordered read at once if %s make a quorum impossible", async (_, behaviour) => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     for (const replica of cluster.replicas) {
@@ -30,7 +30,7 @@ describe("unordered reads", () => {
     expect(ordered(cluster)).toHaveLength(2);
   });
 
-  test("BUSY by W postpones the read, unordered as it was; by fewer it does not", async () => {
+  test("are retried unordered after BUSY from all replicas, and are not delayed by BUSY from one", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     const busy = (count: number) => {
@@ -50,7 +50,7 @@ describe("unordered reads", () => {
     expect(ordered(cluster)).toHaveLength(1);
   });
 
-  test("answers that do not come order the read after 100 ms", async () => {
+  test("fall back to an ordered read if no quorum replies within 100 ms", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     for (const id of [0, 1]) {
@@ -63,7 +63,7 @@ describe("unordered reads", () => {
     expect(ordered(cluster)).toHaveLength(2);
   });
 
-  test("they use numbers of their own: any number of reads leaves the window of writes alone", async () => {
+  test("have their own sequence numbers, so they do not use up the window for writes", async () => {
     const { clock, cluster, kv } = await connected();
     for (let at = 0; at < 1_100; at++) await awaitResult(clock, kv.get("a"));
     await awaitResult(clock, kv.put("a", "1"));
@@ -71,20 +71,20 @@ describe("unordered reads", () => {
     expect(new Set(cluster.replica(0).sessions).size).toBe(1);
   });
 
-  test("orderedReads orders every read", async () => {
+  test("are replaced by ordered reads with the option orderedReads", async () => {
     const { clock, cluster, kv } = await connected({ orderedReads: true });
     await awaitResult(clock, kv.get("a"));
     expect(ordered(cluster)).toHaveLength(1);
   });
 
-  test("a command that is no query is ordered", async () => {
+  test("fall back to an ordered request if the command is a write", async () => {
     const { clock, kv } = await connected();
     const put = encodeCommand({ type: "put", key: utf8("a"), value: utf8("1"), ifRevision: null });
     await awaitResult(clock, kv.service.invokeUnordered(put));
     expect((await awaitResult(clock, kv.get("a")))?.value).toBe("1");
   });
 
-  test("reads that a full reply crowded out are issued again", async () => {
+  test("are reissued if their results did not fit in one reply", async () => {
     const { clock, cluster, kv } = await connected();
     const value = "x".repeat(1024 * 1024);
     for (let at = 0; at < 8; at++) await awaitResult(clock, kv.put(`k${at}`, value));

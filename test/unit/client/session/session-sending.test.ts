@@ -6,8 +6,8 @@ import { behaviours } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
 import { ordered, requestsOf } from "../received.ts";
 
-describe("sending", () => {
-  test("a request goes to every replica, with authenticators that all of them accept", async () => {
+describe("a client session", () => {
+  test("sends a request to every replica, with authenticators that all of them accept", async () => {
     const { clock, cluster, kv } = await connected();
     expect(await awaitResult(clock, kv.put("a", "1"))).toEqual({ revision: 1n, createRevision: 1n, version: 1n });
     for (const { received } of cluster.replicas) expect(received).toHaveLength(1);
@@ -15,7 +15,7 @@ describe("sending", () => {
     expect(cluster.executed).toHaveLength(1);
   });
 
-  test("what is issued in one turn travels in one request, reads and writes apart", async () => {
+  test("bundles the calls of one event loop turn into one request each for writes, reads and ordered reads", async () => {
     const { clock, cluster, kv } = await connected();
     const writes = Array.from({ length: 50 }, (_, at) => kv.put(`k${at}`, "v"));
     const reads = Array.from({ length: 30 }, (_, at) => kv.get(`k${at}`));
@@ -29,7 +29,7 @@ describe("sending", () => {
     expect(shapes.sort()).toEqual(["ordered 20", "ordered 50", "unordered 30"]);
   });
 
-  test("a bundle is bounded by count and by bytes, and by one deadline", async () => {
+  test("limits a bundle by command count and by bytes, and bundles only commands with the same deadline", async () => {
     const { clock, cluster, kv } = await connected();
     const many = Array.from({ length: 2_500 }, (_, at) => kv.put(`k${at}`, ""));
     await awaitResult(clock, Promise.all(many));
@@ -59,7 +59,7 @@ describe("sending", () => {
     ]);
   });
 
-  test("at most 64 requests are in flight; what comes after waits and is bundled", async () => {
+  test("keeps at most 64 requests in flight, and bundles the calls that have to wait", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const puts: Promise<unknown>[] = [];
@@ -74,7 +74,7 @@ describe("sending", () => {
     expect(ordered(cluster).at(-1)?.request.commands).toHaveLength(36);
   });
 
-  test("keys travel until a quorum executed a request, and with every resend", async () => {
+  test("attaches its public keys until a quorum has executed a request, and to every resend", async () => {
     const { clock, cluster, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     cluster.paused = true;
@@ -92,7 +92,7 @@ describe("sending", () => {
     ]);
   });
 
-  test("the replica that sends large results rotates over the connected ones", async () => {
+  test("rotates the replica that sends large results among the connected ones", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(2).down = true;
     cluster.disconnect(cluster.replica(2));
@@ -104,7 +104,7 @@ describe("sending", () => {
     expect(new Set(repliers)).toEqual(new Set([0, 1, 3]));
   });
 
-  test("without a quorum connected nothing is sent, so a write that times out was surely not executed", async () => {
+  test("sends nothing without a connected quorum, so a write that times out is known not to be executed", async () => {
     const { clock, cluster, kv } = await connected();
     for (const id of [1, 2]) {
       cluster.replica(id).down = true;
@@ -120,8 +120,8 @@ describe("sending", () => {
   });
 });
 
-describe("resending", () => {
-  test("from 200 ms on, with growing pauses, the same bytes each time", async () => {
+describe("client retries", () => {
+  test("resend an identical request with backoff, starting at about 200 ms", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const put = kv.put("a", "1", { timeoutMs: 60_000 });
@@ -144,7 +144,7 @@ describe("resending", () => {
     expect(cluster.executed).toHaveLength(1);
   });
 
-  test("a replica that comes back gets what is in flight", async () => {
+  test("resend in-flight requests to a replica that reconnects", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(0).behaviour = behaviours.silent;
     const put = kv.put("a", "1");
@@ -154,7 +154,7 @@ describe("resending", () => {
     expect(cluster.replica(1).received.length).toBeGreaterThan(0);
   });
 
-  test("late replies to a finished request are dropped", async () => {
+  test("ignore late replies to a finished request, even with a wrong MAC", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.replica(3).behaviour = behaviours.delayed(500);
     await awaitResult(clock, kv.put("a", "1"));
@@ -165,8 +165,8 @@ describe("resending", () => {
   });
 });
 
-describe("closing", () => {
-  test("pending calls are rejected, sent writes as unknown; no channel and no timer is left", async () => {
+describe("the client", () => {
+  test("rejects pending calls on close, sent writes with an unknown outcome, and leaves no connection or timer", async () => {
     const { clock, cluster, kv } = await connected();
     cluster.paused = true;
     const sent = kv.put("a", "1");
@@ -182,7 +182,7 @@ describe("closing", () => {
     expect(clock.timers).toBe(0);
   });
 
-  test("an idle client has only the timer for its pings", async () => {
+  test("keeps only its ping timer while idle", async () => {
     const { clock, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     await clock.advance(100);
@@ -190,7 +190,7 @@ describe("closing", () => {
     await awaitResult(clock, kv[Symbol.asyncDispose]());
   });
 
-  test("ConflictError carries the current revision", async () => {
+  test("throws a ConflictError with the key's current revision if a condition fails", async () => {
     const { clock, kv } = await connected();
     await awaitResult(clock, kv.put("a", "1"));
     const error = await errorOf(clock, kv.put("a", "2", { ifAbsent: true }));

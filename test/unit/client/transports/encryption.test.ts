@@ -1,4 +1,4 @@
-/** What somebody on the way between a client and the replicas can read and do (protocol section 2, "Encryption"). */
+/** What a man in the middle between a client and the replicas can read and do (protocol section 2, "Encryption"). */
 import { expect, test } from "vitest";
 import type { Channel, Transport } from "../../../../client/base/ports.ts";
 import { encrypting } from "../../../../client/transports/encryption.ts";
@@ -77,7 +77,7 @@ class Gateways implements Transport {
   }
 }
 
-/** Gateways of the first release neither tell the time nor encrypt. */
+/** Gateways of the first release neither send their time nor encrypt. */
 function observed(encrypts = true) {
   const clock = new FakeClock();
   const cluster = new FakeCluster({ n: 4, mode: "bft", clock });
@@ -88,7 +88,7 @@ function observed(encrypts = true) {
 }
 
 /** Replaces the nonce of a HELLO by one of the first release, which cannot encrypt. */
-function aged(frame: Uint8Array): Uint8Array {
+function downgradeHello(frame: Uint8Array): Uint8Array {
   const hello = decodeGatewayFrame(frame);
   if (isRejection(hello) || hello.type !== "HELLO") return frame;
   return encodeHello({ ...hello, nonce: crypto.random(32) });
@@ -97,7 +97,7 @@ function aged(frame: Uint8Array): Uint8Array {
 test.each([
   ["this release", true],
   ["the first release", false],
-])("with replicas of %s a client writes and reads; encrypted: %s", async (_release, encrypts) => {
+])("a client writes and reads with replicas of %s (traffic encrypted: %s)", async (_release, encrypts) => {
   const { clock, cluster, observer, transport } = observed(encrypts);
   const kv = await awaitResult(clock, opened(cluster, clock, { transport }));
   await awaitResult(clock, kv.put("secret key", "secret value"), 500);
@@ -122,12 +122,12 @@ function pretend(frame: Uint8Array): Uint8Array | null {
 }
 
 test.each([
-  ["makes gateways look old and passes everything else on", true, false],
-  ["makes gateways look old and answers the client", true, true],
-  ["answers the client instead of gateways that can encrypt", false, true],
-])("somebody who %s gets no request", async (_what, ages, answers) => {
+  ["downgrades the HELLO to an unencrypted release and relays the rest", true, false],
+  ["downgrades the HELLO and impersonates the gateway", true, true],
+  ["impersonates a gateway that can encrypt", false, true],
+])("connect fails, and no request reaches a replica, if a man in the middle %s", async (_what, ages, answers) => {
   const { clock, cluster, observer, transport } = observed();
-  if (ages) observer.fromReplica = aged;
+  if (ages) observer.fromReplica = downgradeHello;
   if (answers) {
     observer.fromClient = (frame, answer) => {
       const pretended = pretend(frame);
@@ -140,7 +140,7 @@ test.each([
   expect(cluster.replicas.flatMap(({ received }) => received)).toEqual([]);
 });
 
-test("a changed frame ends the connection, and the client connects again", async () => {
+test("a tampered encrypted frame counts as one fault, and the client reconnects", async () => {
   const { clock, cluster, observer, transport } = observed();
   const kv = await awaitResult(clock, opened(cluster, clock, { transport }));
   await awaitResult(clock, kv.put("a", "1"), 500);

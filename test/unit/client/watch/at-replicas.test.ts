@@ -41,7 +41,7 @@ class Replica {
     this.#watches = this.#open();
   }
 
-  /** It forgets its watches, although connections stay. */
+  /** Drops the replica's watches, but keeps its connections. */
   restart(): void {
     this.#answers.clear();
     this.#watches = this.#open();
@@ -99,7 +99,7 @@ class Replica {
   }
 }
 
-test("each watch of a client gets the history of real replicas, once and in order", async () => {
+test("every watch gets all changes once and in order from real replicas, despite lag, restarts and one liar", async () => {
   const property = fc.asyncProperty(
     fc.integer({ min: 0, max: 3 }),
     fc.constantFrom(behaviours.silent, behaviours.withholding, behaviours.wrongResult, null),

@@ -1,6 +1,7 @@
 /**
- * What a watch delivers is proven (docs/internals/store.md, "Watches"): random histories, which every member cuts wherever it likes, and f members
- * that lie together. Each delivery must be what happened, complete and in order, and no quorum may answer a later read without it.
+ * Watches deliver only proven changes (docs/internals/store.md, "Watches"). Members split random histories into reports at
+ * arbitrary revisions, and f members collude. Each delivery must be true, complete and in order, and no quorum may
+ * answer a later read without it.
  */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -42,7 +43,7 @@ function reportOf(after: number, upTo: number, changes: readonly WireChange[]): 
 const within = (changes: readonly WireChange[], after: number, upTo: number): WireChange[] =>
   changes.filter(({ revision }) => revision > after && revision <= upTo);
 
-/** Numbers that follow from a seed. `below(3)` is 0, 1 or 2. */
+/** Seeded random numbers. `below(3)` is 0, 1 or 2. */
 class Dice {
   #state: number;
 
@@ -90,7 +91,7 @@ interface Member {
   at: number;
 }
 
-/** One watch: members that state what they like, and a client that asks the next one to send when the sender fails. */
+/** One watch: members that report arbitrary intervals, and a client that switches to the next sender if one fails. */
 class Run {
   readonly #dice: Dice;
   readonly #view: View;
@@ -115,7 +116,7 @@ class Run {
     this.#proof = this.#ask();
   }
 
-  /** Everybody is asked anew, from where delivery stands. */
+  /** Asks all members again, from the last delivered revision. */
   #ask(): Proof {
     const proof = new Proof({ crypto, view: this.#view, after: this.delivered });
     for (const position of this.#members.keys()) this.#askOne(proof, position);
@@ -132,7 +133,7 @@ class Run {
     this.#proof = this.#ask();
   }
 
-  /** A correct member states what happened up to a place of its choice. */
+  /** A correct member reports the true changes up to a random revision. */
   #speak(position: number, member: Member, most: number): void {
     if (member.at >= member.executed) return;
     const upTo = member.at + 1 + this.#dice.below(Math.min(most, member.executed - member.at));
@@ -170,7 +171,7 @@ class Run {
     this.delivered = upTo;
   }
 
-  /** Anything in any order. Members execute at their own pace, and lose their connections. */
+  /** Runs random steps. Members execute at their own pace, and lose their connections. */
   random(steps: number): void {
     for (let step = 0; step < steps && this.fault === null; step++) {
       const position = this.#dice.below(this.#view.n);
@@ -183,7 +184,7 @@ class Run {
     }
   }
 
-  /** The correct members say all they know. When that is not enough, the sender is late, and the next one is asked. */
+  /** The correct members report everything. If that is not enough, the next member becomes the sender. */
   finish(): void {
     for (let round = 0; round <= this.#view.n && this.delivered < NEWEST; round++) {
       this.#nextSender();
@@ -203,8 +204,8 @@ const sizes = fc.oneof(
   fc.integer({ min: 3, max: 9 }).map((n) => viewWith(n, "cft")),
 );
 
-describe("a watch with liars", () => {
-  test("delivers what happened, all of it and in order, and no later read misses it", () => {
+describe("a watch with up to f lying replicas", () => {
+  test("delivers exactly the true changes in order, and none that a later read could miss", () => {
     const property = fc.property(sizes, fc.integer(), (view, seed) => {
       const run = new Run(view, seed);
       run.random(300);
@@ -216,7 +217,7 @@ describe("a watch with liars", () => {
     fc.assert(property, { numRuns: searched(1_000) });
   });
 
-  test("members that reported no change do not confirm one that the sender invents later", () => {
+  test("does not deliver an invented change for an interval that other replicas reported as empty", () => {
     const proof = new Proof({ crypto, view: viewWith(4, "bft"), after: 0 });
     for (const position of [0, 1, 2]) proof.asked(position);
     for (const position of [1, 2]) proof.report(position, reportOf(0, 9, []));
@@ -225,7 +226,7 @@ describe("a watch with liars", () => {
     expect(proof.take()).toEqual({ upTo: 6, changes: [] });
   });
 
-  test("with W in place of Q a later read can miss a change", () => {
+  test("would deliver a change that a later read can miss if it accepted a weak quorum instead of a quorum", () => {
     const view = viewWith(4, "bft");
     const faults = new Set<string | null>();
     for (let seed = 1; seed <= 100; seed++) {
@@ -237,12 +238,12 @@ describe("a watch with liars", () => {
   });
 });
 
-describe("how much is held", () => {
+describe("a watch's buffer of changes", () => {
   const MIB = 1024 * 1024;
   const view = viewWith(4, "bft");
   const large = Array.from({ length: 20 }, (_, at) => changeAt(at + 1, "k", "x".repeat(MIB)));
 
-  /** Members that say everything up to the revisions here, change by change. The first one sends. */
+  /** A proof in which each member has reported, change by change, up to its revision in `upTos`. Member 0 is the sender. */
   function heard(upTos: readonly number[]): Proof {
     const proof = new Proof({ crypto, view, after: 0 });
     for (const position of upTos.keys()) proof.asked(position);
@@ -257,7 +258,7 @@ describe("how much is held", () => {
     return proof;
   }
 
-  test("a member that is 16 MiB behind has to be asked again", () => {
+  test("drops a member that lags by more than 16 MiB, which must then be asked again", () => {
     const few = heard([5, 5, 5, 0]);
     expect(few.take()?.changes).toHaveLength(5);
     expect(few.makeRoom()).toEqual({ room: true, behind: [] });
@@ -267,7 +268,7 @@ describe("how much is held", () => {
     expect(many.makeRoom()).toEqual({ room: true, behind: [] });
   });
 
-  test("a sender that is 16 MiB ahead of a quorum finds no room", () => {
+  test("is full if the sender is more than 16 MiB ahead of a quorum", () => {
     expect(heard([20, 20, 0, 0]).makeRoom()).toEqual({ room: false, behind: [] });
   });
 });

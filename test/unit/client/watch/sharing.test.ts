@@ -26,14 +26,14 @@ function reader(changes: AsyncGenerator<{ readonly key: string; readonly revisio
   return { state, seen: state.seen, ended };
 }
 
-/** The ranges that the replica 0 serves, one text for each stream. */
+/** The ranges that replica 0 serves, one string per stream. */
 const served = (store: WatchedStore): string[] =>
   store.cursors
     .filter(({ replica }) => replica.id === 0)
     .map(({ command }) => command.ranges.map(({ from }) => latin1(from)).join(" "));
 
-describe("watches share a stream", () => {
-  test("when they begin together; equal ranges are sent once", async () => {
+describe("watches of one client", () => {
+  test("share a stream if they start together, and send equal ranges only once", async () => {
     const { clock, kv, store } = await watched();
     const a = reader(kv.watch({ prefix: "a" }));
     const also = reader(kv.watch({ prefix: "a" }));
@@ -47,7 +47,7 @@ describe("watches share a stream", () => {
     expect([a.seen, also.seen, b.seen, deletions.seen]).toEqual([["a1", "a2"], ["a1", "a2"], ["b1"], ["a2"]]);
   });
 
-  test("when they are busy at the same time; each change is returned once", async () => {
+  test("merge into one stream while they are busy, and deliver each change once", async () => {
     const { clock, kv, store } = await watched();
     const readers = [];
     for (const prefix of ["a", "b", "ab"]) {
@@ -72,7 +72,7 @@ describe("watches share a stream", () => {
     expect(readers.map(({ seen }) => seen)).toEqual(expected);
   });
 
-  test("a watch that is not permitted ends alone", async () => {
+  test("keep running if another watch in their stream is not permitted", async () => {
     const { clock, kv, store } = await watched();
     store.secret = "c";
     const open = ["a", "b", "c", "d", "e"].map((prefix) => reader(kv.watch({ prefix, fromRevision: 1n })));
@@ -85,7 +85,7 @@ describe("watches share a stream", () => {
     expect(open.map(({ seen }) => seen)).toEqual([["a1"], ["b1"], [], ["d1"], ["e1"]]);
   });
 
-  test("a slow reader does not delay the others, and misses nothing", async () => {
+  test("are not delayed by a slow reader of the same stream, which still misses nothing", async () => {
     const { clock, kv, store } = await watched();
     const slow = reader(kv.watch({ prefix: "a" }));
     const quick = reader(kv.watch({ prefix: "a" }));
@@ -109,8 +109,8 @@ describe("watches share a stream", () => {
   });
 });
 
-describe("the ranges of watches that have ended", () => {
-  test("are not served for long", async () => {
+describe("a shared watch stream drops the ranges of ended watches", () => {
+  test("once half of its watches have ended", async () => {
     const { clock, kv, store } = await watched();
     const { signal, abort } = aborter();
     for (const prefix of ["a", "b"]) reader(kv.watch({ prefix }));
@@ -122,7 +122,7 @@ describe("the ranges of watches that have ended", () => {
     expect(served(store)).toEqual(["a b"]);
   });
 
-  test("are not served while somebody changes their keys", async () => {
+  test("if keys in those ranges keep changing", async () => {
     const { clock, kv, store } = await watched();
     const { signal, abort } = aborter();
     for (const prefix of ["a", "b"]) reader(kv.watch({ prefix }));
@@ -136,7 +136,7 @@ describe("the ranges of watches that have ended", () => {
     expect(served(store)).toEqual(["a b"]);
   });
 
-  test("leave their room to new watches", async () => {
+  test("if new watches would otherwise exceed the range limit", async () => {
     const { clock, kv, store } = await watched();
     const { signal, abort } = aborter();
     store.rangesMax = 4;
@@ -160,7 +160,7 @@ function aborter() {
   return { signal: controller.signal, abort: () => controller.abort() };
 }
 
-test("routes find every owner of a range with the key", () => {
+test("Routes finds exactly the watches whose range contains a key", () => {
   const key = fc.string({ unit: fc.constantFrom("a", "b", "c"), maxLength: 3 });
   const range = fc.record({ from: key, to: fc.option(key) });
   fc.assert(
@@ -179,7 +179,7 @@ test("routes find every owner of a range with the key", () => {
   );
 });
 
-test("groups have near positions, equal kinds and a limited size", () => {
+test("groupsOf groups watches with nearby revisions and equal options, up to a size limit", () => {
   const watch = (after: number, { keysOnly = false, groupMax = 9 } = {}): Watch => ({
     wanted: { ranges: [], puts: true, deletes: true, keysOnly },
     feed: new Feed(() => undefined),

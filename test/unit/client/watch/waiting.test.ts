@@ -22,22 +22,22 @@ async function waiting(options: { signal?: AbortSignal; onQuorum?: (reached: boo
   return { ...fixture, store, told, watch, next };
 }
 
-const OTHER = { hello: { cluster: crypto.sha256(Uint8Array.of(1)) } };
+const OTHER_CLUSTER = { hello: { cluster: crypto.sha256(Uint8Array.of(1)) } };
 const REFUSING = { closeCode: CLOSE_CODES.NOT_A_CLIENT };
 
 function restart(cluster: FakeCluster, ids: readonly number[], as: Partial<FakeReplica>): void {
   for (const id of ids) cluster.disconnect(Object.assign(cluster.replica(id), as));
 }
 
-describe("a cluster that was replaced", () => {
-  test("ends watches, and calls without a time-out, and refuses new calls at once", async () => {
+describe("detection of a replaced cluster", () => {
+  test("fails watches, calls without a timeout and new calls with CLUSTER_MISMATCH", async () => {
     const { clock, cluster, kv, next } = await waiting();
     cluster.paused = true;
     const put = kv.put("a", "1", { timeoutMs: Number.POSITIVE_INFINITY });
     const get = kv.get("a", { timeoutMs: Number.POSITIVE_INFINITY, ordered: true });
     for (const call of [put, get]) call.catch(() => undefined);
     await clock.advance(100);
-    restart(cluster, [0, 1, 2, 3], OTHER);
+    restart(cluster, [0, 1, 2, 3], OTHER_CLUSTER);
     const replaced = { code: "CLUSTER_MISMATCH", message: expect.stringContaining("another cluster") };
     expect(await errorOf(clock, next, 1_000)).toMatchObject(replaced);
     expect(await errorOf(clock, get, 1_000)).toMatchObject(replaced);
@@ -46,7 +46,7 @@ describe("a cluster that was replaced", () => {
     expect(await errorOf(clock, kv.watch({ fromRevision: 1n }).next())).toMatchObject(replaced);
   });
 
-  test("by older copies of its own disks ends a watch, which a mere restart does not", async () => {
+  test("fails a watch after a restore of older data, but not after a plain restart", async () => {
     const { clock, cluster, kv, store, watch, next } = await waiting();
     for (const value of ["1", "2"]) store.write({ a: value });
     await awaitResult(clock, Promise.all([next, watch.next()]));
@@ -64,20 +64,23 @@ describe("a cluster that was replaced", () => {
     expect(await errorOf(clock, blind, 2_000)).toMatchObject(older);
   });
 
-  test.each([OTHER, REFUSING])("cannot be feigned by one liar, not even beside a late replica", async (lie) => {
-    const { clock, cluster, store, next } = await waiting();
-    restart(cluster, [0], lie);
-    restart(cluster, [1], REFUSING);
-    await clock.advance(20_000);
-    cluster.replica(1).closeCode = null;
-    await clock.advance(6_000);
-    store.write({ a: "1" });
-    expect(await awaitResult(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
-  });
+  test.each([OTHER_CLUSTER, REFUSING])(
+    "is not triggered by one lying replica plus a lagging one that rejects the client",
+    async (lie) => {
+      const { clock, cluster, store, next } = await waiting();
+      restart(cluster, [0], lie);
+      restart(cluster, [1], REFUSING);
+      await clock.advance(20_000);
+      cluster.replica(1).closeCode = null;
+      await clock.advance(6_000);
+      store.write({ a: "1" });
+      expect(await awaitResult(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
+    },
+  );
 });
 
-describe("the reader of a watch", () => {
-  test("learns once that the quorum is lost, and that it is back", async () => {
+describe("a watch's onQuorum callback", () => {
+  test("is called once when the quorum is lost and once when it is back", async () => {
     const { clock, cluster, kv, store, told, next } = await waiting();
     restart(cluster, [0], { down: true });
     restart(cluster, [1, 2], {});
@@ -97,7 +100,7 @@ describe("the reader of a watch", () => {
     expect(await awaitResult(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
   });
 
-  test("learns that connected replicas cannot serve, but not from one of them", async () => {
+  test("reports a lost quorum if two connected replicas cannot serve, but not if one cannot", async () => {
     const { clock, cluster, told } = await waiting();
     cluster.replica(0).serves = false;
     await clock.advance(20_000);
@@ -107,7 +110,7 @@ describe("the reader of a watch", () => {
     expect(told).toEqual([expect.stringMatching(/^false too few replicas can serve requests: replica 0, 2 /)]);
   });
 
-  test("can end it when the quorum is lost", async () => {
+  test("ends the watch if it throws", async () => {
     const onQuorum = (): never => {
       throw new Error("elsewhere");
     };
@@ -117,21 +120,24 @@ describe("the reader of a watch", () => {
   });
 });
 
-describe("a waiting watch leaves nothing at the replicas after", () => {
+describe("a waiting watch is removed from the replicas", () => {
   type Watch = Awaited<ReturnType<typeof waiting>>["watch"];
   test.each<[string, (watch: Watch) => Promise<unknown>]>([
     ["return()", (watch) => watch.return()],
     ["throw()", (watch) => expect(watch.throw(new Error("enough"))).rejects.toThrow("enough")],
     ["await using", async (watch) => watch[Symbol.asyncDispose]()],
-    ["the end of a stream around it", (watch) => new Promise((end) => Readable.from(watch).on("close", end).destroy())],
-  ])("%s", async (_, cancel) => {
+    [
+      "a Readable that wraps it is destroyed",
+      (watch) => new Promise((end) => Readable.from(watch).on("close", end).destroy()),
+    ],
+  ])("after %s", async (_, cancel) => {
     const { clock, store, watch, next } = await waiting();
     await cancel(watch);
     expect(await awaitResult(clock, next)).toEqual({ done: true, value: undefined });
     expect(store.cursors).toEqual([]);
   });
 
-  test("its signal, even if nobody asks for the next change", async () => {
+  test("on an abort signal, even if no next() is pending", async () => {
     const stop = new AbortController();
     const { clock, store, watch, next } = await waiting({ signal: stop.signal });
     store.write({ a: "1" });
@@ -143,7 +149,7 @@ describe("a waiting watch leaves nothing at the replicas after", () => {
   });
 });
 
-test("return() ends every iterator that waits for an absent cluster", async () => {
+test("return() ends a watch, range, history or lease iterator that waits for an unavailable cluster", async () => {
   const { clock, cluster, kv } = await connectedToStore();
   restart(cluster, [0, 1], { down: true });
   for (const items of [kv.watch(), kv.range(), kv.history("a"), kv.leases()]) {
@@ -154,7 +160,7 @@ test("return() ends every iterator that waits for an absent cluster", async () =
   }
 });
 
-test("many waits share one listener on their signal, which is removed after the last", async () => {
+test("concurrent calls share one abort listener on their signal, which is removed after the last", async () => {
   const { clock, kv } = await connectedToStore();
   const { signal } = new AbortController();
   const calls = Promise.all(Array.from({ length: 50 }, (_, key) => kv.put(`${key}`, "", { signal })));

@@ -27,8 +27,8 @@ function reader<T>(changes: AsyncIterable<T>) {
 const told = (change: { type: string; key?: string; value?: string; revision: bigint }): string =>
   `${change.revision} ${change.type} ${change.key ?? ""}${change.value === undefined ? "" : `=${change.value}`}`;
 
-describe("what a watch tells", () => {
-  test("every change of the range from now on, once and in order", async () => {
+describe("a watch", () => {
+  test("delivers every new change in its range once and in order", async () => {
     const { clock, kv, store } = await watched();
     store.write({ "u/old": "0" });
     const { seen } = reader(kv.watch({ prefix: "u/" }));
@@ -43,7 +43,7 @@ describe("what a watch tells", () => {
     expect(JSON.parse(JSON.stringify(seen[3]))).toEqual({ type: "delete", key: "u/a", revision: "5" });
   });
 
-  test("a key, a range, everything; from a revision on; puts or deletions only", async () => {
+  test("filters by key, range, start revision and type of change", async () => {
     const { clock, kv, store } = await watched();
     store.write({ a: "1" });
     store.write({ a: "2", ab: "2", b: "2" });
@@ -59,7 +59,7 @@ describe("what a watch tells", () => {
     expect(await read({ fromRevision: 2n, puts: false })).toEqual(["3a"]);
   });
 
-  test("types follow from the options", async () => {
+  test("has result types and fields that follow the options keysOnly, progress and previous", async () => {
     const { clock, kv, store } = await watched();
     store.write({ a: "1" });
     store.write({ a: "2" });
@@ -78,7 +78,7 @@ describe("what a watch tells", () => {
     expect(JSON.parse(JSON.stringify(previous.seen[1]))).toMatchObject({ value: "2", previous: { value: "1" } });
   });
 
-  test("the entry before a deletion, if the same transaction has put the key", async () => {
+  test("reports the previous value for a deletion of a key that the same transaction put", async () => {
     const { clock, kv, store } = await watched();
     store.write({ old: "1" });
     store.write({ old: "2", new: "3" }, ["old", "new"]);
@@ -93,7 +93,7 @@ describe("what a watch tells", () => {
     expect(await read({ puts: false })).toEqual(["delete old 1"]);
   });
 
-  test("progress while nothing changes", async () => {
+  test("reports progress while only other keys change", async () => {
     const { clock, kv, store } = await watched();
     const { seen } = reader(kv.watch({ key: "a", progress: true }));
     await clock.settle();
@@ -104,7 +104,7 @@ describe("what a watch tells", () => {
     expect(seen.at(-1)).toEqual({ type: "progress", revision: 2n });
   });
 
-  test("progress beyond the last change, if nothing follows", async () => {
+  test("reports progress up to the newest revision after its last change", async () => {
     const { clock, kv, store } = await watched();
     store.write({ a: "1" });
     store.write({ b: "1" });
@@ -117,7 +117,7 @@ describe("what a watch tells", () => {
     ]);
   });
 
-  test("wrong options are refused before anything is sent", async () => {
+  test("rejects invalid options before anything is sent", async () => {
     const { clock, kv, store } = await watched();
     const wrong = [
       { key: "a", prefix: "b" },
@@ -134,8 +134,8 @@ describe("what a watch tells", () => {
   });
 });
 
-describe("how a watch ends", () => {
-  test("with the loop: the replicas are told", async () => {
+describe("a running watch", () => {
+  test("is cancelled at the replicas when the caller leaves the loop", async () => {
     const { clock, kv, store } = await watched();
     const loop = (async () => {
       for await (const change of kv.watch()) if (change.revision === 1n) break;
@@ -146,11 +146,11 @@ describe("how a watch ends", () => {
     await awaitResult(clock, loop);
     await clock.advance(100);
     expect(store.cursors).toHaveLength(0);
-    // That of the pings.
+    // Only the ping timer remains.
     expect(clock.timers).toBe(1);
   });
 
-  test("with the signal, with the connection", async () => {
+  test("ends with ABORTED on an abort signal and with CLOSED when the client closes", async () => {
     const { clock, kv, store } = await watched();
     const controller = new AbortController();
     const first = reader(kv.watch({ signal: controller.signal }));
@@ -166,7 +166,7 @@ describe("how a watch ends", () => {
     expect(await errorOf(clock, kv.watch({ fromRevision: 1n }).next())).toMatchObject({ code: "CLOSED" });
   });
 
-  test("COMPACTED: what comes next is not kept any more", async () => {
+  test("fails with COMPACTED and the oldest revision if its start revision is compacted", async () => {
     const { clock, kv, store } = await watched();
     for (let revision = 1; revision < 9; revision++) store.write({ a: `${revision}` });
     store.compacted = 5;
@@ -179,7 +179,7 @@ describe("how a watch ends", () => {
     expect((await awaitResult(clock, changes.next())).value).toMatchObject({ revision: 6n });
   });
 
-  test("COMPACTED also if no quorum can name the oldest revision", async () => {
+  test("fails with COMPACTED even if no quorum reports the oldest revision", async () => {
     const { clock, cluster, kv, store } = await watched();
     for (let revision = 1; revision < 9; revision++) store.write({ a: `${revision}` });
     store.compacted = 5;
@@ -188,9 +188,9 @@ describe("how a watch ends", () => {
   });
 
   describe.each([0, 1, 2, 3])(
-    "COMPACTED: two replicas have sent what comes next, and one has not, while replica %i",
+    "with a compacted interval that only two replicas reported, and replica %i faulty",
     (down) => {
-      test.each(["is down", "stands still"])("%s", async (how) => {
+      test.each(["is down", "stands still"])("fails with COMPACTED if that replica %s", async (how) => {
         const { clock, cluster, kv, store } = await watched();
         const late = (down + 1) % 4;
         const { ended } = reader(kv.watch({ key: "b" }));
@@ -216,7 +216,7 @@ describe("how a watch ends", () => {
     },
   );
 
-  test("NOT_PERMITTED after the rights were revoked; what came before is told", async () => {
+  test("fails with NOT_PERMITTED after its rights are revoked, having delivered the earlier changes", async () => {
     const { clock, kv, store } = await watched();
     const { seen, ended } = reader(kv.watch());
     await clock.settle();
@@ -227,7 +227,7 @@ describe("how a watch ends", () => {
     expect(seen.map(told)).toEqual(["1 put a=1"]);
   });
 
-  test("REFUSED when this identity may not be a client any more", async () => {
+  test("fails with REFUSED if the replicas no longer admit the client", async () => {
     const { clock, cluster, kv } = await watched();
     const { ended } = reader(kv.watch());
     await clock.settle();
@@ -238,7 +238,7 @@ describe("how a watch ends", () => {
     expect(await errorOf(clock, ended, 5_000)).toMatchObject({ code: "REFUSED" });
   });
 
-  test("a replica that wants signatures gets them, and only for watches", async () => {
+  test("signs its request for a replica that answers MUST_SIGN, while writes stay unsigned", async () => {
     const { clock, cluster, kv } = await watched();
     cluster.replica(0).behaviour = behaviours.says("MUST_SIGN");
     reader(kv.watch());
@@ -249,7 +249,7 @@ describe("how a watch ends", () => {
     expect([last()?.request.kind, last()?.envelope.authenticator.type]).toEqual(["ordered", "vector"]);
   });
 
-  test("one liar ends nothing", async () => {
+  test("continues if one lying replica claims a compaction", async () => {
     const { clock, cluster, kv, store } = await watched();
     cluster.replica(0).behaviour = inWatches(() => ({ type: "compacted", oldest: 99 }));
     const { seen } = reader(kv.watch());
@@ -259,13 +259,13 @@ describe("how a watch ends", () => {
     expect(seen.map(told)).toEqual(["1 put a=1"]);
   });
 
-  test("LEVEL_TOO_LOW below level 2", async () => {
+  test("fails with LEVEL_TOO_LOW below level 2", async () => {
     const { clock, kv } = await connected();
     expect(await errorOf(clock, kv.watch().next(), 2_000)).toMatchObject({ code: "LEVEL_TOO_LOW" });
   });
 });
 
-/** Changes what a replica says to watches. */
+/** Falsifies a replica's watch reports. */
 function inWatches(lie: (truth: StoreResult) => StoreResult | null): Behaviour {
   return (honest, request) => {
     const truth = resultIn(honest);
@@ -282,11 +282,11 @@ function resultIn({ result }: Answer): StoreResult | null {
   return first && more.length === 0 ? decodeStoreResult(first) : null;
 }
 
-describe("faulty replicas", () => {
+describe("a watch with faulty or slow replicas", () => {
   test.each<[string, Behaviour]>([
     ["is silent", behaviours.silent],
     ["withholds the data", behaviours.withholding],
-    ["says that nothing happened", inWatches((truth) => ({ ...truth, changes: [] }) as StoreResult)],
+    ["reports no changes", inWatches((truth) => ({ ...truth, changes: [] }) as StoreResult)],
     [
       "alters values",
       inWatches((truth) => {
@@ -295,8 +295,8 @@ describe("faulty replicas", () => {
       }),
     ],
     ["sends garbage", behaviours.wrongResult],
-    ["sends bytes that do not fit its digest", behaviours.wrongBody],
-  ])("a sender that %s is replaced, and nothing is missed", async (_, behaviour) => {
+    ["sends bytes that do not match its digest", behaviours.wrongBody],
+  ])("misses no change if the replica chosen to send the data %s", async (_, behaviour) => {
     const large = "x".repeat(2_000);
     for (let liar = 0; liar < 4; liar++) {
       const { clock, cluster, kv, store } = await watched();
@@ -312,7 +312,7 @@ describe("faulty replicas", () => {
     }
   });
 
-  test("all members cut elsewhere, and one is late", async () => {
+  test("delivers all changes if replicas split their reports at different revisions and one lags", async () => {
     const { clock, kv, store } = await watched();
     store.cut = ({ id }, after, newest) => Math.min(newest, after + 1 + ((after + id) % 3));
     store.executed.set(3, 0);
@@ -323,7 +323,7 @@ describe("faulty replicas", () => {
     expect(seen.map(({ revision }) => Number(revision))).toEqual(Array.from({ length: 20 }, (_, at) => at + 1));
   });
 
-  test("a change is told only when a quorum has it", async () => {
+  test("delivers a change only after a quorum has executed it", async () => {
     const { clock, kv, store } = await watched();
     const { seen } = reader(kv.watch());
     await clock.settle();
@@ -338,8 +338,8 @@ describe("faulty replicas", () => {
   });
 });
 
-describe("going on", () => {
-  test("after lost connections, and after a restart of everybody", async () => {
+describe("a watch resumes", () => {
+  test("without loss or duplicates after single replicas and then all replicas disconnect", async () => {
     const { clock, cluster, kv, store } = await watched();
     const { seen } = reader(kv.watch());
     await clock.settle();
@@ -354,7 +354,7 @@ describe("going on", () => {
     expect(seen.map(({ revision }) => Number(revision))).toEqual(Array.from({ length: 16 }, (_, at) => at + 1));
   });
 
-  test("a replica that forgot the watch, but kept the connection, is asked again", async () => {
+  test("after the replicas forget it while their connections stay open", async () => {
     const { clock, kv, store } = await watched();
     const { seen } = reader(kv.watch());
     await clock.settle();
@@ -364,7 +364,7 @@ describe("going on", () => {
     expect(seen.map(told)).toEqual(["1 put a=1"]);
   });
 
-  test("after a pause, also if its timer runs too early", async () => {
+  test("after BUSY, even if its retry timer fires slightly early", async () => {
     const { clock, cluster, kv, store } = await watched();
     const after = clock.after.bind(clock);
     clock.after = (delayMs, run) => after(delayMs > 1 ? delayMs - 0.5 : delayMs, run);
@@ -379,7 +379,7 @@ describe("going on", () => {
     expect(seen.map(told)).toEqual(["1 put a=1"]);
   });
 
-  test("in another view, whose members vouch", async () => {
+  test("with the members of a new view after a replica joins", async () => {
     const { clock, cluster, kv, store } = await watched();
     const { seen } = reader(kv.watch());
     await clock.settle();
@@ -395,8 +395,8 @@ describe("going on", () => {
   });
 });
 
-describe("a slow reader", () => {
-  test("costs no memory: the watch ends at the replicas, and goes on when it is read", async () => {
+describe("a watch with a slow reader", () => {
+  test("is cancelled at the replicas instead of buffering, and resumes when it is read", async () => {
     const { clock, kv, store } = await watched();
     const value = "x".repeat(900_000);
     const changes = kv.watch({ fromRevision: 1n });
@@ -411,7 +411,7 @@ describe("a slow reader", () => {
     }
   });
 
-  test("gets COMPACTED when the history has passed it", async () => {
+  test("fails with COMPACTED if compaction overtakes the reader", async () => {
     const { clock, kv, store } = await watched();
     const value = "x".repeat(900_000);
     const changes = kv.watch({ fromRevision: 1n });

@@ -1,6 +1,6 @@
 /**
- * A small store with a history that the fake replicas serve to watches: each replica has executed it up to a revision of its own, and cuts its
- * reports where the test wants. It knows the commands that `Kv.watch` needs, and no others.
+ * A small store with a history that fake replicas serve to watches. The test controls how far each replica has executed
+ * and where its reports end. It supports only the commands that `Kv.watch` needs.
  */
 import { EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeResults } from "../../../../protocol/store/commands.ts";
@@ -25,15 +25,15 @@ export class WatchedStore {
   revision = 0;
   compacted = 0;
   permitted = true;
-  /** Nobody may watch a range that contains this key. */
+  /** Watches on a range that contains this key are not permitted. */
   secret: string | null = null;
   /** How many ranges the watches of a connection may have at a replica. */
   rangesMax = Number.POSITIVE_INFINITY;
   /** The newest revision that a replica has executed, by its id, if it is not the newest of all. */
   readonly executed = new Map<number, number>();
-  /** Replicas that say nothing about watches. */
+  /** Replicas that send no watch reports. */
   readonly mute = new Set<number>();
-  /** Where a replica's next report ends, if it does not say all at once. */
+  /** The revision at which a replica's next report ends. */
   cut: (replica: FakeReplica, after: number, newest: number) => number = (_, __, newest) => newest;
   cursors: Cursor[] = [];
   /** Watches that were begun and ended, at all replicas together. */
@@ -60,7 +60,7 @@ export class WatchedStore {
     return this.revision;
   }
 
-  /** Each replica tells its watches what is new to it. With `progress` it does so even if nothing happened. */
+  /** Each replica sends its watches their unreported changes. With `progress` it reports even if there are none. */
   tell({ progress = false } = {}): void {
     for (const cursor of this.cursors) cursor.owed ||= progress;
     for (const cursor of [...this.cursors]) while (this.#tellOne(cursor));
@@ -78,7 +78,7 @@ export class WatchedStore {
     const upTo = this.cut(replica, told, newest);
     const changes = this.changes.filter((change) => change.revision > told && change.revision <= upTo);
     const matching = changes.filter((change) => matches(command, change)).map((change) => shown(command, change));
-    // Like a real replica, it does not speak about revisions at which nothing matched.
+    // Like a real replica, it sends no report if nothing matched.
     if (matching.length === 0 && !cursor.owed && upTo === newest) return false;
     cursor.told = upTo;
     cursor.owed = false;

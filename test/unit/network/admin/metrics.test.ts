@@ -13,7 +13,7 @@ describe("metrics", () => {
   const lines = async (): Promise<string[]> =>
     (await metrics.text()).split("\n").filter((line) => line !== "" && !line.startsWith("#"));
 
-  test("numbers set on the way are what is published", async () => {
+  test("publishes the current values of the replica's gauges and counters", async () => {
     Object.assign(metrics, { view: 2, regency: 3, isLeader: true, instancesDecided: 10, instancesExecuted: 9 });
     Object.assign(metrics, { storeRevision: 77, pendingRequests: 4, pendingBytes: 400, clientConnections: 6 });
     metrics.heldProposals = 5;
@@ -43,7 +43,7 @@ describe("metrics", () => {
     }
   });
 
-  test("counters by label do not grow by being read", async () => {
+  test("publishes labelled counters, which a scrape does not increase", async () => {
     metrics.countRequest("OK");
     metrics.countRequest("OK", 4);
     metrics.countRequest("BUSY");
@@ -69,7 +69,7 @@ describe("metrics", () => {
     }
   });
 
-  test("histograms of batches and phases, and the default metrics with event loop lag", async () => {
+  test("publishes histograms of batches and phases, and the event loop lag", async () => {
     metrics.observeBatch({ requests: 100, bytes: 20_000 });
     metrics.observePhase("journal", 0.002);
     const text = await lines();
@@ -80,7 +80,7 @@ describe("metrics", () => {
     expect(text.some((line) => line.startsWith("quorate_nodejs_eventloop_lag_seconds"))).toBe(true);
   });
 
-  test("a blocked event loop shows as lag, and the next scrape is without it", async () => {
+  test("reports a blocked event loop as lag, and resets it for the next scrape", async () => {
     const maxLag = async () =>
       Number((await lines()).find((line) => line.startsWith("quorate_nodejs_eventloop_lag_max"))?.split(" ")[1]);
     const periods = Object.assign(hooks.createHistogram(), { enable: vi.fn(), disable: vi.fn() });
@@ -100,7 +100,7 @@ describe("metrics", () => {
     expect(await maxLag()).toBeCloseTo(0);
   });
 
-  test("labels an attacker can vary are bounded, and every rejection is still counted", async () => {
+  test("bounds the labels that an attacker can vary, and still counts every rejection", async () => {
     for (let index = 0; index < 3_000; index++) {
       metrics.countRejected({ source: "link", from: index, code: "LINK_MAC" });
     }
@@ -109,7 +109,7 @@ describe("metrics", () => {
     expect(rejected.reduce((sum, line) => sum + Number(line.split(" ").at(-1)), 0)).toBe(3_000);
   });
 
-  test("two replicas in one process keep their numbers apart", async () => {
+  test("keeps the metrics of two replicas in one process separate", async () => {
     const other = new Metrics();
     other.view = 9;
     expect(await lines()).toContain("quorate_view 0");

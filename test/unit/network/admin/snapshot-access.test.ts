@@ -1,4 +1,4 @@
-/** Who may read snapshots over admin HTTP, and how much at a time. */
+/** Authorization and concurrency limit of snapshot reads over admin HTTP. */
 import { expect, test } from "vitest";
 import { type Digest, hex, textOf } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity } from "../../../../protocol/crypto/identity.ts";
@@ -43,7 +43,7 @@ function ask(
 
 const CHUNK = `/snapshot/chunk?instance=5&root=${hex(ROOT)}&index=2`;
 
-test("a client that may read gets the message replicas would send", async () => {
+test("an authorized client gets snapshot chunks and log segments in the replicas' message format", async () => {
   const { status, body } = await ask(access(), CHUNK);
   expect(status).toBe(200);
   expect(decodeMessage(body)).toMatchObject({ type: "CHUNK", instance: 5, root: ROOT, index: 2 });
@@ -53,7 +53,7 @@ test("a client that may read gets the message replicas would send", async () => 
   });
 });
 
-test("anybody else gets 401 before anything is read", async () => {
+test("a snapshot request without a valid signature of an authorized client gets 401 before anything is read", async () => {
   const never = access({ chunk: () => Promise.reject(new Error("read")) });
   const refused = [
     await never.answer({ path: "/snapshot/chunk", query: "", authorization: "", sealed: false }),
@@ -65,21 +65,21 @@ test("anybody else gets 401 before anything is read", async () => {
     await ask(never, CHUNK, { signed: { replica: 2 } }),
     await ask(never, CHUNK, { signed: { cluster: "d".repeat(32) } }),
     await ask(never, CHUNK, { signed: { method: "SEALED" } }),
-    // Somebody on the way has encrypted a request that the client sent without encryption.
+    // A man in the middle has sealed a request that the client sent unencrypted.
     await ask(never, CHUNK, { sealed: true, signed: { method: "GET" } }),
     await ask(never, CHUNK, { signed: { path: "/snapshot/chunk" } }),
   ];
   expect(refused.map(({ status }) => status)).toEqual(refused.map(() => 401));
 });
 
-test("what is not offered is 404, a wrong question 400", async () => {
+test("the snapshot endpoint answers 404 if it has no offer, and 400 for a malformed query", async () => {
   expect((await ask(access(), "/snapshot/offer")).status).toBe(404);
   for (const query of ["", "?instance=x&root=00&index=1", `?instance=1&root=${hex(ROOT)}&index=-1`]) {
     expect((await ask(access(), `/snapshot/chunk${query}`)).status).toBe(400);
   }
 });
 
-test("an offer asks for fresh roots only when told to", async () => {
+test("a snapshot offer asks for fresh checkpoint roots only with the parameter `fresh`", async () => {
   const asked: number[] = [];
   const offers = access({
     offer: async (rootsFrom) => {
@@ -92,7 +92,7 @@ test("an offer asks for fresh roots only when told to", async () => {
   expect(asked).toEqual([0, 77]);
 });
 
-test("at most so many at a time, and a failure gives its place back", async () => {
+test("snapshot requests beyond the concurrency limit get 503, and a failed request frees its slot", async () => {
   let fail: (error: Error) => void = () => {};
   const slow = access({
     manifest: () =>

@@ -1,7 +1,7 @@
 import { beforeEach, describe, expect, test } from "vitest";
 import { type Fault, FaultLog } from "../../../../server/network/base/fault-log.ts";
 
-describe("fault log (section 2: logged once per minute per peer, counted always)", () => {
+describe("the fault log (section 2)", () => {
   let nowMs: number;
   let counted: number;
   let lines: Record<string, unknown>[];
@@ -26,7 +26,7 @@ describe("fault log (section 2: logged once per minute per peer, counted always)
     });
   });
 
-  test("the first is written, the rest of the minute only counted, then how many were left out", () => {
+  test("logs a repeated fault once a minute with the number suppressed, and counts every one", () => {
     for (let index = 0; index < 100; index++) log.report(fault());
     expect(counted).toBe(100);
     expect(lines).toEqual([
@@ -51,7 +51,7 @@ describe("fault log (section 2: logged once per minute per peer, counted always)
     expect(lines[2]).toMatchObject({ suppressed: 0 });
   });
 
-  test("peers, codes and sources are kept apart", () => {
+  test("rate-limits each peer, code and source separately", () => {
     log.report(fault());
     log.report(fault({ from: 2 }));
     log.report(fault({ code: "LINK_COUNTER" }));
@@ -59,13 +59,13 @@ describe("fault log (section 2: logged once per minute per peer, counted always)
     expect(lines.length).toBe(4);
   });
 
-  test("strangers are told apart by address, not by port", () => {
+  test("groups unauthenticated senders by address, ignoring the port", () => {
     for (const remote of ["10.0.0.1:1", "10.0.0.1:2", "10.0.0.2:1"]) log.report(fault({ from: null, remote }));
     for (const remote of ["[::1]:1", "[::1]:2", "::1"]) log.report(fault({ from: null, remote }));
     expect(lines.map((line) => line.remote)).toEqual(["10.0.0.1:1", "10.0.0.2:1", "[::1]:1"]);
   });
 
-  test("many addresses cannot fill memory or the log, and old ones are forgotten", () => {
+  test("limits how many addresses it tracks and logs, and forgets them after a minute", () => {
     for (let index = 0; index < 50; index++) log.report(fault({ from: null, remote: `10.0.1.${index}:1` }));
     expect(lines.length).toBe(4);
     expect(counted).toBe(50);

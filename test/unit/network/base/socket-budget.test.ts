@@ -1,4 +1,4 @@
-/** Descriptors for outsiders, and those they cannot take (protocol section 8). */
+/** The file descriptors that client and admin connections may use (protocol section 8). */
 import { expect, test } from "vitest";
 import { socketBudget } from "../../../../server/network/base/socket-budget.ts";
 
@@ -6,11 +6,14 @@ test.each([
   [65_536, 61_184, 256],
   [20_000, 15_648, 256],
   [1_024, 448, 64],
-])("with %i descriptors: %i connections of clients, %i to the admin port", (descriptors, clients, admin) => {
-  expect(socketBudget(descriptors)).toEqual({ descriptors, clients, admin });
-});
+])(
+  "a limit of %i file descriptors allows %i client connections and %i admin connections",
+  (descriptors, clients, admin) => {
+    expect(socketBudget(descriptors)).toEqual({ descriptors, clients, admin });
+  },
+);
 
-test("of this process: something, and less than it has", () => {
+test("this process's file descriptor limit allows over 100 client and 10 admin connections", () => {
   const { clients, admin } = socketBudget();
   expect(clients).toBeGreaterThan(100);
   expect(admin).toBeGreaterThan(10);

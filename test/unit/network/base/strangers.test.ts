@@ -15,11 +15,11 @@ test.each([
   ["::ffff:192.0.2.1", "::ffff:192.0.2.2", "::ffff:192.0.2.2"],
   [`${MAPPED}1`, `${MAPPED}2`, `${MAPPED}2`],
   ["2001:db8:0:1::1", "2001:db8::1", "2001:0db8:0:0:1:2:3:4"],
-])("%s stays, because %s and %s are one source", (...addresses) => {
+])("handshake eviction spares %s, because %s and %s count as one source with more connections", (...addresses) => {
   expect(strangersFrom(addresses).nextToEvict()).toBe(1);
 });
 
-test("closed connections do not count, and the oldest loses a tie", () => {
+test("handshake eviction ignores closed connections, and picks the oldest on a tie", () => {
   const strangers = strangersFrom(["a", "b", "b"]);
   strangers.delete(1);
   strangers.delete(1);

@@ -1,4 +1,4 @@
-/** Who is cut off for flooding, and who never is (server/network/gateway/flood-guard.ts). */
+/** Which clients are banned for flooding, and which never are (server/network/gateway/flood-guard.ts). */
 import { beforeEach, describe, expect, test } from "vitest";
 import {
   clientIdOf,
@@ -20,7 +20,7 @@ const STEP_MS = 10;
 
 interface Sender {
   readonly name: string;
-  /** Frames in 10 ms, their size, and how many of them there is room for. */
+  /** Frames per 10 ms, their size, and how many of them the replica accepts. */
   readonly frames: number;
   readonly bytes: number;
   readonly room: number;
@@ -46,7 +46,7 @@ describe("the flood guard", () => {
     guard = new FloodGuard((client) => cut.push({ client, atMs: nowMs }));
   });
 
-  /** Who is barred sends nothing. */
+  /** A banned client sends nothing. */
   function run(senders: readonly Sender[], forMs: number): void {
     for (const endMs = nowMs + forMs; nowMs < endMs; nowMs += STEP_MS) {
       for (const { name, frames, bytes, room } of senders) {
@@ -60,8 +60,8 @@ describe("the flood guard", () => {
 
   test.each([
     ["many small requests", SMALL],
-    ["few large ones", LARGE],
-  ])("a client that goes on with %s while it is turned away is cut off after a second", (_, flood) => {
+    ["a few large requests", LARGE],
+  ])("bans a client after a second if it keeps sending %s despite rejections", (_, flood) => {
     run([...POLITE, flood], 950);
     expect(cut).toEqual([]);
     run([...POLITE, flood], 350);
@@ -70,7 +70,7 @@ describe("the flood guard", () => {
     expect(guard.barred("polite 0", nowMs)).toBe(false);
   });
 
-  test("it stays away for 10 s, the next times for twice as long each, at most a minute", () => {
+  test("bans a client for 10 s, doubling with each repeat up to a minute", () => {
     run([...POLITE, SMALL], 400_000);
     const away = cut.slice(1).map(({ atMs }, at) => atMs - (cut[at]?.atMs ?? 0));
     const floods = away.map((ms, at) => ms - Math.min(60_000, 10_000 * 2 ** at));
@@ -81,7 +81,7 @@ describe("the flood guard", () => {
     expect(away.length).toBeGreaterThanOrEqual(6);
   });
 
-  test("what it did is forgotten after two minutes of peace", () => {
+  test("resets the ban duration after a client has behaved for three minutes", () => {
     run([...POLITE, SMALL], 13_000);
     expect(cut).toHaveLength(2);
     run(POLITE, 180_000);
@@ -90,37 +90,37 @@ describe("the flood guard", () => {
     expect(guard.barred("flood", nowMs + 10_100)).toBe(false);
   });
 
-  test("it is cut off after a second even if it starves the others into silence", () => {
+  test("bans a flooding client even if the others have just gone silent", () => {
     run(POLITE, 500);
     run([LARGE], 1_300);
     expect(cut.map(({ client }) => client)).toEqual(["flood"]);
   });
 
-  test("a client is alone once the others have been silent for two seconds", () => {
+  test("does not ban a client once all others have been silent for two seconds", () => {
     run(POLITE, 500);
     run([], 2_000);
     run([LARGE], 10_000);
     expect(cut).toEqual([]);
   });
 
-  test("never the only client, whatever it sends", () => {
+  test("never bans the only client", () => {
     run([SMALL], 60_000);
     expect(cut).toEqual([]);
   });
 
-  test("nobody where all want twice of what there is", () => {
+  test("bans no client if all of them send twice what the replica accepts", () => {
     const greedy = Array.from({ length: 8 }, (_, at) => ({ name: `greedy ${at}`, frames: 20, bytes: 100, room: 10 }));
     run(greedy, 60_000);
     expect(cut).toEqual([]);
   });
 
-  test("nobody of many alike, where this replica serves nobody for a while", () => {
+  test("bans no client if the replica rejects all requests of many equal clients", () => {
     const starved = Array.from({ length: 8 }, (_, at) => ({ name: `starved ${at}`, frames: 40, bytes: 100, room: 0 }));
     run(starved, 60_000);
     expect(cut).toEqual([]);
   });
 
-  test("nobody for a burst, however large, that pauses when it is turned away", () => {
+  test("does not ban a client that pauses after each large rejected burst", () => {
     const burst: Sender = { name: "burst", frames: 5_000, bytes: 1_000, room: 100 };
     for (let round = 0; round < 20; round++) {
       run([...POLITE, burst], STEP_MS);
@@ -129,7 +129,7 @@ describe("the flood guard", () => {
     expect(cut).toEqual([]);
   });
 
-  test("nobody who is turned away little", () => {
+  test("does not ban a client whose rate of rejected requests stays below the threshold", () => {
     run([...POLITE, { ...SMALL, frames: 18, room: 0 }], 60_000);
     expect(cut).toEqual([]);
   });
@@ -141,11 +141,10 @@ describe("a gateway", () => {
   const addedIds = added.map((identity) => clientIdOf(nodeCrypto, identity));
   let nowMs: number;
   let sessions: ClientSessions;
-  /** What alice sends is turned away. */
   let requests: string[];
   let keysAgreed: number;
   let closed: { session: number; code: number }[];
-  /** What the sessions do once in a while. */
+  /** Runs the sessions' periodic check. */
   let watch: () => void;
 
   beforeEach(() => {
@@ -194,20 +193,23 @@ describe("a gateway", () => {
     return encodeAuth({ keys: publicKeysBytes(identity), session, mac, signature: null });
   }
 
-  test.each([false, true])("judges added clients together, and spares their parent unless it floods (%s)", (floods) => {
-    const frame = encodeRequestFrame(new Uint8Array(64), new Uint8Array(64 * 1024));
-    const [polite, parent] = [login(bob, 1), login(alice, 1)];
-    const flood = added.map((identity) => login(identity, 1));
-    for (; closed.length === 0 && nowMs < 10_000; nowMs += 50) {
-      polite.received(encodeRequestFrame(new Uint8Array(64), new Uint8Array(100)), true);
-      for (const connection of [...flood, ...Array(floods ? 10 : 0).fill(parent)]) connection.received(frame, true);
-    }
-    expect(flood.every((connection) => connection.closed)).toBe(true);
-    expect([polite.closed, parent.closed]).toEqual([false, floods]);
-    expect([login(added[0] as Identity, 2).held, login(alice, 2).held]).toEqual([true, floods]);
-  });
+  test.each([false, true])(
+    "bans the clients that one parent added as a group, and the parent only if it floods too (%s)",
+    (floods) => {
+      const frame = encodeRequestFrame(new Uint8Array(64), new Uint8Array(64 * 1024));
+      const [polite, parent] = [login(bob, 1), login(alice, 1)];
+      const flood = added.map((identity) => login(identity, 1));
+      for (; closed.length === 0 && nowMs < 10_000; nowMs += 50) {
+        polite.received(encodeRequestFrame(new Uint8Array(64), new Uint8Array(100)), true);
+        for (const connection of [...flood, ...Array(floods ? 10 : 0).fill(parent)]) connection.received(frame, true);
+      }
+      expect(flood.every((connection) => connection.closed)).toBe(true);
+      expect([polite.closed, parent.closed]).toEqual([false, floods]);
+      expect([login(added[0] as Identity, 2).held, login(alice, 2).held]).toEqual([true, floods]);
+    },
+  );
 
-  test("counts the connections of added clients together, but they cannot lock out their parent", () => {
+  test("applies one connection limit to all clients that a parent added, but still admits the parent", () => {
     const [first, second] = added as [Identity, Identity];
     const open = [...added.map((identity) => login(identity, 1)), login(first, 2)];
     expect([login(second, 2).closed, login(bob, 1).closed, login(alice, 1).closed]).toEqual([true, false, false]);
@@ -216,7 +218,7 @@ describe("a gateway", () => {
     expect(login(second, 2).closed).toBe(false);
   });
 
-  test("closes every connection of a flood, lets none of it in until its time is over, and agrees on no key with it", () => {
+  test("closes all connections of a flooding client, and does no key agreement with it until its ban ends", () => {
     const frame = encodeRequestFrame(new Uint8Array(64), new Uint8Array(256 * 1024));
     const polite = login(bob, 1);
     const flood = [login(alice, 1), login(alice, 2)];

@@ -56,7 +56,7 @@ class Sender {
 
 const never = (): Promise<null> => new Promise(() => undefined);
 
-test("a connection has at most two requests without an answer", async () => {
+test("a connection may have at most two unanswered sealed requests", async () => {
   const sender = new Sender(new SealedQueue(async () => null, TIME), "a");
   expect([sender.ask(), sender.ask(), sender.ask()]).toEqual([true, true, false]);
   await vi.advanceTimersByTimeAsync(0);
@@ -66,9 +66,9 @@ test("a connection has at most two requests without an answer", async () => {
 test.each([
   [1, REQUEST_MS],
   [20 * BYTES_PER_MS, REQUEST_MS + 20],
-])("all clients together get answers of %i bytes once in %i ms", async (bytes, costMs) => {
+])("the sealed queue sends answers of %i bytes at a total rate of one per %i ms", async (bytes, costMs) => {
   let answers = 0;
-  // The limit ends a queue without a pace, which would never let the time advance.
+  // Without this cap, a queue that does not pace itself would never let fake time advance.
   const queue = new SealedQueue(async () => (++answers > 1_000 ? await never() : new Uint8Array(bytes)), TIME);
   for (const client of ["a", "b", "c"]) new Sender(queue, client, true).ask();
   await vi.advanceTimersByTimeAsync(1_000);
@@ -76,7 +76,7 @@ test.each([
   expect(Math.abs(answers - (1_000 + BURST_MS) / costMs)).toBeLessThanOrEqual(4);
 });
 
-test("a client with many connections delays another by one turn", async () => {
+test("a client with many connections delays another client's sealed request by only one turn", async () => {
   const queue = new SealedQueue(async (message) => message, TIME);
   for (let count = 0; count < WAITING_MAX; count++) new Sender(queue, "greedy", true).ask();
   await vi.advanceTimersByTimeAsync(500);
@@ -87,7 +87,7 @@ test("a client with many connections delays another by one turn", async () => {
   expect(modest.outcomes).toEqual(["answered"]);
 });
 
-test("a client has two requests in progress; when too many wait, the one with the most hears busy", () => {
+test("the sealed queue runs two requests per client, and on overflow rejects the client with the most waiting", () => {
   const begun: number[] = [];
   const queue = new SealedQueue(([first = 0]) => {
     begun.push(first);
@@ -103,7 +103,7 @@ test("a client has two requests in progress; when too many wait, the one with th
   expect([refused[0]?.turnedAwayBytes, modest.outcomes]).toEqual([1, []]);
 });
 
-test("more clients than may wait do not crowd out an administrator", async () => {
+test("a sealed queue that is full of clients' requests still serves an administrator", async () => {
   const queue = new SealedQueue(async (message) => message, TIME);
   for (let count = 0; count < 2 * WAITING_MAX; count++) new Sender(queue, `client ${count}`, true).ask();
   await vi.advanceTimersByTimeAsync(0);
@@ -115,7 +115,7 @@ test("more clients than may wait do not crowd out an administrator", async () =>
   expect([client.outcomes, administrator.outcomes]).toEqual([["busy"], ["answered"]]);
 });
 
-test("a waiting request keeps its bytes, and is dropped if its connection has closed", async () => {
+test("a queued sealed request is copied from its buffer, and is dropped if its connection has closed", async () => {
   const begun: number[] = [];
   const queue = new SealedQueue(async ([first = 0]) => {
     begun.push(first);

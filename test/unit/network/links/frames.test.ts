@@ -45,8 +45,8 @@ function receiver(macKey = key, bytesMax = FRAME_BYTES_MAX) {
 
 const messages = fc.array(fc.uint8Array({ maxLength: 300 }), { minLength: 1, maxLength: 20 });
 
-describe("frames (section 2)", () => {
-  test("what is sealed opens to the same messages however the bytes are cut", () => {
+describe("link frames (section 2)", () => {
+  test("decode to the original messages however the byte stream is split", () => {
     fc.assert(
       fc.property(fc.array(messages, { minLength: 1, maxLength: 5 }), fc.infiniteStream(fc.nat(700)), (turns, cuts) => {
         const sealer = plain();
@@ -64,35 +64,31 @@ describe("frames (section 2)", () => {
   });
 
   test.each([
-    ["with AES-GCM for long ones", "yes"],
+    ["with AES-GCM for long frames", "yes"],
     ["for a release without AES-GCM", "no"],
-  ] as const)(
-    "encrypted frames have the same form and length, hide their messages, and open only in order: %s",
-    (_, gcm) => {
-      const large = Buffer.alloc(70_000, "secret");
-      const turns = [
-        [Buffer.from("secret")],
-        [Buffer.from("one"), large, Buffer.from("two")],
-        [large],
-        [large.subarray(0, 2_000)],
-      ];
-      const [sealer, opener] = [encrypting(gcm), encrypting(gcm)];
-      const got: Buffer[] = [];
-      for (const turn of turns) {
-        const stream = Buffer.concat(packMessages(sealer, turn));
-        expect(stream.length).toBe(Buffer.concat(packMessages(plain(), turn)).length);
-        expect(stream.includes("secret")).toBe(false);
-        expect(stream[20]).toBe(gcm === "yes" && turn !== turns[0] ? GCM_MARK : 0);
-        const open = (body: Uint8Array) =>
-          unpackMessages(opener, body, (message) => got.push(Buffer.from(message)) > 0);
-        expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBeNull();
-        expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBe("LINK_COUNTER");
-      }
-      expect(got).toEqual(turns.flat());
-    },
-  );
+  ] as const)("keep their length when encrypted, hide their messages and cannot be replayed: %s", (_, gcm) => {
+    const large = Buffer.alloc(70_000, "secret");
+    const turns = [
+      [Buffer.from("secret")],
+      [Buffer.from("one"), large, Buffer.from("two")],
+      [large],
+      [large.subarray(0, 2_000)],
+    ];
+    const [sealer, opener] = [encrypting(gcm), encrypting(gcm)];
+    const got: Buffer[] = [];
+    for (const turn of turns) {
+      const stream = Buffer.concat(packMessages(sealer, turn));
+      expect(stream.length).toBe(Buffer.concat(packMessages(plain(), turn)).length);
+      expect(stream.includes("secret")).toBe(false);
+      expect(stream[20]).toBe(gcm === "yes" && turn !== turns[0] ? GCM_MARK : 0);
+      const open = (body: Uint8Array) => unpackMessages(opener, body, (message) => got.push(Buffer.from(message)) > 0);
+      expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBeNull();
+      expect(new FrameSplitter(FRAME_BYTES_MAX).push(stream, open)).toBe("LINK_COUNTER");
+    }
+    expect(got).toEqual(turns.flat());
+  });
 
-  test("a message of several pieces arrives whole with AES-GCM", () => {
+  test("carry a message of several pieces intact with AES-GCM", () => {
     const messages = [Buffer.from("one"), Buffer.alloc(2 * PIECE_BYTES + 1, "seven b")];
     const stream = Buffer.concat(packMessages(encrypting("yes"), messages));
     const opener = encrypting("yes");
@@ -106,20 +102,20 @@ describe("frames (section 2)", () => {
     ["with AES-GCM", encrypting("yes"), "a46cf8a0928ab23198b1c5e798cbaecb"],
     ["without AES-GCM", encrypting("no"), "cccb6221bb95ee3a36507e9edb4ff80e"],
     ["without encryption", plain(), "80641511de7de110c8e1292692b6da5a"],
-  ])("the bytes are those of the released replicas: %s", (_name, cipher, digest) => {
+  ])("are byte-identical to those of released versions: %s", (_name, cipher, digest) => {
     const all = [1, 1_023, 1_024, 20_000, 300_000, 5].map((bytes) => new Uint8Array(bytes).fill(7));
     const parts = [...all.map((one) => [one]), all].flatMap((turn) => packMessages(cipher, turn));
     expect(hex(nodeCrypto.sha256(Buffer.concat(parts))).slice(0, 32)).toBe(digest);
   });
 
-  test("one byte at a time", () => {
+  test("decode if they arrive one byte at a time", () => {
     const stream = Buffer.concat(packMessages(plain(), [Buffer.from("a"), Buffer.from("bc")]));
     const end = receiver();
     for (const byte of stream) expect(end.push(Uint8Array.of(byte))).toBeNull();
     expect(end.got.map(String)).toEqual(["a", "bc"]);
   });
 
-  test("random bytes never throw and deliver nothing", () => {
+  test("made of random bytes deliver nothing and never throw", () => {
     fc.assert(
       fc.property(fc.array(fc.uint8Array({ maxLength: 200 }), { maxLength: 10 }), (chunks) => {
         const end = receiver();
@@ -130,7 +126,7 @@ describe("frames (section 2)", () => {
     );
   });
 
-  test("random bodies of an allowed length are refused with a fault", () => {
+  test("with a random body are rejected with a fault code", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 200 }), (body) => {
         const opener = plain();
@@ -141,7 +137,7 @@ describe("frames (section 2)", () => {
     );
   });
 
-  test("any single flipped bit is a fault, and nothing of that frame is delivered", () => {
+  test("with any single flipped bit deliver no message", () => {
     const sealed = Buffer.concat(packMessages(plain(), [Buffer.from("hello world")]));
     for (let bit = 0; bit < sealed.length * 8; bit++) {
       const changed = Buffer.from(sealed);
@@ -156,10 +152,10 @@ describe("frames (section 2)", () => {
   });
 
   test.each<[string, (frames: Uint8Array[]) => Uint8Array[], LinkFaultCode]>([
-    ["a repeated frame", ([a = new Uint8Array()]) => [a, a], "LINK_COUNTER"],
-    ["a lost frame", ([, b = new Uint8Array()]) => [b], "LINK_COUNTER"],
-    ["two frames exchanged", ([a = new Uint8Array(), b = new Uint8Array()]) => [b, a], "LINK_COUNTER"],
-  ])("%s is refused", (_name, change, code) => {
+    ["one is repeated", ([a = new Uint8Array()]) => [a, a], "LINK_COUNTER"],
+    ["one is lost", ([, b = new Uint8Array()]) => [b], "LINK_COUNTER"],
+    ["two are swapped", ([a = new Uint8Array(), b = new Uint8Array()]) => [b, a], "LINK_COUNTER"],
+  ])("are rejected with LINK_COUNTER if %s", (_name, change, code) => {
     const sealer = plain();
     const frames = [...packMessages(sealer, [Buffer.from("one")]), ...packMessages(sealer, [Buffer.from("two")])];
     const end = receiver();
@@ -167,12 +163,12 @@ describe("frames (section 2)", () => {
     expect(end.got.length).toBeLessThan(2);
   });
 
-  test("another key is LINK_MAC", () => {
+  test("with a MAC under another key are rejected with LINK_MAC", () => {
     const [frame = new Uint8Array()] = packMessages(plain(otherKey), [Buffer.from("x")]);
     expect(receiver().push(frame)).toBe("LINK_MAC");
   });
 
-  test("a length above the limit is refused from its four bytes alone", () => {
+  test("above the size limit are rejected from the length prefix alone", () => {
     const header = Buffer.alloc(4);
     header.writeUInt32BE(FRAME_BYTES_MAX + 1);
     expect(receiver().push(header)).toBe("LINK_LENGTH");
@@ -183,7 +179,7 @@ describe("frames (section 2)", () => {
     expect(end.push(Uint8Array.of(101))).toBe("LINK_LENGTH");
   });
 
-  test("inner lengths that do not add up are refused after a valid MAC", () => {
+  test("with a valid MAC but inconsistent message lengths are rejected", () => {
     const sealer = plain();
     const [frame = new Uint8Array()] = packMessages(sealer, [Buffer.from("abcd")]);
     // MAC again over a payload whose inner length says 200.
@@ -195,7 +191,7 @@ describe("frames (section 2)", () => {
     expect(end.got).toEqual([]);
   });
 
-  test("more messages than allowed in one frame are refused", () => {
+  test("with too many messages are rejected", () => {
     const count = FRAME_MESSAGES_MAX + 1;
     const frame = Buffer.alloc(28 + 4 * count);
     frame.writeUInt32BE(frame.length - 4, 0);
@@ -206,7 +202,7 @@ describe("frames (section 2)", () => {
     expect(end.got.length).toBe(FRAME_MESSAGES_MAX);
   });
 
-  test("frames are split at the limits of bytes and messages", () => {
+  test("are split at the limits for bytes and for messages", () => {
     const sealer = plain();
     const largest = new Uint8Array(MESSAGE_BYTES_MAX);
     const frames = packMessages(sealer, [largest, Buffer.from("x"), largest]);
@@ -221,7 +217,7 @@ describe("frames (section 2)", () => {
     expect(packMessages(sealer, [])).toEqual([]);
   });
 
-  test("a large message is not copied, ends its frame, and arrives in order", () => {
+  test("end after a large message, which is not copied and arrives in order", () => {
     const messages = [Buffer.from("a"), Buffer.alloc(20_000, "b"), Buffer.from("c"), Buffer.alloc(16_384, "d")];
     const parts = packMessages(plain(), messages);
     expect(parts.length).toBe(4);
@@ -232,7 +228,7 @@ describe("frames (section 2)", () => {
     expect(end.got.map((message) => Buffer.from(message))).toEqual(messages);
   });
 
-  test("a frame that lies whole in one chunk is not copied", () => {
+  test("are not copied if they arrive within one chunk", () => {
     const chunk = Buffer.concat(packMessages(plain(), [Buffer.from("abc")]));
     const opener = plain();
     let view: Uint8Array | null = null;

@@ -6,7 +6,7 @@ import type { LinkEvents, LinkFault, Links } from "../../../../server/network/ba
 import { nonceOf, VOCABULARY } from "../../../../server/network/links/vocabulary.ts";
 
 export interface LinksHarness {
-  /** Opens the links of one of the replicas, again after it was closed, too. `nonce`: as another release does it. */
+  /** Opens or reopens a replica's links. `nonce` imitates the handshake of another release. */
   start(id: ReplicaId, events: LinkEvents, options?: { readonly nonce?: () => Uint8Array }): Promise<Links>;
   /** Lets (real or virtual) time pass until the condition holds; rejects when it never does. */
   until(condition: () => boolean, what: string): Promise<void>;
@@ -83,7 +83,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       await harness.stop();
     });
 
-    test("every pair is linked once, and no replica to itself", () => {
+    test("connects every pair of replicas once, and no replica to itself", () => {
       for (const id of ids) {
         expect(at(id).links.connected()).toEqual(ids.filter((other) => other !== id));
         expect([...at(id).seen.events].sort()).toEqual(ids.filter((other) => other !== id).map((other) => `+${other}`));
@@ -91,7 +91,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       }
     });
 
-    test("messages arrive whole, in order, from whom they came", async () => {
+    test("delivers messages whole, in order and with the right sender", async () => {
       const expected: string[] = [];
       for (let turn = 0; turn < 50; turn++) {
         for (let index = 0; index <= turn % 5; index++) {
@@ -107,7 +107,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(2).seen.textsFrom(1)).toEqual(expected);
     });
 
-    test("both directions carry, and an empty message is a message", async () => {
+    test("delivers messages in both directions, including an empty one", async () => {
       at(0).links.send(1, new Uint8Array(0));
       at(1).links.send(0, text("back"));
       at(0).links.flush();
@@ -117,7 +117,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(0).seen.messages).toEqual([{ from: 1, text: "back" }]);
     });
 
-    test("queued messages count, wait for flush, and leave together whatever their size", async () => {
+    test("counts queued bytes, and delivers small and large messages in order after a flush", async () => {
       const large = new Uint8Array(5 * 1024 * 1024).fill(120);
       for (const message of [text("first"), large, large, large, text("last")]) at(0).links.send(2, message);
       expect(at(0).links.queuedBytes(2)).toBeGreaterThanOrEqual(3 * large.length);
@@ -127,14 +127,14 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       await harness.until(() => at(0).links.queuedBytes(2) === 0, "queue empty");
     });
 
-    test("many small messages of one turn arrive in order", async () => {
+    test("delivers 10,000 small messages of one flush in order", async () => {
       for (let index = 0; index < 10_000; index++) at(0).links.send(1, text(String(index)));
       at(0).links.flush();
       await harness.until(() => at(1).seen.messages.length === 10_000, "all");
       expect(at(1).seen.messages.every((message, index) => message.text === String(index))).toBe(true);
     });
 
-    test("sending to nobody, to oneself and to whoever is down is silently dropped", async () => {
+    test("silently drops messages to itself, to an unknown replica and to one that is down", async () => {
       await at(2).links.close();
       await harness.until(() => at(0).seen.count("-2") === 1, "2 gone");
       at(0).links.send(2, text("lost"));
@@ -149,7 +149,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(0).seen.messages).toEqual([]);
     });
 
-    test("a replica that comes back is linked again, without what was queued before", async () => {
+    test("reconnects to a restarted replica without delivering messages sent while it was down", async () => {
       for (const gone of [0, 2]) {
         await at(gone).links.close();
         await harness.until(() => at(1).seen.count(`-${gone}`) === 1, `${gone} gone`);
@@ -164,7 +164,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       }
     });
 
-    test("a link says which messages both ends know, also when a member comes back with another release", async () => {
+    test("reports which message types both ends support, also after a peer restarts with another release", async () => {
       expect(ids.map((id) => at(0).links.knows(id, "HAVE"))).toEqual([false, true, true]);
       for (const [times, nonce, knows] of [
         [2, () => nodeCrypto.random(32), false],
@@ -187,7 +187,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       }
     });
 
-    test("if links must be encrypted, a member of the first release has none, until it comes back with this one", async () => {
+    test("refuses a peer that cannot encrypt once encryption is required, until that peer is upgraded", async () => {
       await at(1).links.close();
       await harness.until(() => at(0).seen.count("-1") === 1 && at(2).seen.count("-1") === 1, "1 gone");
       const old = await start(1, { nonce: () => nodeCrypto.random(32) });
@@ -211,7 +211,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(0).seen.count("-2") + at(2).seen.count("-0")).toBe(0);
     });
 
-    test("punish counts the fault, drops the link, and the link comes back", async () => {
+    test("punish reports the fault and drops the link, which then reconnects", async () => {
       for (const [judge, culprit] of [
         [0, 2],
         [2, 1],
@@ -225,7 +225,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(0).seen.events.filter((event) => event.endsWith("1"))).toEqual(["+1"]);
     });
 
-    test("a link that is punished from within onMessage delivers nothing more", async () => {
+    test("delivers no further message on a link that is punished from within onMessage", async () => {
       const { seen, links } = at(2);
       const deliver = seen.onMessage.bind(seen);
       seen.onMessage = (from, payload) => {
@@ -238,7 +238,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(seen.textsFrom(0)).toEqual(["bad"]);
     });
 
-    test("a queue above its bound drops the link, which comes back empty", async () => {
+    test("drops a link whose send queue exceeds its limit, and reconnects with an empty queue", async () => {
       const large = new Uint8Array(8 * 1024 * 1024 - 64);
       for (let index = 0; index < 9; index++) at(0).links.send(1, large);
       expect(at(0).seen.count("-1")).toBe(1);
@@ -252,7 +252,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(1).seen.messages).toEqual([{ from: 0, text: "small" }]);
     });
 
-    test("a message above the largest size is dropped and reported, the link stays", async () => {
+    test("drops and reports an oversized message, but keeps the link", async () => {
       at(0).links.send(1, new Uint8Array(8 * 1024 * 1024));
       at(0).links.send(1, text("fits"));
       at(0).links.flush();
@@ -261,7 +261,7 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(0).seen.events).not.toContain("-1");
     });
 
-    test("close is final and may be called twice", async () => {
+    test("close disconnects all peers and may be called twice", async () => {
       await at(1).links.close();
       await at(1).links.close();
       expect(at(1).links.connected()).toEqual([]);

@@ -88,7 +88,7 @@ describe("paced links", () => {
     expect(a.links.traffic(0).sentBytes).toBe(b.links.traffic(0).receivedBytes);
   });
 
-  it("drop a copy only while the original is in flight", () => {
+  it("drop a duplicate message only while the original is in flight", () => {
     const { order } = pair();
     const otherEnd = propose(1, Buffer.concat([BODY.subarray(0, -1), Uint8Array.of(~(BODY.at(-1) ?? 0))]));
     expect(order([propose(1), propose(1), otherEnd, propose(1)])).toEqual([0, 2]);
@@ -108,7 +108,7 @@ describe("paced links", () => {
     expect(b.progress).toEqual(["CHUNK"]);
   });
 
-  it("start afresh on a new connection", () => {
+  it("discard a partly transferred message on reconnect", () => {
     const { order, a, b } = pair();
     a.links.send(0, CHUNK);
     for (const payload of a.wire.splice(0).slice(0, 3)) b.links.events.onMessage(0, payload);
@@ -119,7 +119,7 @@ describe("paced links", () => {
     expect(order([CHUNK])).toEqual([0]);
   });
 
-  it("send whole messages in order to an earlier release", () => {
+  it("send messages whole and in order to a peer of an earlier release", () => {
     expect(pair({ pieces: false }).order([CHUNK, VOTE])).toEqual([0, 1]);
   });
 
@@ -166,7 +166,7 @@ describe("paced links", () => {
     expect(sentBytes()).toBeGreaterThanOrEqual(windowBytes);
   });
 
-  it("throttle only batches, until the limit is lifted", () => {
+  it("throttle proposals but not checkpoint chunks, until the limit is lifted", () => {
     const { order, a, b, deliver } = pair();
     a.links.throttle(0, 20_000);
     expect(order([propose(1), CHUNK])).toEqual([1]);
@@ -188,7 +188,7 @@ describe("paced links", () => {
     ["announces too large a message", [header(MESSAGE_BYTES_MAX + 1)]],
     ["sends a truncated record", [header(1).subarray(0, 3)]],
     ["sends more than it announced", [header(150), start, header(150), start]],
-    ["changes the size", [header(300), start, header(200), start]],
+    ["changes a message's size between pieces", [header(300), start, header(200), start]],
     ["sends an empty piece", [header(300), start, header(300), new Uint8Array()]],
     ["sends a vote in pieces", [Uint8Array.of(0xff, 2, 0, 0, 1, 0)]],
   ])("close the link to a peer that %s", (_, payloads) => {

@@ -1,4 +1,4 @@
-/** What a link carries follows from what both ends say in the handshake (protocol section 2, "Links"). */
+/** Both ends negotiate in the handshake which messages a link carries (protocol section 2, "Links"). */
 import { describe, expect, test } from "vitest";
 import { sameBytes } from "../../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -56,25 +56,25 @@ function vocabularyOf(step: HandshakeStep): Vocabulary {
   return step.vocabulary;
 }
 
-describe("which messages a link carries (section 2)", () => {
+describe("negotiating a link's message types (section 2)", () => {
   test.each([
     ["this release", "this release", thisRelease, thisRelease, VOCABULARY],
-    ["this release", "the first one", thisRelease, firstRelease, FIRST_VOCABULARY],
-    ["the first release", "this one", firstRelease, thisRelease, FIRST_VOCABULARY],
-  ])("%s dials %s: both ends know what both know", (_one, _other, dials, listens, expected) => {
+    ["this release", "the first release", thisRelease, firstRelease, FIRST_VOCABULARY],
+    ["the first release", "this release", firstRelease, thisRelease, FIRST_VOCABULARY],
+  ])("yields the types that both ends support when %s dials %s", (_one, _other, dials, listens, expected) => {
     const { dialler, listener } = shake([dials, listens]);
     expect(vocabularyOf(dialler)).toEqual(expected);
     expect(vocabularyOf(listener)).toEqual(expected);
   });
 
-  test("a release between the two: what one end lacks is not said in either direction", () => {
+  test("excludes in both directions a type that one end lacks", () => {
     const between = new Set([...VOCABULARY].filter((type) => type !== "HAVE"));
     const { dialler, listener } = shake([() => nonceOf(nodeCrypto, between), thisRelease]);
     expect(vocabularyOf(dialler)).toEqual(between);
     expect(vocabularyOf(listener)).toEqual(between);
   });
 
-  test("a link is encrypted if both ends can, and only then", () => {
+  test("enables encryption if and only if both ends support it", () => {
     const before = (): Uint8Array => nonceOf(nodeCrypto, VOCABULARY, { encrypts: false });
     const releases = [firstRelease, before, thisRelease];
     for (const dials of releases) {
@@ -87,7 +87,7 @@ describe("which messages a link carries (section 2)", () => {
     }
   });
 
-  test("nobody on the way can hide a message, or add one", () => {
+  test("fails with LINK_MAC if a man in the middle adds or removes a type", () => {
     for (const [from, to] of [
       [thisRelease, firstRelease],
       [firstRelease, thisRelease],
@@ -101,12 +101,12 @@ describe("which messages a link carries (section 2)", () => {
     }
   });
 
-  test("nonces are fresh, and the first release knows the messages 1 to 22", () => {
+  test("uses fresh nonces, and assumes 22 message types for the first release", () => {
     expect(sameBytes(thisRelease(), thisRelease())).toBe(false);
     expect(FIRST_VOCABULARY.size).toBe(22);
   });
 
-  test("a message goes only to those that know it", () => {
+  test("lets a replica send a message only to peers that support its type", () => {
     const heard: number[] = [];
     const links = {
       knows: (peer, type) => peer !== 2 && type === "ASK",

@@ -111,7 +111,7 @@ class Replica {
 }
 
 describe("a watch at the intake", () => {
-  test("is answered again and again, each time with a reply to the same request", () => {
+  test("gets a new reply to the same request for each change, until unwatch", () => {
     const replica = new Replica({ hasHistory: true });
     replica.send(watchOf());
     const [first] = replica.turn();
@@ -132,7 +132,7 @@ describe("a watch at the intake", () => {
     expect(replica.turn()).toEqual([]);
   });
 
-  test("gets large changes in full only from the replica that it names", () => {
+  test("gets large changes in full only from the designated replica, and a digest from the others", () => {
     const replica = new Replica({ hasHistory: true });
     replica.put("a", "v".repeat(5_000));
     replica.send(watchOf(), SELF);
@@ -142,7 +142,7 @@ describe("a watch at the intake", () => {
     expect(digest?.resultDigest).toBe(full?.resultDigest);
   });
 
-  test("is answered once that it is no command, where there is no history", () => {
+  test("gets a single unknown-command reply if the service has no history", () => {
     const replica = new Replica({ hasHistory: false });
     replica.send(watchOf());
     const [reply] = replica.turn();

@@ -12,7 +12,7 @@ function contains({ from, to }: Named, at: string): boolean {
   return from <= at && (to === null || at < to);
 }
 
-test("finds exactly the ranges that contain a key, in order, and has them no more until they come back", () => {
+test("RangeIndex.take returns and removes exactly the ranges that contain a key, in order", () => {
   const action = fc.oneof(
     fc.record({ add: fc.array(range, { minLength: 1, maxLength: 400 }) }),
     fc.record({ take: key }),

@@ -12,7 +12,7 @@ beforeEach(() => {
   reader = new Reader(clientNamed("a reader"));
 });
 
-/** Checks that the reports follow each other from `after` on, and that each says everything that it should. */
+/** Checks that the reports are contiguous from `after` on, and that each is complete. */
 function expectWhole(connection: Reader, sequence: number, wanted: Wanted): number {
   let upTo = wanted.after ?? 0;
   for (const report of connection.reports(sequence)) {
@@ -24,7 +24,7 @@ function expectWhole(connection: Reader, sequence: number, wanted: Wanted): numb
   return upTo;
 }
 
-describe("a watch", () => {
+describe("a watch at a replica", () => {
   test("is answered at once, after each batch that matches, and every 10 s when nothing happens", () => {
     replica.commit({ a: "1", b: "1" });
     const sequence = replica.watch(reader, { ranges: [prefix("a")] });
@@ -51,7 +51,7 @@ describe("a watch", () => {
     expect(reader.sent.map(({ position }) => position)).toEqual([1, 3, 4, 4]);
   });
 
-  test("tells what it was asked for: puts, deletes, or keys only", () => {
+  test("filters its reports by the options puts, deletes and keysOnly", () => {
     const all = replica.watch(reader);
     const puts = replica.watch(reader, { deletes: false });
     const deletes = replica.watch(reader, { puts: false });
@@ -69,7 +69,7 @@ describe("a watch", () => {
     expect(second?.changes[0]).toMatchObject({ createRevision: 1, version: 2, revision: 2 });
   });
 
-  test("that begins above the replica's revision is answered when the replica gets there", () => {
+  test("that starts at a future revision is first answered when the replica reaches it", () => {
     const sequence = replica.watch(reader, { after: 3 });
     replica.commit({ a: "1" });
     replica.commit({ a: "2" });
@@ -85,7 +85,7 @@ describe("a watch", () => {
     ]);
   });
 
-  test("ends with unwatch, with its connection, and when a request with the same sequence takes its place", () => {
+  test("ends on unwatch or disconnect, and is replaced by a request with the same sequence number", () => {
     const sequence = replica.watch(reader);
     replica.settle();
     expect(replica.receive(reader, { type: "unwatch", sequence })).toBe("taken");
@@ -110,7 +110,7 @@ describe("a watch", () => {
     expect([reader.sent.length, other.sent.length, replica.turns]).toEqual([2, 0, turns]);
   });
 
-  test("waits while the replica may not answer reads, and goes on from where it stood", () => {
+  test("pauses while the replica may not answer reads, and resumes without a gap", () => {
     const sequence = replica.watch(reader);
     replica.commit({ a: "1" });
     replica.settle();
@@ -124,7 +124,7 @@ describe("a watch", () => {
     expect(expectWhole(reader, sequence, {})).toBe(2);
   });
 
-  test("is no watch where the service has no history, and when it is not alone in its request", () => {
+  test("is not started if the service has no history or the request has other commands", () => {
     replica.hasHistory = false;
     expect(replica.receive(reader, watchOf())).toBeNull();
     expect(replica.receive(reader, { type: "unwatch", sequence: 1 })).toBeNull();
@@ -136,8 +136,8 @@ describe("a watch", () => {
   });
 });
 
-describe("what a watch is told", () => {
-  test("has no gap, no repetition and no part of a revision, wherever batches and answers are cut", () => {
+describe("a replica's watch reports", () => {
+  test("have no gap, duplicate or partial revision, however batches and reports are split", () => {
     const key = fc.constantFrom("a", "aa", "ab", "b", "ba", "c");
     const range = fc.record({ from: key, to: fc.option(key) });
     const wanted = fc.record({
@@ -209,7 +209,7 @@ describe("what a watch is told", () => {
     expect(ends).toBeGreaterThan(10);
   });
 
-  test("is cut between revisions when it is long, so that each answer fits a frame", () => {
+  test("are split between revisions so that each fits in a frame", () => {
     const large = "v".repeat(20_000);
     for (let batch = 0; batch < 30; batch++) replica.commit({ a: large, b: large, c: `${batch}` });
     const sequence = replica.watch(reader);
@@ -219,7 +219,7 @@ describe("what a watch is told", () => {
     expect(expectWhole(reader, sequence, {})).toBe(30);
   });
 
-  test("never has more changes than an answer may have", () => {
+  test("stay below the limit of changes per report", () => {
     const perRevision = 5_000;
     replica.history = {
       revision: 5,
@@ -240,7 +240,7 @@ describe("what a watch is told", () => {
   });
 });
 
-describe("a revision with more changes than an answer normally has", () => {
+describe("a revision with more changes than a watch report may have", () => {
   const LARGE = WATCH_CHANGES_MAX + 1;
 
   /** Revision 1 has one change, revision 2 has `LARGE` deletions, and revision 3 has one change. */
@@ -256,7 +256,7 @@ describe("a revision with more changes than an answer normally has", () => {
     };
   }
 
-  test("has an answer of its own, if the client accepts it", () => {
+  test("gets a report of its own if the client accepts large answers", () => {
     largeHistory();
     reader.acceptsLargeAnswers = true;
     const sequence = replica.watch(reader);
@@ -269,7 +269,7 @@ describe("a revision with more changes than an answer normally has", () => {
     ]);
   });
 
-  test("ends the watch of a client of an earlier release, which then reads the keys again", () => {
+  test("ends the watch of an older client as compacted", () => {
     largeHistory();
     const sequence = replica.watch(reader);
     replica.settle(1_000);
@@ -279,10 +279,10 @@ describe("a revision with more changes than an answer normally has", () => {
   });
 });
 
-describe("the end of a watch", () => {
+describe("a replica ends a watch", () => {
   const rightsFor = (...read: string[]): Rights => ({ read, write: [] });
 
-  test("a client whose rights end gets nothing more, not even what happened before", () => {
+  test("when its client loses the read right, and withholds changes of that same batch", () => {
     replica.rights = rightsFor("a");
     const refusedAtOnce = replica.watch(reader, { ranges: [prefix("a"), prefix("b")] });
     const sequence = replica.watch(reader, { ranges: [prefix("a")] });
@@ -302,7 +302,7 @@ describe("the end of a watch", () => {
     expect(replica.watches.count).toBe(0);
   });
 
-  test("rights that expire while nothing is ordered end a watch as well", () => {
+  test("when its client's rights expire, even while nothing is ordered", () => {
     replica.watch(reader);
     replica.settle();
     replica.admits = false;
@@ -311,7 +311,7 @@ describe("the end of a watch", () => {
     expect(replica.watches.count).toBe(0);
   });
 
-  test("compaction that overtakes a watch ends it; one that waits is not touched by it", () => {
+  test("that compaction has overtaken, but not an idle watch that missed nothing", () => {
     const slow = new Reader(clientNamed("a slow reader"));
     const waiting = replica.watch(reader, { ranges: [prefix("b")] });
     replica.watch(slow, { ranges: [prefix("a")] });
@@ -335,8 +335,8 @@ describe("the end of a watch", () => {
   });
 });
 
-describe("the load of watches", () => {
-  test("a slow reader is passed over, and gets everything later from the history", () => {
+describe("a replica serving watches", () => {
+  test("skips a slow reader, and later sends it all changes from the history", () => {
     const sequence = replica.watch(reader);
     const fast = new Reader(clientNamed("a fast reader"));
     const other = replica.watch(fast);
@@ -356,7 +356,7 @@ describe("the load of watches", () => {
     expect(expectWhole(fast, other, {})).toBe(300);
   });
 
-  test("1,000 watches of 100 prefixes share what is made for them", () => {
+  test("encodes each report once for 1,000 watches on 100 prefixes", () => {
     const connections = Array.from({ length: 10 }, (_, index) => new Reader(clientNamed(`reader ${index}`)));
     const watches = connections.flatMap((connection) =>
       Array.from({ length: 100 }, (_, index) => {
@@ -375,7 +375,7 @@ describe("the load of watches", () => {
     for (const { connection, sequence, wanted } of watches) expect(expectWhole(connection, sequence, wanted)).toBe(1);
   });
 
-  test("what happened while the replica could not answer reads is looked at in parts", () => {
+  test("scans a large backlog of history in small steps", () => {
     const revision = 50_000;
     let most = 0;
     let read = 0;
@@ -403,7 +403,7 @@ describe("the load of watches", () => {
     expect(reader.results.at(-1)).toMatchObject({ after: 0, upTo: revision, changes: [{ revision }] });
   });
 
-  test("a connection gets one write in 20 ms, however many batches match", () => {
+  test("sends a watch at most one report per 20 ms, however many batches match", () => {
     const sequence = replica.watch(reader);
     replica.settle();
     for (let batch = 0; batch < 100; batch++) {
@@ -415,14 +415,14 @@ describe("the load of watches", () => {
     expect(expectWhole(reader, sequence, {})).toBe(100);
   });
 
-  test("a watch that is far behind gets all its changes in one round", () => {
+  test("sends a watch that is far behind all its changes in one round", () => {
     for (let revision = 0; revision < 5_000; revision++) replica.commit({ a: "1" });
     const sequence = replica.watch(reader);
     replica.settle(0);
     expect(expectWhole(reader, sequence, {})).toBe(5_000);
   });
 
-  test("replicas with different clocks end their answers at the same revisions", () => {
+  test("ends its reports at the same revisions as replicas with different clocks", () => {
     const ends = [0, 3, 11].map((aheadMs) => {
       const one = new WatchedStore();
       const connection = new Reader(clientNamed("a client"));
@@ -441,7 +441,7 @@ describe("the load of watches", () => {
     expect(ends[2]).toEqual(ends[0]);
   });
 
-  test("nothing is done for a batch while there are no watches", () => {
+  test("does no work for a batch while there are no watches", () => {
     replica.store.changes = () => {
       throw new Error("somebody read the history");
     };
@@ -450,7 +450,7 @@ describe("the load of watches", () => {
     expect(replica.turns).toBe(0);
   });
 
-  test("ranges are bounded: for a connection, for a client, and for the replica", () => {
+  test("limits the watched ranges per connection and per client", () => {
     const ranges = Array.from({ length: WATCH_RANGES_MAX }, (_, index) => prefix(`${index}/`));
     replica.watch(reader, { ranges });
     expect(replica.receive(reader, watchOf())).toBe("taken");

@@ -1,6 +1,6 @@
 /**
- * A replica with watches, as far as they see it: a store, a clock, and connections that keep what they get. `settle` plays the driver: it
- * calls `turn` as often as the watches ask for it.
+ * The environment of a replica's watches: a store, a clock, and connections that record what they receive. `settle` acts
+ * as the driver: it calls `turn` as often as the watches request it.
  */
 import { expect } from "vitest";
 import { bytesOf, type Digest, latin1 } from "../../../../protocol/base/bytes.ts";
@@ -46,7 +46,7 @@ export interface Sent {
 /** A connection that reads what it gets, unless it is slow. */
 export class Reader extends TestConnection {
   readonly sent: Sent[] = [];
-  /** Bytes that a slow reader has not read. */
+  /** If true, sent bytes accumulate in `queuedBytes` until `read` is called. */
   slow = false;
   gone = false;
 
@@ -196,7 +196,7 @@ export class WatchedStore {
     this.nowUs = untilUs;
   }
 
-  /** What a watch must be told of this interval. */
+  /** The changes that a watch must report for this interval. */
   expected({ ranges = [EVERY_KEY], puts = true, deletes = true }: Wanted, after: number, upTo: number): string[] {
     const changes = this.#log.filter(
       ({ key, revision, value }) =>
