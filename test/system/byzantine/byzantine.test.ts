@@ -9,7 +9,7 @@ import { SOAK, searched, variants } from "../../support/soak.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-replica.ts", import.meta.url));
 
-/** Raises a counter by compare-and-swap until told to stop; how often it did. */
+/** Increments a counter by compare-and-swap until told to stop. Returns the number of increments. */
 async function count(kv: Kv<string>, key: string, going: () => boolean): Promise<number> {
   let raised = 0;
   while (going()) {
@@ -22,7 +22,7 @@ async function count(kv: Kv<string>, key: string, going: () => boolean): Promise
 }
 
 for (const liar of variants([3], [1])) {
-  test(`replica ${liar} lies about everything: every answer is right, and a correct server takes its place`, async () => {
+  test(`clients get correct answers while replica ${liar} lies, and it votes again after restarting as a correct replica`, async () => {
     const cluster = await TestCluster.start({ liar: { replica: liar, program: LIAR } });
     const correct = cluster.ids.filter((id) => id !== liar);
     const connections = [await cluster.connect(), await cluster.connect()];
@@ -35,15 +35,15 @@ for (const liar of variants([3], [1])) {
     const reader = await cluster.connect();
     expect((await reader.get("counter"))?.value).toBe(String(raised));
     expect((await reader.get("counter", { ordered: true }))?.value).toBe(String(raised));
-    await expectItWasNoticed(cluster, { liar, correct });
+    await expectLiesDetected(cluster, { liar, correct });
 
     expect(await cluster.kill(liar, "SIGTERM")).toEqual({ code: 0, signal: null });
     await cluster.startOne(liar);
-    // Its votes for instances then ahead still stand: let those pass.
+    // The liar's votes for future instances are still stored, so move past those instances.
     await load.progress(200, 60_000);
     await load.stop();
     await cluster.agreement();
-    // What it may have said as a liar it does not say again: only then is it the third of a quorum.
+    // It abstains wherever it may have voted as a liar. Only after that can it complete a quorum.
     await cluster.votes(liar);
     await cluster.kill(correct.at(-1) as number, "SIGKILL");
     await load.verify(reader);
@@ -54,7 +54,7 @@ for (const liar of variants([3], [1])) {
 }
 
 if (SOAK)
-  test("a replica that lags learns the right history although another lies about heights, batches and proofs", async () => {
+  test("a lagging replica catches up on the correct history although a peer lies about its progress, batches and proofs", async () => {
     const late = 3;
     const cluster = await TestCluster.start({
       liar: { replica: 1, program: LIAR, args: ["--lies", "status,history"] },
@@ -73,8 +73,8 @@ if (SOAK)
     await load.verify(await cluster.connect());
   });
 
-/** The lies are counted where they arrive, and make no correct replica unready. */
-async function expectItWasNoticed(
+/** Every correct replica counts the lies, blames only the liar, and stays ready. */
+async function expectLiesDetected(
   cluster: TestCluster,
   { liar, correct }: { liar: number; correct: readonly number[] },
 ): Promise<void> {

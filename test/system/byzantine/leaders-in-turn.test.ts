@@ -9,8 +9,8 @@ import { underLoad } from "../../support/under-load.ts";
 
 const ROTATION = 40;
 
-/** Until so many have led within one regency; on a machine that is short of time a regency may not last that long. */
-async function led(cluster: TestCluster, count: number): Promise<void> {
+/** Waits until `count` members have led within one regency. On a busy machine, a regency may end before that. */
+async function waitForLeaders(cluster: TestCluster, count: number): Promise<void> {
   const leaders = new Map<number, Set<number>>();
   await eventually(
     async () => {
@@ -23,11 +23,11 @@ async function led(cluster: TestCluster, count: number): Promise<void> {
   );
 }
 
-test("leaders take turns under load; one is killed, its turns are cut short, and nothing acknowledged is lost", async () => {
+test("with rotating leaders, a killed member is put on probation and no acknowledged write is lost", async () => {
   const { cluster, load, conclude } = await underLoad({ rotation: ROTATION });
   const { faultModel, rotation } = await cluster.status(0);
   expect({ faultModel, rotation }).toEqual({ faultModel: "malicious", rotation: ROTATION });
-  await Promise.all([led(cluster, 2), load.progress(10 * ROTATION)]);
+  await Promise.all([waitForLeaders(cluster, 2), load.progress(10 * ROTATION)]);
   expect(await cluster.metric(0, "quorate_rotation")).toBe(ROTATION);
   await eventually(async () => (await cluster.metric(0, "quorate_leader_handovers_total")) > 0);
 
@@ -45,7 +45,7 @@ test("leaders take turns under load; one is killed, its turns are cut short, and
 
   const shown = await eventually(async () => {
     const { stdout } = await cluster.kv(["status"]);
-    // Another one may be on probation for a while, on a machine that is short of time.
+    // On a busy machine, another member may be on probation for a while.
     return stdout.includes("reachable=3") && /on probation: \d$/m.test(stdout) ? stdout : null;
   });
   expect(shown).toContain(`reachable=3 mode=bft fault-model=malicious rotation=${ROTATION} level=`);

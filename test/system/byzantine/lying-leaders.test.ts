@@ -1,6 +1,6 @@
 /**
- * Byzantine leaders (protocol section 5), with real processes and keys: each way of leading badly gets the leader replaced,
- * service goes on, and no client's answer is wrong.
+ * Byzantine leaders with real processes and keys (protocol section 5): each kind of misbehaviour gets the leader replaced, service
+ * continues, and no client gets a wrong answer.
  */
 
 import { expect, test } from "vitest";
@@ -17,18 +17,18 @@ const LIAR = await bundled(new URL("../../support/lying-leader.ts", import.meta.
 /** The leader of regency 0. */
 const LEADER = 0;
 const CORRECT = [1, 2, 3];
-/** Longer than a machine stands still: nobody is to be blamed for anything else. */
-const T_MS = 2_000;
+/** Longer than the stalls of a busy machine, so that only the misbehaviour causes a leader change. */
+const REQUEST_TIMEOUT_MS = 2_000;
 
 /** A cluster under load whose first leader is still behaving. */
-function led(...way: readonly string[]): Promise<UnderLoad> {
+function startWithLyingLeader(...way: readonly string[]): Promise<UnderLoad> {
   return underLoad({
-    settings: { requestTimeoutMs: T_MS },
+    settings: { requestTimeoutMs: REQUEST_TIMEOUT_MS },
     liar: { replica: LEADER, program: LIAR, args: ["--way", ...way] },
   });
 }
 
-/** Until the correct replicas have another leader, for one of these reasons, and clients are served. */
+/** Waits until the correct replicas have replaced the leader for one of these reasons, and clients are served. */
 async function isReplaced({ cluster, load }: UnderLoad, reasons: readonly string[]): Promise<void> {
   const { leader } = await cluster.leadership({ from: 1, ids: CORRECT });
   expect(leader).not.toBe(LEADER);
@@ -54,17 +54,17 @@ const WAYS = variants(
   ],
 );
 
-test.for(WAYS)("a leader that is %s is replaced", async ([way, reasons]) => {
-  const running = await led(...way.split(" "));
+test.for(WAYS)("a Byzantine leader (%s) is replaced, and clients are served again", async ([way, reasons]) => {
+  const running = await startWithLyingLeader(...way.split(" "));
   running.cluster.signal(LEADER, "SIGUSR2");
   await isReplaced(running, reasons);
   await running.conclude(CORRECT);
 });
 
-test("a leader that censors one client is replaced, and the request is executed; others are served meanwhile", async () => {
+test("a leader that censors one client is replaced, and that client's writes succeed", async () => {
   const identity = newIdentity();
   const victim = hex(clientIdOf(nodeCrypto, identity));
-  const running = await led("censoring", "--victim", victim);
+  const running = await startWithLyingLeader("censoring", "--victim", victim);
   const { cluster } = running;
   const censored = await cluster.connect({ identity });
   cluster.server(LEADER).signal("SIGUSR2");

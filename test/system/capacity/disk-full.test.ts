@@ -30,11 +30,11 @@ function mountProblem(): string | null {
 }
 
 interface SmallDisk {
-  /** The data directory that lies there. */
+  /** The data directory on this disk. */
   readonly data: string;
-  /** Writes a file that leaves so much room. */
+  /** Writes a filler file that leaves `leftBytes` free. */
   fill(leftBytes: number): void;
-  /** Removes that file. */
+  /** Removes the filler file. */
   empty(): void;
 }
 
@@ -74,7 +74,7 @@ async function onSmallDisks<const R extends readonly number[]>(
   return { filled, disks: disks as { [K in keyof R]: SmallDisk } };
 }
 
-function full(
+function waitForDiskFull(
   { cluster }: Filled,
   replica: number,
   between: () => Promise<void> = async () => undefined,
@@ -86,8 +86,8 @@ function full(
   });
 }
 
-/** There is room again: the replica goes on by itself. */
-async function expectGoesOn(filled: Filled): Promise<void> {
+/** Expects replica 3 to resume by itself, now that its disk has free space. */
+async function expectResumes(filled: Filled): Promise<void> {
   const { cluster } = filled;
   const { alarms } = await cluster.votes(3);
   expect(alarms.map(({ code }) => code)).not.toContain("DISK_FULL");
@@ -96,27 +96,29 @@ async function expectGoesOn(filled: Filled): Promise<void> {
   await expectRecords(filled, { recovered: 3, down: [0] });
 }
 
-test("a replica on a full disk acknowledges nothing and says so, and goes on when there is room", async ({ skip }) => {
+test("a replica whose disk fills up raises DISK_FULL, and resumes when space is freed", async ({ skip }) => {
   skip(SKIPPED !== null, SKIPPED ?? "");
   const { filled, disks } = await onSmallDisks([3]);
   const [small] = disks;
   const { cluster } = filled;
   small.fill(LEFT_BYTES);
-  const { alarms, disk } = await full(filled, 3, () => write(filled, 200));
+  const { alarms, disk } = await waitForDiskFull(filled, 3, () => write(filled, 200));
   expect(alarms.map(({ code }) => code)).toContain("DISK_FULL");
   expect(disk.low).toBe(true);
   expect(disk.journalBytes).toBeGreaterThan(0);
   await eventually(() =>
     expect(cluster.log(3).map(({ msg }) => String(msg))).toContainEqual(expect.stringContaining("the disk is full")),
   );
-  // The others go on without it.
+  // The other replicas keep serving writes.
   await write(filled, 100);
   small.empty();
-  await expectGoesOn(filled);
+  await expectResumes(filled);
 });
 
 if (SOAK)
-  test("a replica that is started on a full disk waits for room, and says so", async ({ skip }) => {
+  test("a replica started on a full disk raises DISK_FULL, is live but not ready, and resumes when space is freed", async ({
+    skip,
+  }) => {
     skip(SKIPPED !== null, SKIPPED ?? "");
     const { filled, disks } = await onSmallDisks([3]);
     const [small] = disks;
@@ -124,17 +126,17 @@ if (SOAK)
     await cluster.kill(3, "SIGKILL");
     small.fill(0);
     await cluster.startOne(3);
-    const { alarms } = await full(filled, 3);
+    const { alarms } = await waitForDiskFull(filled, 3);
     expect(alarms.map(({ code }) => code)).toContain("DISK_FULL");
     expect((await cluster.http(3, "/livez")).code).toBe(200);
     expect((await cluster.http(3, "/readyz")).code).toBe(503);
     await write(filled, 100);
     small.empty();
-    await expectGoesOn(filled);
+    await expectResumes(filled);
   });
 
 if (SOAK)
-  test("a replica whose disk is full before its damaged state is made anew goes on when there is room", async ({
+  test("a replica with a damaged state store and a full disk completes the repair when space is freed", async ({
     skip,
   }) => {
     skip(SKIPPED !== null, SKIPPED ?? "");
@@ -146,16 +148,16 @@ if (SOAK)
     damage(small.data, "state");
     small.fill(1024 * 1024);
     await cluster.startOne(3);
-    await full(filled, 3);
+    await waitForDiskFull(filled, 3);
     await write(filled, 100);
     small.empty();
-    await expectGoesOn(filled);
+    await expectResumes(filled);
     const { alarms } = await cluster.status(3);
     expect(alarms.find(({ code }) => code === "REPAIRED")?.detail).toContain("does not match its checksum");
   });
 
 if (SOAK)
-  test("with more than f disks full reads go on, and writes when there is room", async ({ skip }) => {
+  test("with more than f disks full, reads succeed and writes fail until space is freed", async ({ skip }) => {
     skip(SKIPPED !== null, SKIPPED ?? "");
     const { filled, disks } = await onSmallDisks([2, 3]);
     const { cluster } = filled;
@@ -163,15 +165,15 @@ if (SOAK)
     const kv = await cluster.connect({ timeoutMs: 2_000 });
     let last = 0;
     const writing = async (): Promise<void> => {
-      // The last ones end without an answer: nobody is left to order them with.
+      // The last puts time out, because no quorum is left to order them.
       const [mark] = await Promise.allSettled([
         kv.put("last", "one"),
         ...Array.from({ length: 50 }, () => kv.put("filling", "x".repeat(20_000))),
       ]);
       if (mark.status === "fulfilled") last = Number(mark.value.revision);
     };
-    await full(filled, 2, writing);
-    await full(filled, 3, writing);
+    await waitForDiskFull(filled, 2, writing);
+    await waitForDiskFull(filled, 3, writing);
     const reading = await cluster.connect({ timeoutMs: 20_000 });
     for (const index of ["000000", "000199"]) expect((await reading.get(`record/${index}`))?.value).toMatch(/^\d+:x/);
     expect(Number((await reading.get("last"))?.modRevision)).toBeGreaterThanOrEqual(last);

@@ -15,7 +15,7 @@ function fillDisk(cluster: TestCluster, replica: number): void {
   appendFileSync(join(cluster.home(replica), "node.yaml"), `diskReserveBytes: ${Number.MAX_SAFE_INTEGER}\n`);
 }
 
-test("a disk below its reserve refuses puts, and takes deletes and reads", async () => {
+test("with free disk space below the reserve, the cluster rejects puts but serves deletes and reads", async () => {
   const cluster = await TestCluster.start(FAILOVER);
   const before = await cluster.connect();
   await before.put("a", "1");
@@ -41,13 +41,13 @@ test("a disk below its reserve refuses puts, and takes deletes and reads", async
 });
 
 if (SOAK)
-  test("at level 6, all disks but the leader's are below their reserve: a put is refused and executed, and whoever asks learns that", async () => {
-    // On a busy machine, too, the leader stays the one that has room.
+  test("at level 6, a put that followers reject for low disk space is still executed, and kv.outcome reports that", async () => {
+    // Replica 0, the only one with free space, stays the leader even on a busy machine.
     const cluster = await TestCluster.create({ level: 6 });
     for (const replica of [1, 2, 3]) fillDisk(cluster, replica);
     await cluster.startAll();
     const kv = await cluster.connect();
-    // Where a replica hears of a put from the leader before the client's own request is there, it answers with the result.
+    // A replica that gets the put from the leader before it gets it from the client replies with the result, so retry.
     const { key, error } = await eventually(async () => {
       const key = randomBytes(16).toString("hex");
       // `kv.put` would ask for the outcome itself.
@@ -61,7 +61,7 @@ if (SOAK)
     expect(error).toMatchObject({ code: "REFUSED", detail: { reason: "STORAGE_FULL", outcome: "unknown" } });
     const { requestId } = error.detail as { requestId: RequestId };
     await eventually(() => kv.get(key));
-    // The connections to three replicas are lost meanwhile, and made anew.
+    // Meanwhile the client loses its connections to three replicas, and reconnects.
     for (const replica of [1, 2, 3]) await cluster.kill(replica, "SIGTERM");
     await Promise.all([1, 2, 3].map((replica) => cluster.startOne(replica)));
     expect(await kv.outcome(requestId, { timeoutMs: 30_000 })).toMatchObject({

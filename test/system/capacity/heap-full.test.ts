@@ -1,4 +1,4 @@
-/** A full heap (protocol section 8): keys are refused before it is full, and every replica starts again with what it holds. */
+/** A full heap (protocol section 8): new keys are rejected before it is full, and every replica can restart with its data. */
 import { expect, test } from "vitest";
 import { QuorateError } from "../../../client/index.ts";
 import { TestCluster } from "../../support/cluster.ts";
@@ -13,7 +13,7 @@ const KEYS_AT_ONCE = 100;
 
 const keyOf = (index: number): string => `${PADDING}/${index}`;
 
-/** Puts new keys until they are refused; returns how many were written, and why no more. */
+/** Puts new keys until one is rejected. Returns how many were written, and the error. */
 async function fill(kv: Awaited<ReturnType<TestCluster["connect"]>>): Promise<{ written: number; refusal: unknown }> {
   for (let from = 0; from < KEYS_MAX; from += KEYS_AT_ONCE) {
     const puts = Array.from({ length: KEYS_AT_ONCE }, (_, index) => kv.put(keyOf(from + index), `${from + index}`));
@@ -23,13 +23,13 @@ async function fill(kv: Awaited<ReturnType<TestCluster["connect"]>>): Promise<{ 
   throw new Error("the heap never filled up");
 }
 
-/** How many replicas refuse new keys, and say so. */
+/** The number of replicas with the MEMORY_LOW alarm. */
 async function alarmed(cluster: TestCluster): Promise<number> {
   const statuses = await Promise.all(cluster.ids.map((replica) => cluster.status(replica)));
   return statuses.filter(({ alarms }) => alarms.some(({ code }) => code === "MEMORY_LOW")).length;
 }
 
-test("new keys are refused before the heap is full; reads, updates, deletes and a start go on", async () => {
+test("new keys are rejected before the heap is full, while reads, updates, deletes and restarts still work", async () => {
   const setAhead = shiftableClock();
   const cluster = await TestCluster.start({ heapMib: HEAP_MIB });
   const kv = await cluster.connect();
@@ -49,7 +49,7 @@ test("new keys are refused before the heap is full; reads, updates, deletes and 
   expect((await again.get(keyOf(0)))?.value).toBe("changed");
   for (let index = 1; index < written; index += 97) expect((await again.get(keyOf(index)))?.value).toBe(`${index}`);
 
-  // One that lost its disk has to load as much; and large values arrive.
+  // A replica that lost its disk must load the same amount of data. Large values must still fit, too.
   await cluster.wipe(3);
   await cluster.startOne(3);
   await cluster.votes(3);

@@ -1,6 +1,6 @@
 /**
- * Replicas whose gateway and intake work on threads (`workers: 1`; protocol section 8): load of both kinds is served, hostile requests
- * end their connections as they do without threads, and SIGTERM ends everything cleanly.
+ * Replicas whose gateway and intake run on worker threads (`workers: 1`; protocol section 8): small and large writes are served,
+ * hostile requests close their connections as they do without threads, and SIGTERM shuts down cleanly.
  */
 import { expect, onTestFinished, test } from "vitest";
 import { newIdentity } from "../../../client/index.ts";
@@ -23,7 +23,7 @@ const put = (size: number): Command => ({
   ifRevision: null,
 });
 
-/** What an authenticated client sends, by how its connection must be closed. */
+/** Invalid frames of an authenticated client, each with the fault code that it must cause. */
 const attacks: readonly (readonly [code: string, frameOf: (client: WireClient) => Uint8Array])[] = [
   ["REQUEST_SIGNATURE", (client) => forged(client)],
   ["REQUEST_MAC", (client) => client.frameOf({ ...client.request(1, put(1)), digest: latin1(randomBytes(32)) })],
@@ -35,7 +35,7 @@ const attacks: readonly (readonly [code: string, frameOf: (client: WireClient) =
   ["REQUEST_MAGIC", (client) => client.frameOf({ ...client.request(1, put(1)), bytes: randomBytes(40_000) })],
 ];
 
-/** The right MAC for this replica, beside a signature that is none. */
+/** A request with a valid MAC for this replica and an invalid signature. */
 function forged(client: WireClient): Uint8Array {
   const request = client.request(1, put(1));
   const { macs } = client.credentials.prove(request.digest, false);
@@ -49,7 +49,7 @@ function forged(client: WireClient): Uint8Array {
 }
 
 test.each(variants([{ signedRequests: true }], [{ signedRequests: false }]))(
-  "a cluster with worker threads serves load, refuses what is hostile, and stops: %j",
+  "a cluster with worker threads serves load, rejects forged requests, and shuts down cleanly: %j",
   async ({ signedRequests }) => {
     const cluster = await TestCluster.start({ signedRequests, settings: { workers: 1 } });
     const connections = [await cluster.connect(), await cluster.connect()];
@@ -62,7 +62,7 @@ test.each(variants([{ signedRequests: true }], [{ signedRequests: false }]))(
     for (const [code, frameOf] of attacks) {
       const client = await WireClient.open(cluster.file, { replica: 1, identity, session: ++session });
       client.send(frameOf(client));
-      // Advice where a signature is due, before a MAC is blamed.
+      // If signatures are required, the replica replies MUST_SIGN before it checks the MAC.
       if (signedRequests && code === "REQUEST_MAC" && session === 2) {
         expect((await client.reply()).status).toBe("MUST_SIGN");
         client.socket.close();
@@ -83,11 +83,11 @@ test.each(variants([{ signedRequests: true }], [{ signedRequests: false }]))(
   },
 );
 
-test("a process whose gateway thread has clients ends with its own exit code when it must end at once", async () => {
+test("a second stop signal makes a replica exit with code 1 while its gateway thread has open connections", async () => {
   const cluster = await TestCluster.start({ replicas: 2, settings: { workers: 1 } });
   const client = await WireClient.open(cluster.file, { replica: 1, identity: newIdentity(), session: 1 });
   onTestFinished(() => client.socket.terminate());
-  // Both signals wait until the process continues. The second one ends it while its sockets are open.
+  // Both signals are pending until SIGCONT. The second one forces an exit while sockets are open.
   cluster.signal(1, "SIGSTOP");
   cluster.server(1).signal("SIGINT");
   const exit = cluster.kill(1, "SIGTERM");
@@ -96,7 +96,7 @@ test("a process whose gateway thread has clients ends with its own exit code whe
 });
 
 if (SOAK)
-  test("the gateway's thread is started again in a new view", async () => {
+  test("a cluster with worker threads keeps serving clients after a membership change", async () => {
     const cluster = await TestCluster.start({ replicas: 5, settings: { workers: 1 } });
     const load = new Load({ connections: [await cluster.connect()], strict: true, putTimeoutMs: 30_000, writers: 4 });
     await load.progress(20);

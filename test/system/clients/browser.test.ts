@@ -24,7 +24,7 @@ const HOST = "quorate.test";
 const [plain = "", secure = "", proxied = ""] = [...readFileSync(GUIDE, "utf8").matchAll(/^```js\n(.*?)^```$/gms)].map(
   ([, code]) => code,
 );
-/** What the page shows, or why it does not, goes back to the test. */
+/** Reports the page's text, or its error, to the test. */
 const REPORT = 'await fetch("/shown", { method: "POST", body: document.body.textContent });';
 const REPORT_ERROR = `addEventListener("error", ({ error }) => {
   void fetch("/shown", { method: "POST", body: \`\${error.code}: \${error.message}\` });
@@ -78,7 +78,7 @@ async function shown(
     server.closeAllConnections();
     server.close();
   });
-  // As the proxies of the guide: TLS ends here, and the path of the replica is taken off.
+  // Like the guide's proxies, this terminates TLS and strips the replica's path.
   server.on("upgrade", (request, socket) => {
     const { clientPort } = file.members[Number(request.url?.replace("/replica-", ""))];
     const headers = Object.entries(request.headers).map(([name, value]) => `${name}: ${value}\r\n`);
@@ -109,7 +109,7 @@ async function shown(
 
 const MISSING = existsSync(CHROMIUM) ? null : "Debian's chromium is not installed";
 
-test("the programs of the guide run over http and through proxies over https; without a proxy the page is told why not", async ({
+test("the browser guide's programs run over http and through https proxies, and an https page without a proxy gets a clear error", async ({
   skip,
 }) => {
   skip(MISSING !== null, MISSING ?? "");
@@ -120,7 +120,7 @@ test("the programs of the guide run over http and through proxies over https; wi
   expect(refused).toMatch(/^CONFIG_INVALID: .*loaded over https.*docs\/guides\/browser\.md/);
 });
 
-test("a page over https connects to the replicas themselves, also after their certificates were replaced", async ({
+test("an https page connects directly to replicas over TLS, also after their certificates are replaced", async ({
   skip,
 }) => {
   skip(MISSING !== null, MISSING ?? "");

@@ -18,7 +18,7 @@ async function connected(cluster: TestCluster): Promise<ServiceProxy> {
   return proxy;
 }
 
-/** Every client adds one, so many times, one after the other. Returns what they were answered. */
+/** Every client increments the counter `times` times in sequence. Returns the replies. */
 async function count(proxies: readonly ServiceProxy[], times: number): Promise<number[]> {
   const answers: number[] = [];
   const add = async (proxy: ServiceProxy): Promise<void> => {
@@ -31,7 +31,7 @@ async function count(proxies: readonly ServiceProxy[], times: number): Promise<n
 const inOrder = (from: number, to: number): number[] => Array.from({ length: to - from }, (_, at) => from + 1 + at);
 const sorted = (answers: readonly number[]): number[] => [...answers].sort((a, b) => a - b);
 
-test("counts every addition once, with a replica killed, started again, and robbed of its data", async () => {
+test("the example counter applies every increment exactly once while a replica is killed, restarted and wiped", async () => {
   const settings = { checkpointPeriod: SHORT_PERIOD, requestTimeoutMs: 2_000 };
   const cluster = await TestCluster.create({ settings });
   await cluster.startAll(() => ({ program }));
@@ -57,7 +57,7 @@ test("counts every addition once, with a replica killed, started again, and robb
   await eventually(() => fetched(cluster, 3));
   await cluster.agreement();
 
-  // The replica that was robbed is needed for every answer from now on.
+  // From now on, every quorum needs the replica that lost its data.
   await cluster.kill(1, "SIGKILL");
   const [first] = proxies as [ServiceProxy];
   expect(textOf(await first.invokeUnordered(utf8("?")))).toBe(`${total}`);

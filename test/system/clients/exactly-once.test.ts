@@ -19,12 +19,12 @@ const LEADER = 0;
 const CLIENTS_MAX = 2;
 
 /** From `cut` on, frames to the followers wait and the leader's frames are lost, until `reconnect`. */
-function unluckyNetwork(sound: Transport) {
+function interruptibleNetwork(inner: Transport) {
   let late: (() => void)[] | null = null;
   const transport: Transport = {
     open(member, events) {
       const onFrame = (frame: Uint8Array) => (late && member.id === LEADER ? undefined : events.onFrame(frame));
-      const channel = sound.open(member, { onFrame, onClosed: (closed) => events.onClosed(closed) });
+      const channel = inner.open(member, { onFrame, onClosed: (closed) => events.onClosed(closed) });
       const send = channel.send.bind(channel);
       channel.send = (frame) => (late && member.id !== LEADER ? void late.push(() => send(frame)) : send(frame));
       return channel;
@@ -53,7 +53,7 @@ async function withLyingLeader(release: Release | null): Promise<void> {
   expect((await cluster.kv(["client", "limit", `${CLIENTS_MAX}`])).code).toBe(0);
   cluster.server(LEADER).signal("SIGUSR2");
   const other = await cluster.connect({ identity: today.newIdentity() });
-  const { transport, cut, reconnect } = unluckyNetwork(release === "3b6550c" ? webSockets("ws") : wsTransport);
+  const { transport, cut, reconnect } = interruptibleNetwork(release === "3b6550c" ? webSockets("ws") : wsTransport);
   const victim = await sdk.connect({ cluster: join(cluster.directory, "cluster.json"), transport, timeoutMs: 60_000 });
   await eventually(() => victim.replicas().every(({ connected }) => connected));
   cut();
@@ -67,11 +67,15 @@ async function withLyingLeader(release: Release | null): Promise<void> {
   expect(await other.get("owner")).toMatchObject({ value: "second", version: 2n });
 }
 
-test("today's SDK does not send the put again", () => withLyingLeader(null));
+test("the SDK does not resend an executed put whose replies were withheld until its session expired", () =>
+  withLyingLeader(null));
 
-test.skipIf(MISSING).each(SOAK ? RELEASES : RELEASES.slice(-1))(`nor does the SDK of %s${SKIPPED}`, withLyingLeader);
+test.skipIf(MISSING).each(SOAK ? RELEASES : RELEASES.slice(-1))(
+  `the SDK of release %s does not resend an executed put whose replies were withheld until its session expired${SKIPPED}`,
+  withLyingLeader,
+);
 
-test("a put in a session that expired while it was idle is sent again, because the replicas report that it was not executed", async () => {
+test("the SDK resends a put in a session that expired while idle, and the put is executed once", async () => {
   const cluster = await TestCluster.start();
   expect((await cluster.kv(["client", "limit", `${CLIENTS_MAX}`])).code).toBe(0);
   const idle = await cluster.connect();

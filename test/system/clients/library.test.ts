@@ -58,7 +58,7 @@ async function connected({ directory, replicas }: Running): Promise<ServiceProxy
 const add = async (proxy: ServiceProxy, what: string): Promise<string> =>
   textOf(await proxy.invokeOrdered(utf8(what))) ?? "";
 
-/** Until these replicas executed the same, at least `executed` instances of it. */
+/** Waits until these replicas have the same history, of at least `executed` instances. */
 async function agreed(replicas: readonly Replica[], executed: number): Promise<void> {
   await eventually(async () => {
     const all = await Promise.all(replicas.map((replica) => replica.status()));
@@ -67,12 +67,12 @@ async function agreed(replicas: readonly Replica[], executed: number): Promise<v
   });
 }
 
-/** Refuses every bundle with an unlucky addition in it. */
-const superstitious: Hooks = {
+/** Rejects every request that contains the command "+13". */
+const rejectsThirteen: Hooks = {
   verifier: ({ commands }) => (commands.some((command) => textOf(command) === "+13") ? "UNLUCKY" : null),
 };
 
-test("start, ready, status, stop; a replica alone is not ready, and says so when it is stopped", async () => {
+test("embedded replicas start, become ready and stop; without a quorum, ready() rejects on abort or stop", async () => {
   const { replicas } = await started(() => ({}));
   await Promise.all(replicas.map((replica) => replica.ready()));
   const [first] = replicas as [Replica];
@@ -88,8 +88,8 @@ test("start, ready, status, stop; a replica alone is not ready, and says so when
   await closed;
 });
 
-test("what every verifier refuses is never executed: the client hears the reason, and others go on", async () => {
-  const running = await started(() => superstitious);
+test("a request that every replica's verifier rejects is not executed, and the client gets the reason", async () => {
+  const running = await started(() => rejectsThirteen);
   const proxy = await connected(running);
   expect(await add(proxy, "+1")).toBe("1");
   const refused = proxy.invokeOrdered(utf8("+13"));
@@ -99,11 +99,11 @@ test("what every verifier refuses is never executed: the client hears the reason
 });
 
 test.each(variants([["a follower's", 3]], [["the leader's", 0]]))(
-  "%s verifier alone keeps nothing from being ordered: the others vouch, and all execute the same",
+  "a request that only %s verifier rejects is still ordered and executed by all replicas",
   async (_, odd) => {
     const refusals: number[] = [];
     const verifier: ReplicaOptions["verifier"] = (request) => {
-      const refusal = superstitious.verifier?.(request) ?? null;
+      const refusal = rejectsThirteen.verifier?.(request) ?? null;
       if (refusal) refusals.push(request.sequence);
       return refusal;
     };
@@ -118,8 +118,8 @@ test.each(variants([["a follower's", 3]], [["the leader's", 0]]))(
 );
 
 if (SOAK)
-  test("a leader that alone proposes what the others refuse is replaced, and nothing of it is executed", async () => {
-    const running = await started((id) => (id === 0 ? {} : superstitious));
+  test("a leader that proposes a request that all other verifiers reject is replaced, and the request is not executed", async () => {
+    const running = await started((id) => (id === 0 ? {} : rejectsThirteen));
     const proxy = await connected(running);
     expect(await add(proxy, "+1")).toBe("1");
     await expect(proxy.invokeOrdered(utf8("+13"))).rejects.toMatchObject({ code: "REFUSED" });
@@ -129,7 +129,7 @@ if (SOAK)
     await agreed(running.replicas, 2);
   });
 
-test("a verifier that throws refuses, and the replica lives", async () => {
+test("an exception in a request verifier rejects the request with VERIFIER_FAILED, and the replica keeps serving", async () => {
   const failures: string[] = [];
   const running = await started(() => ({
     logger: { ...SILENT, error: (_detail, message) => failures.push(message) },
@@ -145,7 +145,7 @@ test("a verifier that throws refuses, and the replica lives", async () => {
   expect(failures).toContain("the request verifier failed; refusing the request");
 });
 
-test("a replier hears of every execution, whoever replies, and keeps a reply from leaving", async () => {
+test("a replier hook sees the result of an ordered request and can withhold the reply; a hook that throws does not block it", async () => {
   const told: ReplyToSend[] = [];
   const running = await started((id) => {
     if (id === 0) {
@@ -165,18 +165,18 @@ test("a replier hears of every execution, whoever replies, and keeps a reply fro
   const result = await proxy.invokeOrdered(utf8("+5"), { onReply: (reply) => heard.push(reply) });
   expect(textOf(result)).toBe("5");
   await agreed(running.replicas, 1);
-  // Three are left, and a quorum takes all of them: the one whose replier fails among them.
-  // Some may have been asked again, and have said the same again.
+  // The quorum needs all three other replicas, including the one whose replier throws.
+  // A replica may have replied twice, after a retry.
   expect([...new Set(heard.map(({ replica }) => replica))].sort()).toEqual([1, 2, 3]);
   const [first] = told;
   expect(first).toMatchObject({ status: "OK", repeated: false });
   expect(first?.commands.map(textOf)).toEqual(["+5"]);
   expect(first?.results?.map(textOf)).toEqual(["5"]);
-  // Nor are reads the replier's business: all four may answer.
+  // Unordered reads do not pass through the replier.
   expect(textOf(await proxy.invokeUnordered(utf8("?")))).toBe("5");
 });
 
-test("a cluster that begins with a snapshot of the key-value store runs no other service", async () => {
+test("a replica with a custom service refuses to start in a cluster restored from a key-value snapshot", async () => {
   const { directory } = await started(() => ({}), []);
   const config = configOf(directory, 0);
   const origin = { clusterId: "11".repeat(32), snapshot: "00".repeat(32), revisionOffset: 0 } as never;

@@ -10,7 +10,7 @@ import { freeBasePort } from "../../support/ports.ts";
 import { compiled, Program } from "../../support/programs.ts";
 
 const RUNS_UNTIL_CTRL_C = /^npx (kv watch|kv-server) /;
-/** What replicas report lags behind what they do. */
+/** The status that replicas report may be slightly out of date. */
 const MAY_LAG = /^npx kv status/;
 
 /** The lines of the README's `sh` blocks, in order and without comments. */
@@ -43,7 +43,9 @@ async function follow({ command, output }: Omit<Step, "prompt">, cwd: string): P
   else expect(await toEnd(), command).toMatchObject(shown);
 }
 
-test("a reader follows the README, the tour and the SDK guide on one cluster", { timeout: 300_000 }, async () => {
+test("the commands and programs in the README, the tour and the SDK guide run as documented", {
+  timeout: 300_000,
+}, async () => {
   const [readme, tour] = [stepsOf("README.md"), stepsOf("docs/start.md")];
   expect(tour.slice(0, readme.length), "the tour begins with the README's commands").toEqual(readme);
 
@@ -58,29 +60,33 @@ test("a reader follows the README, the tour and the SDK guide on one cluster", {
   for (const command of local) await follow({ command, output: /./ }, folder);
 });
 
-test.skipIf(process.platform !== "linux")("four parties go on with the README", { timeout: 300_000 }, async () => {
-  const commands = README_COMMANDS.slice(README_COMMANDS.findLastIndex((command) => /^np[mx] /.test(command)) + 1);
-  const [init = "", found = "", serve = "", ...afterwards] = commands;
-  const [folder, basePort] = [temporaryFolder(), await freeBasePort(4)];
-  const all = ["alice", "bob", "carol", "dave"].map(
-    (name, index) => new Party(name, { folder, index, ownUser: false }),
-  );
-  const succeeds = async (party: Party, command: string, env = {}) =>
-    expect(await party.run(command, env), command).toMatchObject({ code: 0 });
+test.skipIf(process.platform !== "linux")(
+  "the README's commands for a cluster of four parties succeed",
+  { timeout: 300_000 },
+  async () => {
+    const commands = README_COMMANDS.slice(README_COMMANDS.findLastIndex((command) => /^np[mx] /.test(command)) + 1);
+    const [init = "", found = "", serve = "", ...afterwards] = commands;
+    const [folder, basePort] = [temporaryFolder(), await freeBasePort(4)];
+    const all = ["alice", "bob", "carol", "dave"].map(
+      (name, index) => new Party(name, { folder, index, ownUser: false }),
+    );
+    const succeeds = async (party: Party, command: string, env = {}) =>
+      expect(await party.run(command, env), command).toMatchObject({ code: 0 });
 
-  for (const [index, party] of all.entries()) {
-    const address = `--host ${party.host} --base-port ${basePort + 10 * index}`;
-    await succeeds(party, init.replace(/--host \S+/, address).replace("alice", party.name));
-    party.send(`q/${party.name}.party.json`, all);
-  }
-  await Promise.all(all.map((party) => succeeds(party, found)));
-  await Promise.all(all.map((party) => party.start(serve).line((line) => line.startsWith("ready "), 60_000)));
+    for (const [index, party] of all.entries()) {
+      const address = `--host ${party.host} --base-port ${basePort + 10 * index}`;
+      await succeeds(party, init.replace(/--host \S+/, address).replace("alice", party.name));
+      party.send(`q/${party.name}.party.json`, all);
+    }
+    await Promise.all(all.map((party) => succeeds(party, found)));
+    await Promise.all(all.map((party) => party.start(serve).line((line) => line.startsWith("ready "), 60_000)));
 
-  const env: Record<string, string> = {};
-  expect(afterwards.length).toBeGreaterThan(3);
-  for (const command of afterwards) {
-    const [, name, value = ""] = /^export (\w+)=(\S+)$/.exec(command) ?? [];
-    if (name) env[name] = value;
-    else await succeeds(all[0] as Party, command, env);
-  }
-});
+    const env: Record<string, string> = {};
+    expect(afterwards.length).toBeGreaterThan(3);
+    for (const command of afterwards) {
+      const [, name, value = ""] = /^export (\w+)=(\S+)$/.exec(command) ?? [];
+      if (name) env[name] = value;
+      else await succeeds(all[0] as Party, command, env);
+    }
+  },
+);

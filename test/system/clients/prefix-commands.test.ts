@@ -5,7 +5,7 @@ import { expect, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";
 import { kv as run } from "../../unit/cli/streams.ts";
 
-test("a prefix can be listed, exported, imported and restored", async () => {
+test("kv lists, exports, imports and restores the keys under a prefix", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const client = await cluster.connect();
   const kv = (...args: string[]) => run([...args, "--cluster", cluster.clusterPath, "--timeout", "60s"]);

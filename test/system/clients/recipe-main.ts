@@ -1,5 +1,5 @@
 /**
- * One program of a user, for the tests of recipes: `recipe-main.ts CLUSTER ROLE NAME`. It tells on standard output what it does, so that a
+ * One program of a user, for the tests of recipes: `recipe-main.ts CLUSTER ROLE NAME`. It prints each step to stdout, so that a
  * test can freeze or kill it in the middle.
  */
 import { connect, type Kv, op } from "quorate/client";

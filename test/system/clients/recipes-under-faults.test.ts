@@ -17,7 +17,7 @@ function started(cluster: TestCluster, role: string, name: string): Program {
   return new Program(PROGRAM, [cluster.clusterPath, role, name]);
 }
 
-function says(program: Program, start: string): Promise<string> {
+function waitForLine(program: Program, start: string): Promise<string> {
   return program.line((line) => line.startsWith(start), LINE_MS);
 }
 
@@ -32,22 +32,22 @@ const numberIn = (line: string): string => line.split(" ")[1] ?? "";
 
 if (SOAK)
   test(
-    "a lock whose holder is frozen and comes back: no write with the old fencing number gets through",
+    "a paused lock holder that resumes cannot write with its old fencing token",
     async () => {
       const cluster = await TestCluster.start();
       const kv = await cluster.connect();
       const frozen = started(cluster, "lock", "frozen");
-      const first = numberIn(await says(frozen, "holds"));
-      await says(frozen, "wrote 5");
+      const first = numberIn(await waitForLine(frozen, "holds"));
+      await waitForLine(frozen, "wrote 5");
       frozen.signal("SIGSTOP");
       const next = started(cluster, "lock", "next");
-      const second = numberIn(await says(next, "holds"));
-      await says(next, "wrote 5");
+      const second = numberIn(await waitForLine(next, "holds"));
+      await waitForLine(next, "wrote 5");
       frozen.signal("SIGCONT");
-      // The old holder writes again before it looks at its signal. The store refuses this write.
-      await says(frozen, "refused");
+      // The old holder writes again before it checks its abort signal. The store rejects this write.
+      await waitForLine(frozen, "refused");
       const { length } = next.stdout.split("\n");
-      await says(next, `wrote ${length + 5}`);
+      await waitForLine(next, `wrote ${length + 5}`);
       expect(BigInt(second)).toBeGreaterThan(BigInt(first));
       expect(await writers(kv)).toEqual([`${first} frozen`, `${second} next`]);
       await next.kill("SIGKILL");
@@ -58,7 +58,7 @@ if (SOAK)
 
 if (SOAK)
   test(
-    "an election: one leader at a time, the next one takes over when it is killed, and followers learn of it by a watch",
+    "an election has one leader at a time, fails over when the leader is killed, and watchers see each new leader",
     async () => {
       const cluster = await TestCluster.start();
       const kv = await cluster.connect();
@@ -79,8 +79,8 @@ if (SOAK)
       }
       const numbers: string[] = [];
       for (const [name, candidate] of candidates) {
-        numbers.push(`${numberIn(await says(candidate, "holds"))} ${name}`);
-        await says(candidate, "wrote 5");
+        numbers.push(`${numberIn(await waitForLine(candidate, "holds"))} ${name}`);
+        await waitForLine(candidate, "wrote 5");
         await eventually(() => seen.at(-1) === name);
         await candidate.kill("SIGKILL");
       }
@@ -93,14 +93,14 @@ if (SOAK)
   );
 
 test(
-  "a queue: two producers and three consumers, two of which are killed in the middle: each item gets one result",
+  "the example queue produces exactly one result per item although two of three consumers are killed",
   async () => {
     const cluster = await TestCluster.start();
     const kv = await cluster.connect();
     const producers = ["x", "y"].map((name) => started(cluster, "produce", name));
     const consumers = ["a", "b", "c"].map((name) => started(cluster, "consume", name));
     for (const consumer of consumers.slice(0, 2)) {
-      await says(consumer, "handles");
+      await waitForLine(consumer, "handles");
       await consumer.kill("SIGKILL");
     }
     for (const producer of producers) expect(await producer.exited).toEqual({ code: 0, signal: null });

@@ -12,7 +12,7 @@ import { WireClient } from "../../support/wire.ts";
 const put = (key: string, value: string) =>
   ({ type: "put", key: Buffer.from(key), value: Buffer.from(value), ifRevision: null }) as const;
 
-test("the same request sent again on the wire is executed once, and the cached reply comes back", async () => {
+test("a retransmitted request is executed once, and gets the cached reply", async () => {
   const cluster = await TestCluster.start();
   const identity = newIdentity();
   const session = Date.now() * 1_000;
@@ -36,7 +36,7 @@ test("the same request sent again on the wire is executed once, and the cached r
   expect(decodeResult(result)).toMatchObject({ type: "written", version: 1 });
   const other = first.request(1, put("twice", "another under the same number"));
   everywhere((client) => client.frameOf(other));
-  // Who heard the second of the first two only after the execution has answered it, too.
+  // A replica that got the duplicate only after the execution has sent an extra OK reply.
   const notOk = async (client: WireClient): Promise<Reply> => {
     const reply = await client.reply();
     return reply.status === "OK" ? notOk(client) : reply;
@@ -48,7 +48,7 @@ test("the same request sent again on the wire is executed once, and the cached r
   for (const client of clients) client.socket.close();
 });
 
-test("signedRequests: a vector of MACs is told MUST_SIGN, and the SDK signs", async () => {
+test("with signedRequests, a request with only MACs gets MUST_SIGN, and the SDK signs its requests", async () => {
   const cluster = await TestCluster.start({ signedRequests: true });
   const identity = newIdentity();
   const wire = await WireClient.open(cluster.file, { replica: 1, identity, session: Date.now() * 1_000 });
@@ -60,17 +60,17 @@ test("signedRequests: a vector of MACs is told MUST_SIGN, and the SDK signs", as
   await kv.put("signed", "yes");
   expect((await kv.get("signed"))?.value).toBe("yes");
   expect((await kv.get("signed", { ordered: true }))?.value).toBe("yes");
-  const obedient = await cluster.connect({
+  const unsignedClient = await cluster.connect({
     cluster: { ...cluster.file, signedRequests: false },
     identity,
     signed: false,
   });
-  await obedient.put("told", "so").catch((error: unknown) => expect(error).toBeNull());
+  await unsignedClient.put("told", "so").catch((error: unknown) => expect(error).toBeNull());
   expect((await kv.get("told"))?.value).toBe("so");
   expect((await cluster.kv(["put", "by hand", "signed too"])).code).toBe(0);
 });
 
-test("listed clients: the one listed is served, another is refused", async () => {
+test("a cluster with a client allowlist serves a listed client and rejects an unlisted one", async () => {
   const cluster = await TestCluster.start({ clients: "listed" });
   expect((await cluster.kv(["put", "mine", "1"])).code).toBe(0);
   const stranger = join(cluster.folder, "stranger.key");
@@ -87,7 +87,7 @@ test("listed clients: the one listed is served, another is refused", async () =>
   expect(await cluster.kv(["get", "mine", "-o", "raw"])).toMatchObject({ code: 0, stdout: "1" });
 });
 
-test("a write cut short by the loss of the quorum has an unknown outcome, which can be asked for", async () => {
+test("a write interrupted by quorum loss has an unknown outcome, which kv.outcome resolves later", async () => {
   const cluster = await TestCluster.start(FAILOVER);
   const kv = await cluster.connect();
   await kv.put("key", "0");
@@ -102,7 +102,7 @@ test("a write cut short by the loss of the quorum has an unknown outcome, which 
   expect((await kv.get("key"))?.value).toBe("2");
 });
 
-/** SIGKILL and SIGTERM of two followers while a write is on its way; its error. */
+/** Stops two followers while a write is in flight. Returns the write's error. */
 async function loseQuorumDuring(cluster: TestCluster, kv: Kv<string>): Promise<UnknownOutcomeError> {
   cluster.signal(2, "SIGSTOP");
   cluster.signal(3, "SIGSTOP");

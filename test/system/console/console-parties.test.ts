@@ -61,7 +61,9 @@ async function openConsole(browser: Browser, cluster: string, identity: string):
   await eventually(async () => expect(await browser.ask("location.href")).toBe(url.replace(/#.*/, "")));
 }
 
-test("names, round trips, grants, proposals and the record of four parties", { timeout: 400_000 }, async ({ skip }) => {
+test("the web console shows the names, round-trip times, grants, proposals and change record of four parties", {
+  timeout: 400_000,
+}, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
   const { at, as, servers } = await founded();
 
@@ -103,7 +105,7 @@ test("names, round trips, grants, proposals and the record of four parties", { t
     expect(await browser.ask("[document.title, document.querySelectorAll('main img').length]")).toEqual(["Quorate", 0]);
   await isText();
 
-  // The page's command works as it stands, and the page follows without losing the focus.
+  // The command on the page works unchanged, and the page updates without losing the focus.
   const copy = `document.querySelector(".command button")`;
   await browser.ask(`${copy}.focus()`);
   const [, ...words] = (await browser.ask<string>(`${copy}.previousSibling.textContent`)).split(" ");
@@ -150,7 +152,9 @@ test("names, round trips, grants, proposals and the record of four parties", { t
   await browser.shows(/No quorum of replicas is responding/);
 });
 
-test("rules, owners, quotas and pending proposals", { timeout: 400_000 }, async ({ skip }) => {
+test("the web console shows rules, owners, quotas and pending proposals, and offers only permitted edits", {
+  timeout: 400_000,
+}, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
   const { at, as } = await founded("--quota", "1MiB");
   const signers = (["alice", "bob", "carol"] as const).flatMap((party) => ["--admin-key", at(party, "admin.key")]);
@@ -198,9 +202,9 @@ test("rules, owners, quotas and pending proposals", { timeout: 400_000 }, async 
   expect(await buttons()).not.toContain("Save");
 });
 
-test("below level 7 the console offers every edit, and says why it has no rules", { timeout: 400_000 }, async ({
-  skip,
-}) => {
+test("below level 7, the web console offers all edits and explains that rules need level 7", {
+  timeout: 400_000,
+}, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
   const cluster = await TestCluster.start({ level: 6 });
   const browser = await Browser.start();

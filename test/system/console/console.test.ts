@@ -1,4 +1,4 @@
-/** `kv ui` in a real browser, beside a cluster of `kv dev`: what the page shows, what its buttons do, and that data stays text. */
+/** `kv ui` in a real browser, with a `kv dev` cluster: what the page shows, what its buttons do, and that data is never rendered as HTML. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -18,7 +18,7 @@ import { compiled, Program } from "../../support/programs.ts";
 
 const HTML = `<img src="x" onerror="document.title='hacked'"><script>document.title='hacked'</script>`;
 
-/** A cluster of `kv dev`, its console in a browser, and a client beside them. */
+/** Starts a `kv dev` cluster, its console in a browser, and an SDK client. */
 async function start() {
   const directory = join(temporaryFolder(), "dev");
   const cluster = join(directory, "cluster.json");
@@ -37,7 +37,7 @@ async function start() {
   return { browser, directory, kv, ui, url };
 }
 
-test("the page shows the cluster and its keys, changes them safely, and finds a replica that lies", {
+test("the web console shows the cluster and its keys, edits keys without lost updates, and detects a lying replica", {
   timeout: 400_000,
 }, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
@@ -144,8 +144,8 @@ test("the page shows the cluster and its keys, changes them safely, and finds a 
     { everyMs: 500 },
   );
 
-  // The search waits for a pause in the typing. It must not take back a user who has left meanwhile, also if the
-  // answer to a read arrives during that pause.
+  // The search is debounced. It must not navigate back if the user has left the page meanwhile, even if the
+  // reply to a read arrives during the delay.
   for (const leaveMs of [0, 140]) {
     const afterwards = await browser.ask(`(async () => {
       const pause = (ms) => new Promise((resolve) => setTimeout(resolve, ms));
@@ -232,7 +232,9 @@ function forged(text: string, directory: string): string {
   return receiptText({ text: note, signatures, values: [utf8("blue")] });
 }
 
-test("the page shows writers, gives receipts, and checks files", { timeout: 400_000 }, async ({ skip }) => {
+test("the web console shows who wrote each key, downloads receipts, and verifies receipt and evidence files", {
+  timeout: 400_000,
+}, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
   const { browser, directory, kv } = await start();
   const administration = await connectAdministration({

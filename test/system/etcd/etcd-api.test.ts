@@ -15,7 +15,7 @@ import { eventually } from "../../support/eventually.ts";
 
 const sharedCluster = TestCluster.shared();
 
-test("npm's etcd3, with a user name and password", async () => {
+test("kv etcd serves npm's etcd3 client: reads, writes, transactions, watches, leases, locks and elections", async () => {
   const cluster = await sharedCluster();
   const apiServer = await startApiServer(cluster);
   const etcd = connectEtcd3(apiServer, { auth: { username: "root", password: "any" } });
@@ -52,7 +52,7 @@ test("npm's etcd3, with a user name and password", async () => {
   await eventually(() => seen.length >= 3, { what: () => `three changes, not ${seen}` });
   expect(seen).toEqual(["user/cid 1 -", "user/cid 2 1", "deleted user/cid  2"]);
 
-  // The watch continues when the API server was away.
+  // The watch resumes after a restart of the API server.
   await apiServer.program.kill("SIGKILL");
   await cluster.kv(["put", "user/dan", "5"]);
   const again = await startApiServer(cluster, Number(apiServer.address.split(":")[1]));
@@ -80,7 +80,9 @@ test("npm's etcd3, with a user name and password", async () => {
   expect(await election.leader()).toBeUndefined();
 });
 
-test("etcd's command line", async ({ skip }) => {
+test("kv etcd serves etcdctl's key, watch, lease, lock and status commands, and explains unsupported ones", async ({
+  skip,
+}) => {
   skip(ETCDCTL_MISSING !== null, ETCDCTL_MISSING ?? "");
   const apiServer = await startApiServer(await TestCluster.start({ replicas: 1 }));
   const run = async (args: readonly string[], stdin = ""): Promise<string> => {
@@ -128,7 +130,7 @@ test("etcd's command line", async ({ skip }) => {
   expect(await refused(["snapshot", "save", "never-written"])).toContain("kv snapshot save");
 });
 
-test("one call has many watches, and tells their progress on request", async () => {
+test("kv etcd multiplexes 600 watches on one stream, and answers progress requests", async () => {
   const cluster = await sharedCluster();
   const { answers, send } = openWatches(await startApiServer(cluster));
   // These are more than the API server opens on one connection to the cluster.
@@ -163,7 +165,7 @@ test("one call has many watches, and tells their progress on request", async () 
   expect(own()[1]?.header.revision.toNumber()).toBeGreaterThanOrEqual(Number(revision));
 });
 
-test("a large range is deleted at one revision, a watch gets all deletions, and the store has a size", async () => {
+test("kv etcd deletes 32,000 keys in one revision, delivers every deletion to a watch, and reports dbSize", async () => {
   const cluster = await sharedCluster();
   const apiServer = await startApiServer(cluster);
   const kv = await cluster.connect();

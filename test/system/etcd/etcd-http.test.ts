@@ -35,7 +35,7 @@ async function runningCalls(url: string): Promise<string[]> {
   return [...calls].filter(([, count]) => count !== 0).map(([name]) => name);
 }
 
-test("JSON in all its forms, but not for web pages", async () => {
+test("kv etcd serves the JSON API over HTTP/1.1, HTTP/2 and WebSocket, and rejects cross-origin requests", async () => {
   const cluster = await TestCluster.start();
   const { address } = await startApiServer(cluster);
   const ask = async (path: string, body: object, headers: Record<string, string> = {}) => {
@@ -94,7 +94,7 @@ test("JSON in all its forms, but not for web pages", async () => {
   expect(lines.at(-1)).toMatchObject({ error: { message: "etcdserver: no leader", code: 14, grpc_code: 14 } });
 });
 
-test("large requests and answers pass, and clients that leave in the middle of a call leave nothing behind", async () => {
+test("kv etcd handles large requests and responses, and leaks no calls when clients disconnect mid-call", async () => {
   const apiServer = await startApiServer(await sharedCluster());
   const { kv } = connectEtcd3(apiServer, { grpcOptions: { "grpc.max_receive_message_length": -1 } });
   const keys = Array.from({ length: 128 }, (_, at) => Buffer.from(`k/${at}`));
@@ -139,7 +139,7 @@ test("large requests and answers pass, and clients that leave in the middle of a
   ).toBe("");
 });
 
-test("thousands of cancelled calls end on the server, and do not affect the others on their connection", async () => {
+test("kv etcd cleans up thousands of cancelled calls without affecting other calls on the same connection", async () => {
   const apiServer = await startApiServer(await sharedCluster());
   const url = `http://${apiServer.address}`;
   const session = sessionWith(url);
@@ -192,7 +192,7 @@ test("thousands of cancelled calls end on the server, and do not affect the othe
   expect([session.closed, session.destroyed]).toEqual([false, false]);
 });
 
-test("other machines can connect only if the user allows it; TLS can demand a certificate, and follows its files", async () => {
+test("kv etcd needs --allow-remote for a public address, can require client certificates, and reloads its TLS files", async () => {
   const cluster = await sharedCluster();
   const refused = await cluster.kv(["etcd", "--listen", "0.0.0.0:0"]);
   expect(refused).toMatchObject({ code: 2, stderr: expect.stringContaining("--allow-remote") });

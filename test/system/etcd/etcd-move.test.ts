@@ -56,7 +56,7 @@ async function startEtcd({
 }
 
 test(
-  "many keys move over TLS while a program holds a lock and another one watches",
+  "kv import --from-etcd migrates keys and leases over TLS while etcd has a lock holder and a watcher",
   async ({ skip }) => {
     skip(MISSING !== null, MISSING ?? "");
     const folder = temporaryFolder();
@@ -133,7 +133,9 @@ test(
   TEST_MS_MAX,
 );
 
-test("the output of etcdctl, a snapshot, and an etcd with users", async ({ skip }) => {
+test("kv import migrates data from etcdctl's JSON output, a restored etcd snapshot, and an etcd with authentication", async ({
+  skip,
+}) => {
   skip(MISSING !== null, MISSING ?? "");
   const { url, ctl } = await startEtcd({ v2: HAS_V2 });
   const lease = /lease (\w+)/.exec((await ctl("lease", "grant", "600")).stdout)?.[1] ?? "";

@@ -35,12 +35,15 @@ function etcdHere(): EtcdPrograms | null {
 }
 
 /** Adds `offset` to all revisions in a request or an answer. */
-function moved(value: unknown, offset: number): unknown {
-  if (Array.isArray(value)) return value.map((each) => moved(each, offset));
+function shiftRevisions(value: unknown, offset: number): unknown {
+  if (Array.isArray(value)) return value.map((each) => shiftRevisions(each, offset));
   if (typeof value !== "object" || value === null) return value;
   const fields = Object.entries(value).filter(([name]) => !["cluster_id", "member_id", "raft_term"].includes(name));
   return Object.fromEntries(
-    fields.map(([name, each]) => [name, REVISIONS.has(name) ? String(Number(each) + offset) : moved(each, offset)]),
+    fields.map(([name, each]) => [
+      name,
+      REVISIONS.has(name) ? String(Number(each) + offset) : shiftRevisions(each, offset),
+    ]),
   );
 }
 
@@ -60,7 +63,7 @@ class System {
   }
 
   async ask(path: string, request: Json): Promise<unknown> {
-    return moved(await this.#ask(path, moved(request, this.#first)), -this.#first);
+    return shiftRevisions(await this.#ask(path, shiftRevisions(request, this.#first)), -this.#first);
   }
 
   async #ask(path: string, request: unknown): Promise<unknown> {
@@ -168,7 +171,7 @@ class Requests {
 }
 
 test(
-  "random requests get the answers that etcd gives",
+  "kv etcd returns the same responses as etcd for random requests",
   async ({ skip }) => {
     const programs = etcdHere();
     if (programs === null) return skip("etcd is not installed (Debian: etcd-server)");

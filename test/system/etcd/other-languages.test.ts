@@ -35,11 +35,11 @@ async function reader() {
 const stepsWith = (start: RegExp): Step[] => stepsOf(PAGE).filter(({ command }) => start.test(command));
 const STEPS = { curl: stepsWith(/^curl /), python: stepsWith(/^(python3 |venv\/)/), go: stepsWith(/^go /) };
 
-test("every command of the page belongs to a language", () => {
+test("every command in the guide for other languages belongs to the curl, Python or Go example", () => {
   expect(Object.values(STEPS).flat()).toEqual(stepsOf(PAGE));
 });
 
-test.skipIf(lacks("the example for curl", "curl"))("curl", async () => {
+test.skipIf(lacks("the example for curl", "curl"))("the curl example runs against kv etcd as documented", async () => {
   const { follow } = await reader();
   for (const step of STEPS.curl) await follow(step);
 });
@@ -48,14 +48,18 @@ for (const [language, tool, file, option, credentials] of [
   ["python", "python3", "example.py", "host=", 'username="root", password="any", '],
   ["go", "go", "main.go", "Endpoints:", 'Username: "root", Password: "any", '],
 ] as const) {
-  test.skipIf(lacks(`the example for ${language}`, tool))(language, LONG, async () => {
-    const { save, follow } = await reader();
-    const source = blocksOf(PAGE, language).join("");
-    save(file, source);
-    for (const step of STEPS[language]) await follow(step);
+  test.skipIf(lacks(`the example for ${language}`, tool))(
+    `the ${language} example runs against kv etcd as documented`,
+    LONG,
+    async () => {
+      const { save, follow } = await reader();
+      const source = blocksOf(PAGE, language).join("");
+      save(file, source);
+      for (const step of STEPS[language]) await follow(step);
 
-    expect(source).toContain(option);
-    save(file, source.replace(option, credentials + option));
-    await follow(STEPS[language].at(-1) as Step);
-  });
+      expect(source).toContain(option);
+      save(file, source.replace(option, credentials + option));
+      await follow(STEPS[language].at(-1) as Step);
+    },
+  );
 }

@@ -5,7 +5,7 @@ import { FAILOVER, TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { SOAK } from "../../support/soak.ts";
 
-/** Every operation once, through the command line where it has a word for it. */
+/** Runs every operation once through the SDK. */
 async function everyOperation(cluster: TestCluster, name: string): Promise<void> {
   const kv = await cluster.connect();
   const { revision } = await kv.put(`${name}/a`, "one");
@@ -27,7 +27,7 @@ async function everyOperation(cluster: TestCluster, name: string): Promise<void>
   await kv.close();
 }
 
-/** The same through the command line, a process each. */
+/** Runs the operations through the command line, one process each. */
 async function everyVerb(cluster: TestCluster): Promise<void> {
   const records = ['{"key":"cli/a","value":"1"}', '{"key":"cli/b","valueBase64":"/wA="}', ""].join("\n");
   expect((await cluster.kv(["import", "-"], { stdin: records })).code).toBe(0);
@@ -45,9 +45,9 @@ async function everyVerb(cluster: TestCluster): Promise<void> {
   expect(JSON.parse(status.stdout)).toMatchObject({ n: 4, f: 1, quorum: 3, reachable: 3 });
 }
 
-/** `kv put` ends by itself with 3, and says in one line what is missing. */
+/** `kv put` exits with code 3, and names the missing replicas in one line. */
 async function refusesToWrite(cluster: TestCluster, missing: readonly number[]): Promise<void> {
-  // Time enough to connect with the two that are there.
+  // Long enough to connect to the two running replicas.
   const put = await cluster.kv(["put", "blocked", "x", "--timeout", "4s"], { timeoutMs: 30_000 });
   expect(put).toMatchObject({ code: 3, stdout: "" });
   expect(put.stderr).toMatch(/^kv: [^\n]*2 of the 3 required replicas are connected[^\n]*\n$/);
@@ -55,7 +55,7 @@ async function refusesToWrite(cluster: TestCluster, missing: readonly number[]):
   expect((await cluster.kv(["get", "before", "--timeout", "1s"], { timeoutMs: 30_000 })).code).toBe(3);
 }
 
-test("one follower down: every operation works, and it has them all when it is back", async () => {
+test("with one follower down, every operation works, and the follower catches up after its restart", async () => {
   const cluster = await TestCluster.start(FAILOVER);
   await cluster.kill(2, "SIGKILL");
   await everyOperation(cluster, "down");
@@ -67,7 +67,7 @@ test("one follower down: every operation works, and it has them all when it is b
   expect((await kv.get("down/a", { ordered: true }))?.value).toBe("three");
 });
 
-test("two followers down: writes end with exit code 3, and service resumes when one stopped with SIGTERM starts", async () => {
+test("with two followers down, kv put exits with code 3, and service resumes when one of them restarts", async () => {
   const cluster = await TestCluster.start(FAILOVER);
   const kv = await cluster.connect();
   const { revision } = await kv.put("before", "safe");
@@ -83,7 +83,7 @@ test("two followers down: writes end with exit code 3, and service resumes when 
 });
 
 if (SOAK)
-  test("two followers down: service resumes when one stopped with SIGSTOP goes on", async () => {
+  test("with one follower killed and one paused, service resumes when the paused one continues", async () => {
     const cluster = await TestCluster.start(FAILOVER);
     const kv = await cluster.connect();
     const { revision } = await kv.put("before", "safe");

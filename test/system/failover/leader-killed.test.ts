@@ -20,23 +20,27 @@ const EXITS = variants(
   ],
 );
 
-test.for(EXITS)("a leader that gets %s is replaced, and follows after its restart: %j", async ([signal, options]) => {
-  const { cluster, load, conclude } = await underLoad(options);
-  if ("proxied" in options && options.proxied) cluster.proxy.delay(cluster.ids, cluster.ids, { msMin: 10, msMax: 60 });
-  for (let round = 0; round < ROUNDS; round++) {
-    const { regency, leader } = await cluster.leadership({ from: round });
-    const others = cluster.ids.filter((id) => id !== leader);
-    expect((await cluster.kill(leader, signal)).code).toBe(signal === "SIGTERM" ? 0 : null);
-    expect((await cluster.leadership({ from: regency + 1, ids: others })).leader).not.toBe(leader);
-    await load.progress(100);
-    await cluster.startOne(leader);
-    await cluster.isBack(leader);
-    await load.progress(20);
-  }
-  await conclude();
-});
+test.for(EXITS)(
+  "a leader stopped by %s is replaced, and rejoins as a follower after its restart: %j",
+  async ([signal, options]) => {
+    const { cluster, load, conclude } = await underLoad(options);
+    if ("proxied" in options && options.proxied)
+      cluster.proxy.delay(cluster.ids, cluster.ids, { msMin: 10, msMax: 60 });
+    for (let round = 0; round < ROUNDS; round++) {
+      const { regency, leader } = await cluster.leadership({ from: round });
+      const others = cluster.ids.filter((id) => id !== leader);
+      expect((await cluster.kill(leader, signal)).code).toBe(signal === "SIGTERM" ? 0 : null);
+      expect((await cluster.leadership({ from: regency + 1, ids: others })).leader).not.toBe(leader);
+      await load.progress(100);
+      await cluster.startOne(leader);
+      await cluster.isBack(leader);
+      await load.progress(20);
+    }
+    await conclude();
+  },
+);
 
-test("a frozen leader is replaced; resumed, it follows the next one, and its vote counts again", async () => {
+test("a paused leader is replaced, and votes as a follower after it resumes", async () => {
   const { cluster, load, conclude } = await underLoad();
   let resumed = -1;
   for (let round = 0; round < ROUNDS; round++) {
@@ -57,7 +61,7 @@ test("a frozen leader is replaced; resumed, it follows the next one, and its vot
 });
 
 test.for(variants([BFT], [CFT]))(
-  "$mode: all are killed at once, and resume with or without the leader",
+  "$mode: after all replicas are killed at once, service resumes with or without the old leader",
   async (size) => {
     const { cluster, load, conclude } = await underLoad(size);
     await cluster.killAll("SIGKILL");
@@ -74,18 +78,21 @@ test.for(variants([BFT], [CFT]))(
 );
 
 if (SOAK) {
-  test.for([{ replicas: 7 }, { ...CFT, replicas: 5 }])("the leader and its successor are killed: %j", async (size) => {
-    const { cluster, load, conclude } = await underLoad(size);
-    const { regency, leader } = await cluster.leadership();
-    const victims = [leader, (leader + 1) % size.replicas];
-    const others = cluster.ids.filter((id) => !victims.includes(id));
-    await Promise.all(victims.map((id) => cluster.kill(id, "SIGKILL")));
-    await cluster.leadership({ from: regency + 2, ids: others });
-    await load.progress(100, 60_000);
-    await conclude(others);
-  });
+  test.for([{ replicas: 7 }, { ...CFT, replicas: 5 }])(
+    "service resumes after the leader and its successor are killed together: %j",
+    async (size) => {
+      const { cluster, load, conclude } = await underLoad(size);
+      const { regency, leader } = await cluster.leadership();
+      const victims = [leader, (leader + 1) % size.replicas];
+      const others = cluster.ids.filter((id) => !victims.includes(id));
+      await Promise.all(victims.map((id) => cluster.kill(id, "SIGKILL")));
+      await cluster.leadership({ from: regency + 2, ids: others });
+      await load.progress(100, 60_000);
+      await conclude(others);
+    },
+  );
 
-  test("a leader frozen for a moment, shorter than T: it may go on leading, and nothing is lost", async () => {
+  test("no write is lost when the leader is paused for less than the request timeout", async () => {
     const { cluster, load, conclude } = await underLoad();
     for (let round = 0; round < 3; round++) {
       const { leader } = await cluster.leadership();
@@ -97,7 +104,7 @@ if (SOAK) {
     await conclude();
   });
 
-  test("leaders killed and frozen under kv bench: the timeline shows outage and recovery, nothing is lost", async () => {
+  test("the failover benchmark's timeline shows the outage and recovery after a leader is killed or paused", async () => {
     const result = await runLeaderKill({ rounds: 1, clients: 20, connections: 2, requestTimeoutMs: 1_000 });
     expect(result.outages.map(({ way }) => way)).toEqual(["SIGKILL", "SIGSTOP"]);
     expect(result.acknowledged).toBeGreaterThan(0);

@@ -1,6 +1,6 @@
 /**
- * Links between real replicas that fail (protocol sections 2 and 4): cut, one-way, flapping, late. After each, service goes
- * on or resumes by itself, nothing acknowledged is lost, and what all clients saw is linearizable.
+ * Failing links between real replicas (protocol sections 2 and 4): cut, one-way, flapping or delayed. Service continues or resumes
+ * by itself, no acknowledged write is lost, and the clients' history is linearizable.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -10,8 +10,8 @@ import { eventually } from "../../support/eventually.ts";
 import { SOAK, variants } from "../../support/soak.ts";
 import { underLoad } from "../../support/under-load.ts";
 
-/** Until `replica` has noticed that it hears from exactly these. */
-async function hearsFrom(cluster: TestCluster, replica: number, peers: readonly number[]): Promise<void> {
+/** Waits until `replica` is connected to exactly these peers. */
+async function waitForPeers(cluster: TestCluster, replica: number, peers: readonly number[]): Promise<void> {
   await eventually(async () => {
     const status = await cluster.status(replica);
     const connected = status.peers.filter((peer) => peer.connected).map((peer) => peer.replica);
@@ -19,8 +19,8 @@ async function hearsFrom(cluster: TestCluster, replica: number, peers: readonly 
   });
 }
 
-/** Until a replica that hears from nobody has executed all it knows; the last instance of that. */
-async function restsAt(cluster: TestCluster, replica: number): Promise<number> {
+/** Waits until an isolated replica has executed all its decided instances. Returns the last one. */
+async function waitUntilIdle(cluster: TestCluster, replica: number): Promise<number> {
   let before = -1;
   return eventually(
     async () => {
@@ -35,13 +35,13 @@ async function restsAt(cluster: TestCluster, replica: number): Promise<number> {
 
 if (SOAK)
   test.runIf(PROXY_WORKS)(
-    "a follower cut off from everybody: service goes on, and it catches up when healed",
+    "service continues while a follower is partitioned, and the follower catches up after healing",
     async () => {
       const { cluster, load, conclude } = await underLoad({ proxied: true });
       const follower = 3;
       cluster.proxy.cut([follower], cluster.proxy.others(follower));
-      await hearsFrom(cluster, follower, []);
-      const executed = await restsAt(cluster, follower);
+      await waitForPeers(cluster, follower, []);
+      const executed = await waitUntilIdle(cluster, follower);
       await load.progress(200);
       expect((await cluster.status(follower)).executed).toBe(executed);
       cluster.proxy.heal();
@@ -52,7 +52,7 @@ if (SOAK)
 
 if (SOAK)
   test.runIf(PROXY_WORKS)(
-    "a follower that hears and is not heard: service goes on, and it follows until the others close its links",
+    "service continues while a follower's outgoing messages are dropped, and the follower keeps executing",
     async () => {
       const { cluster, load, conclude } = await underLoad({ proxied: true });
       cluster.proxy.swallow([2], cluster.proxy.others(2));
@@ -66,7 +66,7 @@ if (SOAK)
   );
 
 if (SOAK)
-  test.runIf(PROXY_WORKS)("links that flap between all replicas: service goes on between and after", async () => {
+  test.runIf(PROXY_WORKS)("service recovers, with no write lost, after links between replicas flap", async () => {
     const { cluster, load, conclude } = await underLoad({ proxied: true });
     for (let round = 0; round < 9; round++) {
       const one = round % 4;
@@ -81,7 +81,7 @@ if (SOAK)
   });
 
 if (SOAK)
-  test.runIf(PROXY_WORKS)("every link 50 to 200 ms late: service goes on, only slower", async () => {
+  test.runIf(PROXY_WORKS)("service continues with 50 to 200 ms of delay on every link", async () => {
     const { cluster, load, conclude } = await underLoad({ proxied: true });
     cluster.proxy.delay(cluster.ids, cluster.ids, { msMin: 50, msMax: 200 });
     await load.progress(100);
@@ -90,9 +90,9 @@ if (SOAK)
     await conclude();
   });
 
-// The leader loses its links, is not heard, or receives nothing until the healing.
+// The leader's links are cut, drop its outgoing data, or hold its incoming data until the partition heals.
 test.runIf(PROXY_WORKS).for(variants(["cut"], ["swallow", "hold"]))(
-  "%s: an isolated leader is replaced, and follows when healed",
+  "a leader isolated by a network fault (%s) is replaced, and rejoins as a follower after healing",
   async (fault) => {
     const { cluster, load, conclude } = await underLoad({ proxied: true });
     const { regency, leader } = await cluster.leadership();
@@ -110,12 +110,12 @@ test.runIf(PROXY_WORKS).for(variants(["cut"], ["swallow", "hold"]))(
 );
 
 test.runIf(PROXY_WORKS)(
-  "two halves that hear nothing of each other: neither writes; healed, service resumes by itself",
+  "neither side of a two-against-two partition commits writes, and service resumes after healing",
   async () => {
     const { cluster, load, conclude } = await underLoad({ proxied: true });
     cluster.proxy.cut([0, 1], [2, 3]);
-    await hearsFrom(cluster, 0, [1]);
-    await hearsFrom(cluster, 3, [2]);
+    await waitForPeers(cluster, 0, [1]);
+    await waitForPeers(cluster, 3, [2]);
     const acknowledged = load.acknowledged;
     await expect((await cluster.connect()).put("split", "1", { timeoutMs: 2_500 })).rejects.toThrow();
     // What was decided just before the cut may still be answered; with no quorum on either side nothing else can.

@@ -1,4 +1,4 @@
-/** The proxy does what tests rely on: each fault befalls the pair and direction it was asked for, and no other. */
+/** The fault-injecting proxy applies each fault only to the requested pair and direction. */
 import { createServer, connect as dialTcp, type Socket } from "node:net";
 import { setTimeout as sleep } from "node:timers/promises";
 import { expect, onTestFinished, test } from "vitest";
@@ -13,7 +13,7 @@ function hello(from: number): Buffer {
   return bytes;
 }
 
-/** Two listeners behind a proxy, each of which says what it hears back, after `echo:`. */
+/** Two echo servers behind a proxy. Each prefixes its replies with `echo:`. */
 async function twoBehindProxy(): Promise<{ proxy: TcpProxy; fronts: readonly number[] }> {
   const backs: number[] = [];
   for (const _ of [0, 1]) {
@@ -74,7 +74,7 @@ class Dialer {
 
 const SHORT_MS = 60;
 
-test("a cut resets the connections of that pair, also new ones, and no others; healed, they stand again", async () => {
+test("the test proxy's cut() resets only that pair's existing and new connections, until heal()", async () => {
   const { proxy, fronts } = await twoBehindProxy();
   const [a, b] = fronts as [number, number];
   const [cut, same, other] = [new Dialer(1, a), new Dialer(1, b), new Dialer(2, a)];
@@ -92,7 +92,7 @@ test("a cut resets the connections of that pair, also new ones, and no others; h
   await healed.hears("three");
 });
 
-test("swallowed bytes are lost in that direction only, and the healing resets what has a hole", async () => {
+test("the test proxy's swallow() drops bytes on one path only, and heal() resets connections that lost bytes", async () => {
   const { proxy, fronts } = await twoBehindProxy();
   const dialers = fronts.map((port) => new Dialer(1, port));
   const [first, second] = dialers as [Dialer, Dialer];
@@ -109,7 +109,7 @@ test("swallowed bytes are lost in that direction only, and the healing resets wh
   expect(second.closed).toBe(false);
 });
 
-test("held bytes arrive at the healing, in order", async () => {
+test("the test proxy's hold() buffers bytes until heal(), and then delivers them in order", async () => {
   const { proxy, fronts } = await twoBehindProxy();
   const dialer = new Dialer(1, fronts[0] as number);
   dialer.say("one");
@@ -126,7 +126,7 @@ test("held bytes arrive at the healing, in order", async () => {
   expect(dialer.closed).toBe(false);
 });
 
-test("delayed bytes arrive no earlier than asked for, complete and in order", async () => {
+test("the test proxy's delay() delivers all bytes in order, after at least the minimum delay", async () => {
   const { proxy, fronts } = await twoBehindProxy();
   const dialer = new Dialer(1, fronts[0] as number);
   dialer.say("start");

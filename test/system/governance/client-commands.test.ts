@@ -31,7 +31,7 @@ async function started() {
   };
 }
 
-test("an expired key is told so, and --add renews it only with a new expiry", async () => {
+test("an expired client key gets a clear error, and kv client grant --add renews it only with a new expiry", async () => {
   const { cluster, files, grant, kv } = await started();
   await grant("contractor", "ops/contractor", 4_000);
   const refusal = () =>

@@ -56,12 +56,12 @@ async function showsUsageAndProposals(cluster: TestCluster): Promise<void> {
 }
 
 test(
-  "four parties: idle start, lost files and disks, released clients, and a new founding",
+  "a cluster founded by four parties serves old clients, recovers lost disks, and is restored from a snapshot",
   async () => {
     const { cluster, run } = await founded(["alice", "bob", "carol", "dave"]);
     rmSync(join(cluster.home(3), "charter.json"));
     await cluster.startAll();
-    // Nobody has written anything, and yet there is a checkpoint for dave and for a snapshot.
+    // Even without any write, there is a checkpoint for dave's state transfer and for a snapshot.
     await voting(cluster, 3);
     const snapshot = join(cluster.folder, "s.qsnap");
     expect(JSON.parse(await run("snapshot", "save", snapshot, "-o", "json"))).toMatchObject({ revision: "0" });
@@ -104,7 +104,7 @@ test(
 );
 
 test(
-  "a party joins a cluster that nobody has written to",
+  "a new party's replica joins a cluster that has had no writes yet",
   async () => {
     const { cluster, port, run } = await founded(["alice"], "--fault-model", "malicious");
     await cluster.startAll();

@@ -19,7 +19,7 @@ import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 import { prepared } from "../../support/joining.ts";
 
-test("administrators on their own machines raise the level, grant, add a replica and remove one of them", async () => {
+test("administrators on separate connections upgrade the cluster, grant rights and change membership by proposals", async () => {
   const cluster = await TestCluster.start({ clients: "listed", level: 0 });
   const viewFile = join(cluster.folder, "views");
   const connected = async (identity: string | Identity): Promise<Governance> => {
@@ -104,7 +104,7 @@ test("administrators on their own machines raise the level, grant, add a replica
   await rejected;
 }, 300_000);
 
-test("an administrator who hands over learns that it is done, although the answers are lost", async () => {
+test("a proposal that replaces its own proposer as administrator reports done, although the replies are lost", async () => {
   const cluster = await TestCluster.start({ clients: "listed" });
   let lost = 0;
   const transport: Transport = {

@@ -18,7 +18,7 @@ import { SOAK } from "../../support/soak.ts";
 const NAMES = ["alice", "bob", "carol", "dave", "erin", "offline"] as const;
 type Name = (typeof NAMES)[number];
 
-/** Four equal fingerprints. */
+/** Expects all four parties to have printed the same fingerprint. */
 function expectOneFingerprint(printed: readonly string[]): void {
   const fingerprints = printed.map((text) => /^fingerprint +(.{49})$/m.exec(text)?.[1]);
   expect(fingerprints).toEqual(Array(4).fill(fingerprints[0] ?? "a fingerprint"));
@@ -31,8 +31,8 @@ function secretsOf(party: Party): string[] {
   );
 }
 
-/** In no file of another party, neither as text nor as bytes. */
-function expectSecretsStay(parties: readonly Party[]): void {
+/** Expects that no party's secret keys appear in another party's files, as text or as bytes. */
+function expectNoSharedSecrets(parties: readonly Party[]): void {
   for (const owner of parties) {
     const secrets = secretsOf(owner);
     expect(secrets.length, owner.name).toBeGreaterThan(0);
@@ -52,7 +52,7 @@ async function clientOf(party: Party, directory: string): Promise<Kv<string>> {
 }
 
 test.skipIf(process.platform !== "linux")(
-  "four parties found a cluster, grant rights, replace a party with one key offline, lose two disks, and found it again",
+  "following the multi-party guide, four parties create a cluster, replace a party, and restore after losing two disks",
   { timeout: 900_000 },
   async ({ annotate }) => {
     const folder = temporaryFolder();
@@ -111,7 +111,7 @@ test.skipIf(process.platform !== "linux")(
     await load.progress(5);
     await load.stop();
     await load.verify(kv);
-    expectSecretsStay([alice, bob, carol, dave, erin, offline]);
+    expectNoSharedSecrets([alice, bob, carol, dave, erin, offline]);
 
     for (const party of [carol, erin]) {
       await reader.servers.get(party.name)?.kill("SIGKILL");
@@ -130,7 +130,7 @@ test.skipIf(process.platform !== "linux")(
     await reader.through("kv get");
     expect(reader.left).toBe(0);
     await load.verify(await clientOf(erin, "q2"));
-    expectSecretsStay([alice, bob, carol, dave, erin, offline]);
+    expectNoSharedSecrets([alice, bob, carol, dave, erin, offline]);
     await annotate(`commands: ${[...reader.commands].map((entry) => entry.join(" ")).join(", ")}`);
   },
 );

@@ -20,11 +20,11 @@ function commands(text: string): string[][] {
   return found.map((line) => line.split(" ").slice(1));
 }
 
-/** The manual's new network, on this machine. */
+/** Maps the manual's new addresses to loopback. */
 const here = (word: string): string => word.replaceAll("10.1.0.", "127.0.1.");
 
 test.skipIf(!PROXY_WORKS)(
-  "a new network: the manual's commands bring the cluster back, with its data",
+  "after all addresses change, the documented commands bring the cluster back with its data",
   async () => {
     const cluster = await TestCluster.start(FAILOVER);
     expect(await cluster.kv(["put", "kept", "yes"])).toMatchObject({ code: 0 });

@@ -11,7 +11,7 @@ for (const { n, f } of variants(
     { n: 10, f: 3 },
   ],
 )) {
-  test(`n = ${n}: writes, reads and ranges, also with ${f} killed, who catch up`, async () => {
+  test(`a cluster of ${n} serves writes and reads with ${f} of its replicas killed, and they catch up after a restart`, async () => {
     const cluster = await TestCluster.start({ replicas: n });
     const kv = await cluster.connect({ timeoutMs: 60_000 });
     const load = new Load({ connections: [kv], writers: 8, readers: 1, strict: true, putTimeoutMs: 30_000 });

@@ -1,4 +1,4 @@
-/** The membership changes while real processes serve clients (protocol section 7), through the command line as people do it. */
+/** Membership changes through the command line, while real processes serve clients (protocol section 7). */
 import { existsSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -11,7 +11,7 @@ import { freeBasePort } from "../../support/ports.ts";
 import { compiled, run } from "../../support/programs.ts";
 import { SOAK } from "../../support/soak.ts";
 
-test("a replica joins under load, the leader is removed and retires, keys change, and nothing is lost", async () => {
+test("no write is lost while a replica joins, the leader is removed, and a member rotates its keys", async () => {
   const cluster = await TestCluster.start(FAILOVER);
   const load = new Load({ connections: [await cluster.connect()], writers: 4, strict: true, putTimeoutMs: 60_000 });
   await load.progress(20);
@@ -27,10 +27,10 @@ test("a replica joins under load, the leader is removed and retires, keys change
   expect(await cluster.kv(["init", "--rotate-key", join(cluster.home(2), "node.yaml")])).toMatchObject({ code: 0 });
   await change(cluster, ["rotate-key", join(cluster.home(2), "rotate.json")]);
   await load.progress(20);
-  // Of the four that are left the new one and the one with new keys are needed.
+  // With one of the four members down, the quorum needs both the new member and the one with rotated keys.
   await cluster.kill(3, "SIGKILL");
   await load.progress(20);
-  // A start with keys that the cluster file does not know.
+  // Replica 2 then restarts with keys that are not in the cluster file.
   await cluster.startOne(3);
   await cluster.votes(3);
   await cluster.kill(2, "SIGKILL");
@@ -43,7 +43,7 @@ test("a replica joins under load, the leader is removed and retires, keys change
 }, 240_000);
 
 if (SOAK)
-  test("a snapshot is saved after members changed, though kv has not followed that yet, and proves itself", async () => {
+  test("kv saves a verifiable snapshot after membership changes that it has not seen yet", async () => {
     const cluster = await TestCluster.start(FAILOVER);
     const file = join(cluster.folder, "later.qsnap");
     await cluster.kv(["put", "kept", "yes"]);
@@ -69,7 +69,7 @@ if (SOAK)
     expect(await run(compiled("cli/main"), init)).toMatchObject({ code: 0 });
   }, 240_000);
 
-test("a member moves: its admin port as well, and it is found there after a restart", async () => {
+test("a member serves its new ports after kv view set-address, also after a restart", async () => {
   const cluster = await TestCluster.start(FAILOVER);
   const port = await freeBasePort(1);
   const ports = ["--client-port", `${port}`, "--peer-port", `${port + 1}`, "--admin-port", `${port + 2}`];
@@ -89,22 +89,22 @@ test("a member moves: its admin port as well, and it is found there after a rest
 }, 120_000);
 
 if (SOAK)
-  test("a member that has moved and has other keys since loses its data: it begins where it was founded, and is told", async () => {
+  test("a member that loses its data after a key rotation or an address change recovers and votes again", async () => {
     const cluster = await TestCluster.start(FAILOVER);
     expect(await cluster.kv(["put", "before", "1"])).toMatchObject({ code: 0 });
     expect(await cluster.kv(["init", "--rotate-key", join(cluster.home(3), "node.yaml")])).toMatchObject({ code: 0 });
     await change(cluster, ["rotate-key", join(cluster.home(3), "rotate.json")]);
-    await losesItsData(cluster, 3, cluster.member(3).adminPort);
+    await wipeAndRecover(cluster, 3, cluster.member(3).adminPort);
     const port = await freeBasePort(1);
     const ports = ["--client-port", `${port}`, "--peer-port", `${port + 1}`, "--admin-port", `${port + 2}`];
     await change(cluster, ["set-address", "3", ...ports]);
     await votesAt(port + 2);
-    await losesItsData(cluster, 3, port + 2);
+    await wipeAndRecover(cluster, 3, port + 2);
     expect(await cluster.kv(["put", "after", "2"], { timeoutMs: 60_000 })).toMatchObject({ code: 0 });
   }, 240_000);
 
-/** Killed, and started again with its keys and files alone. */
-async function losesItsData(cluster: TestCluster, replica: number, adminPort: number): Promise<void> {
+/** Kills the replica, deletes its data, restarts it, and waits until it votes. */
+async function wipeAndRecover(cluster: TestCluster, replica: number, adminPort: number): Promise<void> {
   await cluster.wipe(replica);
   await cluster.startOne(replica);
   await votesAt(adminPort);
@@ -120,7 +120,7 @@ async function votesAt(adminPort: number): Promise<void> {
 }
 
 if (SOAK)
-  test("a member without its data, back after everybody it knew was replaced, is told of the new members, and goes on", async () => {
+  test("a wiped member rejoins and votes after all the members it knew were replaced", async () => {
     const cluster = await TestCluster.start(FAILOVER);
     expect(await cluster.kv(["put", "before", "1"])).toMatchObject({ code: 0 });
     await cluster.wipe(3);
@@ -139,7 +139,7 @@ if (SOAK)
   }, 240_000);
 
 if (SOAK)
-  test("the only member is replaced by one that joins it, again and again, each time by somebody who knows none of the members", async () => {
+  test("clients with the original cluster file still find the cluster after its only member is replaced twice", async () => {
     const cluster = await TestCluster.start({ replicas: 1 });
     expect(await cluster.kv(["put", "kept", "yes"])).toMatchObject({ code: 0 });
     for (const id of [1, 2]) {
@@ -147,7 +147,7 @@ if (SOAK)
       await change(cluster, ["replace", `${id - 1}`, join(folder, "join.json")]);
     }
     expect(await cluster.kv(["get", "kept"])).toMatchObject({ code: 0, stdout: "yes\n" });
-    // Nobody answers any more where the cluster file says: administrators and programs know the way all the same.
+    // No address in the cluster file is in use any more, but kv and the SDK still find the cluster.
     expect(await cluster.kv(["client", "list"])).toMatchObject({ code: 0 });
     const kv = await connect({ cluster: cluster.clusterPath });
     onTestFinished(() => kv.close());

@@ -1,11 +1,11 @@
-/** Admin HTTP of a running replica (docs/operating/monitoring.md): what it tells, and when it is not ready. */
+/** The admin HTTP endpoints of a running replica (docs/operating/monitoring.md). */
 import { expect, test } from "vitest";
 import { TestCluster } from "../../support/cluster.ts";
 import { eventually } from "../../support/eventually.ts";
 
 const DIGEST = expect.stringMatching(/^[0-9a-f]{64}$/);
 
-test("livez, readyz, metrics and status of a cluster that works, and of one that lost its quorum", async () => {
+test("/livez, /readyz, /metrics and /status report a healthy cluster, and then its loss of quorum", async () => {
   const cluster = await TestCluster.start();
   const kv = await cluster.connect();
   for (let index = 0; index < 20; index++) await kv.put(`key/${index}`, "value");

@@ -33,7 +33,7 @@ class Clocks {
     await this.#cluster.startAll((replica) => ({ env: this.#environment(this.#file(replica)) }));
   }
 
-  /** For a program that ends soon: its clock is ahead by so much. */
+  /** The environment for a short-lived program whose clock is `aheadS` seconds ahead. */
   environment(aheadS: number): NodeJS.ProcessEnv {
     const file = join(this.#cluster.folder, "clock-of-a-client");
     writeFileSync(file, String(aheadS));
@@ -45,7 +45,7 @@ class Clocks {
   }
 }
 
-test("kv on a machine whose clock is wrong by hours or years, both ways", async () => {
+test("kv reads, writes and sets correct expiry times although the client's clock is off by hours or years", async () => {
   const cluster = await TestCluster.start({ clients: "listed" });
   const clocks = new Clocks(cluster);
   const keys = (await cluster.kv(["id", "-o", "json"])).stdout;
@@ -67,7 +67,7 @@ async function alarmsOf(cluster: TestCluster, replica: number): Promise<string[]
   return (await cluster.status(replica)).alarms.map(({ code }) => code);
 }
 
-test("clocks that were ahead everywhere are set right: writes go on, and an alarm says how far the cluster's time is ahead", async () => {
+test("after all clocks are set back by 10 minutes, writes succeed and TIME_AHEAD reports the offset", async () => {
   const cluster = await TestCluster.create();
   const clocks = new Clocks(cluster);
   clocks.set(10 * MINUTE_S);
@@ -85,7 +85,7 @@ test("clocks that were ahead everywhere are set right: writes go on, and an alar
 });
 
 if (SOAK)
-  test("the clock of one machine jumps by a day, both ways: writes go on, and that replica says that its clock is wrong", async () => {
+  test("when the leader's clock jumps by a day in either direction, writes succeed and only the leader raises CLOCK_WRONG", async () => {
     const cluster = await TestCluster.create();
     const clocks = new Clocks(cluster);
     clocks.set(0);
@@ -107,10 +107,10 @@ if (SOAK)
 if (SOAK)
   test.each([
     ["years ahead", 5 * YEAR_S],
-    ["at its beginning", -50 * YEAR_S],
+    ["50 years behind", -50 * YEAR_S],
     ["two hours behind", -2 * HOUR_S],
   ])(
-    "the first leader starts with its clock %s: writes go on at the right time, and it says that its clock is wrong",
+    "a first leader whose clock is %s raises CLOCK_WRONG, and writes succeed without a leader change",
     async (_how, aheadS) => {
       const cluster = await TestCluster.create();
       const clocks = new Clocks(cluster);

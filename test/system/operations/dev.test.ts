@@ -10,7 +10,7 @@ import { freeBasePort } from "../../support/ports.ts";
 import { compiled, isRunning, Program, run } from "../../support/programs.ts";
 import { SOAK } from "../../support/soak.ts";
 
-/** Runs `kv dev` until it has printed its commands; the processes it runs, by replica. */
+/** Starts `kv dev` and waits until it has printed its commands. `pids` is indexed by replica id. */
 async function startDev(args: readonly string[]): Promise<{ dev: Program; pids: readonly number[] }> {
   const dev = new Program(compiled("cli/main"), ["dev", ...args]);
   onTestFinished(async () => {
@@ -22,7 +22,7 @@ async function startDev(args: readonly string[]): Promise<{ dev: Program; pids: 
   return { dev, pids };
 }
 
-test("kv dev starts a cluster, Ctrl-C stops every replica, and the next one goes on with the data", async () => {
+test("kv dev starts a cluster, stops every replica on Ctrl-C, and keeps the data for the next run", async () => {
   const folder = temporaryFolder();
   const dir = join(folder, "dev");
   const args = ["--dir", dir, "--base-port", String(await freeBasePort(4))];
@@ -53,7 +53,7 @@ test("kv dev starts a cluster, Ctrl-C stops every replica, and the next one goes
   await eventually(() => !second.pids.some(isRunning));
 });
 
-test("kv dev follows the membership: who retires has not failed, and the next start runs the members of the newest view", async () => {
+test("kv dev reports a removed replica as retired, and starts the current members on the next run", async () => {
   const dir = join(temporaryFolder(), "dev");
   const basePort = await freeBasePort(5);
   const args = ["--dir", dir, "--base-port", String(basePort)];
@@ -83,14 +83,14 @@ test("kv dev follows the membership: who retires has not failed, and the next st
 });
 
 if (SOAK)
-  test("the console can put a replica into each fault and back, and the cluster goes on", async () => {
+  test("the kv dev controls freeze, stop, isolate, corrupt and restore a replica while the cluster keeps serving", async () => {
     const dir = join(temporaryFolder(), "dev");
     const basePort = await freeBasePort(4);
     const { dev } = await startDev(["--dir", dir, "--base-port", String(basePort)]);
     const cluster = join(dir, "cluster.json");
     const control = findDevControl(cluster);
     const conditionOf = async (replica: number) => (await control?.replicas())?.[replica]?.condition;
-    /** What replica 3 says about its links. */
+    /** The state of replica 3's links, as it reports them. */
     const connected = async (): Promise<boolean[]> => {
       const answer = await fetch(`http://127.0.0.1:${basePort + 32}/status`);
       const { peers } = (await answer.json()) as { peers: { connected: boolean }[] };

@@ -1,4 +1,4 @@
-/** What happens to any service on a machine, and must not end a replica (docs/operating/deploy.md). */
+/** Routine events on a server (docs/operating/deploy.md). */
 import { execFileSync } from "node:child_process";
 import { closeSync, constants, openSync, rmSync, writeSync } from "node:fs";
 import { join } from "node:path";
@@ -22,7 +22,7 @@ function stuckPipe(path: string): number {
   return pipe;
 }
 
-test("a log that nobody reads, and the signals of log rotation", async () => {
+test("a replica keeps serving with a blocked stderr pipe, and survives SIGHUP, SIGUSR1 and SIGUSR2", async () => {
   const cluster = await TestCluster.create({ replicas: 1 });
   const server = await cluster.startOne(0, {
     args: ["--log-level", "debug"],
@@ -37,7 +37,7 @@ test("a log that nobody reads, and the signals of log rotation", async () => {
   expect(await server.kill("SIGTERM")).toEqual({ code: 0, signal: null });
 });
 
-test("a first start without any data directory says that the cluster cannot begin, and why", async () => {
+test("replicas fail with STORAGE_UNFOUNDED if none of them has a data directory at the first start", async () => {
   const cluster = await TestCluster.create();
   const ended = cluster.ids.map(async (id) => {
     rmSync(join(cluster.home(id), "data"), { recursive: true });

@@ -1,6 +1,6 @@
 /**
- * The admin ports of real replicas, asked from another machine (protocol section 2, "The admin port"). Everything runs on loopback,
- * but the programs are made to take no address for one of their own machine (files/this-machine.ts).
+ * Remote access to the admin ports of real replicas (protocol section 2, "The admin port"). Everything runs on loopback, but the
+ * programs are patched to treat every address as remote (files/this-machine.ts).
  */
 import { appendFileSync, renameSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -27,19 +27,19 @@ syncBuiltinESMExports();
 `;
 
 /** For every program that the test starts from now on, 127.0.0.1 is the address of another machine. */
-function moveApart(): void {
+function treatLoopbackAsRemote(): void {
   const file = join(temporaryFolder(), "no-own-address.mjs");
   writeFileSync(file, NO_OWN_ADDRESS);
   vi.stubEnv("NODE_OPTIONS", `--import=${pathToFileURL(file).href}`);
   onTestFinished(() => void vi.unstubAllEnvs());
 }
 
-test("kv status, kv view and kv snapshot save work from afar with a key, and nobody reads the status without one", async () => {
-  moveApart();
+test("kv status, view and snapshot save work remotely with a key, and /status rejects remote requests without one", async () => {
+  treatLoopbackAsRemote();
   const cluster = await TestCluster.create({ clients: "listed" });
   await cluster.launchAll();
   for (const id of cluster.ids) await eventually(async () => (await cluster.http(id, "/readyz")).code === 200);
-  // kv would find the keys beside the cluster file by itself.
+  // Otherwise kv would find the keys next to the cluster file.
   const [client, admin, stranger] = ["client.key", "admin.key", "stranger.key"].map((name) =>
     join(cluster.folder, name),
   ) as [string, string, string];
@@ -73,7 +73,7 @@ test("kv status, kv view and kv snapshot save work from afar with a key, and nob
 }, 300_000);
 
 test.skipIf(MISSING !== null)(
-  `with a node.yaml of the released package everybody reads the status, and the replica warns of that${MISSING ? ` (skipped: ${MISSING})` : ""}`,
+  `with an old release's node.yaml, /status stays open to remote requests, and the replica logs a warning${MISSING ? ` (skipped: ${MISSING})` : ""}`,
   async () => {
     const basePort = await freeBasePort(1);
     const cluster = await clusterMadeBy(releasedPrograms(), {
@@ -91,7 +91,7 @@ test.skipIf(MISSING !== null)(
     };
     // No other machine reaches a port on loopback.
     expect(await oneRun()).toEqual({ status: 200, warnings: 0 });
-    moveApart();
+    treatLoopbackAsRemote();
     expect(await oneRun()).toEqual({ status: 200, warnings: 1 });
     appendFileSync(join(cluster.home(0), "node.yaml"), "admin: { access: all }\n");
     expect(await oneRun()).toEqual({ status: 200, warnings: 0 });

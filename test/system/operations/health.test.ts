@@ -1,4 +1,4 @@
-/** /readyz, the metrics and `kv status` of real replicas say whether the cluster serves, and a lone survivor gives its data away. */
+/** /readyz, the metrics and `kv status` show whether the cluster serves, and a lone surviving replica still serves local reads. */
 
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -24,7 +24,7 @@ async function loseDisk(cluster: TestCluster, replica: number): Promise<void> {
 }
 
 test.each(variants(["bft"], ["cft"]))(
-  "%s: replicas become ready without any client, after every kind of start",
+  "%s: replicas become ready without client traffic after a first start, a restart, a crash and a lost disk",
   async (mode) => {
     const cluster = await TestCluster.start({ ...FAILOVER, mode, replicas: mode === "bft" ? 4 : 3 });
     await allReady(cluster);
@@ -48,7 +48,7 @@ test.each(variants(["bft"], ["cft"]))(
   300_000,
 );
 
-test("frozen replicas and lost disks are no quorum, and the last replica still gives its data", async () => {
+test("paused or wiped replicas do not count towards readiness, and a lone surviving replica serves local reads", async () => {
   const cluster = await TestCluster.start(FAILOVER);
   const kv = await cluster.connect();
   // The client stays open: closing it sends a request, and a replica whose requests wait for 10 s no longer counts as voting.
@@ -87,7 +87,7 @@ test("frozen replicas and lost disks are no quorum, and the last replica still g
   }
 }, 300_000);
 
-test("a removed member leaves the metrics", async () => {
+test("a removed member disappears from the metrics", async () => {
   const cluster = await TestCluster.start({ mode: "cft", replicas: 2 });
   await eventually(async () => expect(await cluster.metric(0, "quorate_replica_connected")).toBe(1));
   await change(cluster, ["remove", "1"]);
@@ -98,7 +98,7 @@ test("a removed member leaves the metrics", async () => {
 });
 
 if (SOAK)
-  test("a new machine with an edited cluster file blames the file, not the others, and its advice works", async () => {
+  test("a wiped replica with an edited cluster file exits with an error about that file, and kv recover fixes it", async () => {
     const cluster = await TestCluster.start(FAILOVER);
     await allReady(cluster);
     await loseDisk(cluster, 3);

@@ -13,7 +13,7 @@ import { variants } from "../../support/soak.ts";
 const KV = fileURLToPath(compiled("cli/main"));
 const HAS_SCRIPT = spawnSync("script", ["--version"], { encoding: "utf8" }).stdout?.includes("util-linux") === true;
 /** Prints its own id, and those of a child, an orphan and a daemon. */
-const FAMILY = `a=$(sleep 100 >/dev/null & echo $!); b=$(setsid sleep 100 >/dev/null & echo $!); sleep 100 & echo "ids $$ $! $a $b"; wait`;
+const PROCESS_TREE = `a=$(sleep 100 >/dev/null & echo $!); b=$(setsid sleep 100 >/dev/null & echo $!); sleep 100 & echo "ids $$ $! $a $b"; wait`;
 
 function started(cluster: TestCluster, file: string, args: readonly string[]): Program {
   const program = new Program(file, args, { env: { KV_CLUSTER: cluster.clusterPath }, cwd: cluster.folder });
@@ -44,7 +44,7 @@ const childrenOf = (id: number): string[] =>
 
 const gone = (ids: readonly number[]) => eventually(() => expect(ids.filter(isRunning)).toEqual([]));
 
-test("they wait for a cluster that starts later unless a timeout is set, outlive the signals of a logout, and end at SIGTERM", async () => {
+test("long-running kv commands wait for the cluster unless a timeout is set, survive SIGHUP, and exit on SIGTERM", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const kv = await cluster.connect();
   const { id } = await kv.lease(3_600);
@@ -90,11 +90,11 @@ test("they wait for a cluster that starts later unless a timeout is set, outlive
   }
 });
 
-test("SIGTERM ends kv watch with its command, and also if nobody reads its output", async () => {
+test("SIGTERM stops kv watch and its child processes, and also stops a kv watch whose stdout is blocked", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const kv = await cluster.connect();
   await kv.put("a", "x".repeat(500_000));
-  const running = kvOn(cluster, "watch", "--from-revision", "1", "--", "sh", "-c", FAMILY);
+  const running = kvOn(cluster, "watch", "--from-revision", "1", "--", "sh", "-c", PROCESS_TREE);
   const ids = await idsOf(running);
   expect((await running.kill("SIGTERM")).code).toBe(0);
   expect(ids.filter(isRunning)).toEqual([]);
@@ -102,7 +102,7 @@ test("SIGTERM ends kv watch with its command, and also if nobody reads its outpu
   expect((await started(cluster, "sh", ["-c", lines]).exited).code).toBe(0);
 });
 
-test("a watch on a cluster that was replaced says so", async () => {
+test("kv watch exits with an error when a different cluster takes over the address", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   await (await cluster.connect()).put("a", "1");
   const watch = kvOn(cluster, "watch", "--from-revision", "1");
@@ -117,8 +117,8 @@ test("a watch on a cluster that was replaced says so", async () => {
   await replacement.kill("SIGTERM");
 });
 
-describe("the command of kv lock", () => {
-  test("and its children end when kv is killed or stopped, or the lock is taken away", async () => {
+describe("kv lock", () => {
+  test("terminates its command and all descendants when kv is killed or paused, or loses the lock", async () => {
     const cluster = await TestCluster.start({ replicas: 1 });
     const kv = await cluster.connect();
     const ways: Record<string, (holder: Program) => unknown> = {
@@ -129,7 +129,7 @@ describe("the command of kv lock", () => {
     };
     // The lock of a killed or stopped holder is free only when its lease expires.
     const ends = variants(["quit", "deleted"], ["killed", "stopped"]).map(async (name) => {
-      const holder = kvOn(cluster, "lock", name, "--", "sh", "-c", FAMILY);
+      const holder = kvOn(cluster, "lock", name, "--", "sh", "-c", PROCESS_TREE);
       const ids = await idsOf(holder);
       await ways[name]?.(holder);
       if (name === "deleted") await gone(ids);
@@ -141,7 +141,7 @@ describe("the command of kv lock", () => {
     expect(await Promise.all(ends)).toEqual(variants([131, 4], [null, 4]));
   });
 
-  test("gets standard input, and a try takes only a free lock", async () => {
+  test("passes stdin and the exit code through, and with --wait 0 takes only a free lock", async () => {
     const cluster = await TestCluster.start({ replicas: 1 });
     const holder = kvOn(cluster, "lock", "job", "--wait", "0", "--", "sh", "-c", "echo working; cat; exit 7");
     await printed(holder, "working");
@@ -150,50 +150,56 @@ describe("the command of kv lock", () => {
     expect([(await holder.exited).code, holder.stdout, holder.stderr]).toEqual([7, "working\nall of it", ""]);
   });
 
-  test.skipIf(!HAS_SCRIPT)("has the terminal, and gets each signal once (needs script of util-linux)", async () => {
-    const cluster = await TestCluster.start({ replicas: 1 });
-    writeFileSync(
-      join(cluster.folder, "count.cjs"),
-      `let n = 0; process.on("SIGINT", () => console.log("got", ++n)).on("SIGUSR2", () => process.exit(n));
+  test.skipIf(!HAS_SCRIPT)(
+    "gives its command the terminal, and delivers each signal once (needs util-linux script)",
+    async () => {
+      const cluster = await TestCluster.start({ replicas: 1 });
+      writeFileSync(
+        join(cluster.folder, "count.cjs"),
+        `let n = 0; process.on("SIGINT", () => console.log("got", ++n)).on("SIGUSR2", () => process.exit(n));
        require("fs").openSync("/dev/tty"); console.log("ids " + process.ppid); setTimeout(() => {}, 100000);`,
-    );
-    const terminal = inTerminal(
-      cluster,
-      `trap : INT; echo | kv lock job -- '${process.execPath}' count.cjs; echo "code $?"`,
-    );
-    const [kv] = (await idsOf(terminal)) as [number];
-    const before = childrenOf(kv);
-    terminal.type("\x03");
-    await printed(terminal, "got");
-    // The kernel merges equal signals that wait. kv has taken the first when it has started a new witness.
-    await eventually(() => expect(childrenOf(kv).some((id) => !before.includes(id))).toBe(true));
-    process.kill(kv, "SIGINT");
-    await eventually(() => expect(terminal.stdout.match(/got/g)?.length).toBeGreaterThan(1));
-    process.kill(kv, "SIGUSR2");
-    await printed(terminal, "code");
-    expect(terminal.stdout).toContain("code 2");
+      );
+      const terminal = inTerminal(
+        cluster,
+        `trap : INT; echo | kv lock job -- '${process.execPath}' count.cjs; echo "code $?"`,
+      );
+      const [kv] = (await idsOf(terminal)) as [number];
+      const before = childrenOf(kv);
+      terminal.type("\x03");
+      await printed(terminal, "got");
+      // The kernel merges identical pending signals. kv has handled the first one once it has started a new witness process.
+      await eventually(() => expect(childrenOf(kv).some((id) => !before.includes(id))).toBe(true));
+      process.kill(kv, "SIGINT");
+      await eventually(() => expect(terminal.stdout.match(/got/g)?.length).toBeGreaterThan(1));
+      process.kill(kv, "SIGUSR2");
+      await printed(terminal, "code");
+      expect(terminal.stdout).toContain("code 2");
 
-    const loop = inTerminal(
-      cluster,
-      `for i in 1 2; do kv lock job -- sh -c 'echo working; exec sleep 100'; echo on >went; done`,
-    );
-    await printed(loop, "working");
-    loop.type("\x03");
-    await loop.exited;
-    expect(() => readFileSync(join(cluster.folder, "went"))).toThrow(/ENOENT/);
-  });
+      const loop = inTerminal(
+        cluster,
+        `for i in 1 2; do kv lock job -- sh -c 'echo working; exec sleep 100'; echo on >went; done`,
+      );
+      await printed(loop, "working");
+      loop.type("\x03");
+      await loop.exited;
+      expect(() => readFileSync(join(cluster.folder, "went"))).toThrow(/ENOENT/);
+    },
+  );
 
-  test.skipIf(!HAS_SCRIPT)("ends with its children in a terminal, too (needs script of util-linux)", async () => {
-    const cluster = await TestCluster.start({ replicas: 1 });
-    const kv = await cluster.connect();
-    const hold = (name: string) =>
-      inTerminal(cluster, `kv lock ${name} -- sh -c '${FAMILY}'; echo "code $?"; sleep 100`);
-    const [lost, closed] = [hold("lost"), hold("closed")];
-    const ids = [...(await idsOf(lost)), ...(await idsOf(closed))];
-    await kv.deletePrefix("lost/");
-    closed.signal("SIGKILL");
-    await printed(lost, "code 4");
-    await gone(ids);
-    await eventually(async () => expect(await kv.count({ prefix: "closed/" })).toBe(0), { timeoutMs: 15_000 });
-  });
+  test.skipIf(!HAS_SCRIPT)(
+    "terminates its command and all descendants on lock loss or terminal hangup (needs util-linux script)",
+    async () => {
+      const cluster = await TestCluster.start({ replicas: 1 });
+      const kv = await cluster.connect();
+      const hold = (name: string) =>
+        inTerminal(cluster, `kv lock ${name} -- sh -c '${PROCESS_TREE}'; echo "code $?"; sleep 100`);
+      const [lost, closed] = [hold("lost"), hold("closed")];
+      const ids = [...(await idsOf(lost)), ...(await idsOf(closed))];
+      await kv.deletePrefix("lost/");
+      closed.signal("SIGKILL");
+      await printed(lost, "code 4");
+      await gone(ids);
+      await eventually(async () => expect(await kv.count({ prefix: "closed/" })).toBe(0), { timeoutMs: 15_000 });
+    },
+  );
 });

@@ -23,7 +23,7 @@ const rules = groups.flatMap((group) => group.rules);
 const { panels } = JSON.parse(read("grafana.json")) as { panels: Panel[] };
 
 /** Labels that Prometheus adds itself. */
-const OF_PROMETHEUS = ["job", "instance", "le"];
+const PROMETHEUS_LABELS = ["job", "instance", "le"];
 
 /** Each metric in an expression, with the labels by which the expression selects. */
 function wantedBy(expr: string): { name: string; labels: string[] }[] {
@@ -50,12 +50,12 @@ test("every metric and label of the dashboard and of the alert rules exists in a
     const [, sample] = new RegExp(`^${name}\\{([^}]*)\\}`, "m").exec(text) ?? [];
     // A counter of faults has no sample before the first fault.
     if (sample === undefined) continue;
-    const known = [...OF_PROMETHEUS, ...[...sample.matchAll(/(\w+)=/g)].map(([, label]) => label)];
+    const known = [...PROMETHEUS_LABELS, ...[...sample.matchAll(/(\w+)=/g)].map(([, label]) => label)];
     expect(known, name).toEqual(expect.arrayContaining(labels));
   }
 });
 
-test("every alert says what has happened and what to do", () => {
+test("every alert rule has a unique name, a severity, a summary and a remedy", () => {
   expect(new Set(rules.map(({ alert }) => alert)).size).toBe(rules.length);
   for (const { alert, labels, annotations } of rules) {
     expect(["warning", "critical"], alert).toContain(labels.severity);

@@ -1,4 +1,4 @@
-/** `kv` in other places than a plain Linux network: behind proxies that speak only TLS, on Windows, and with an edited cluster file. */
+/** `kv` in unusual environments: behind TLS-only proxies, on Windows, and with an edited cluster file. */
 import { existsSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { connect } from "node:net";
 import { join } from "node:path";
@@ -22,7 +22,7 @@ function succeeding(options: Parameters<typeof run>[2], ...first: string[]) {
   };
 }
 
-test.skipIf(!PROXY_WORKS)("clients and administrators get through proxies that speak only TLS", async () => {
+test.skipIf(!PROXY_WORKS)("client and administrator commands work through TLS-only proxies", async () => {
   const cluster = await TestCluster.start({ replicas: 1, proxied: true, clients: "listed" });
   const certificate = madeCertificate(cluster.folder, "proxy");
   const { host, clientPort, adminPort } = cluster.member(0);
@@ -55,7 +55,7 @@ test.skipIf(!PROXY_WORKS)("clients and administrators get through proxies that s
   expect(await kv("status")).toContain("reachable=1");
 });
 
-test("kv retention set keeps the other limits, also beside other administrators and without a client's key", async () => {
+test("kv retention set preserves the other limits, also with a concurrent change or without a client key", async () => {
   const cluster = await TestCluster.start({ replicas: 1, clients: "listed" });
   const kv = succeeding({}, "--cluster", cluster.clusterPath);
   const administrators = [join(cluster.directory, "admin.key")];
@@ -79,7 +79,7 @@ test("kv retention set keeps the other limits, also beside other administrators 
   expect(await cluster.kv(["retention", "set"])).toMatchObject({ code: 2 });
 });
 
-test("an edited cluster file: the server, kv and a snapshot say what differs and which command makes that change", async () => {
+test("after the cluster file is edited, kv-server and kv name the edit and the command to use instead", async () => {
   const cluster = await TestCluster.start({ replicas: 1, clients: "listed" });
   const kv = succeeding({}, "--cluster", cluster.clusterPath);
   const snapshot = join(cluster.folder, "saved.qsnap");
@@ -128,7 +128,7 @@ Object.defineProperty(process, "platform", { get: () => (/node-gyp-build|uws|sod
 `;
 
 test.skipIf(process.platform !== "linux")(
-  "kv creates, runs, saves and restores a cluster without what Windows refuses",
+  "kv creates, runs, saves and restores a cluster under emulated Windows restrictions",
   async () => {
     const cwd = temporaryFolder();
     writeFileSync(join(cwd, "windows.mjs"), LIKE_WINDOWS);

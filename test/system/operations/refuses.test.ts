@@ -1,4 +1,4 @@
-/** Starts that must fail: one line that says what to do, the exit code that fits, nothing changed (docs/reference/errors.md). */
+/** Failed starts print one line that says what to do, use the right exit code, and change nothing (docs/reference/errors.md). */
 import { chmodSync, existsSync, mkdirSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -8,7 +8,7 @@ import { occupy, TestCluster, temporaryFolder } from "../../support/cluster.ts";
 import { compiled, type Ended, run } from "../../support/programs.ts";
 import { searched } from "../../support/soak.ts";
 
-/** Starts a replica that must refuse, and gives what it said. Exit code 1: another start may succeed. */
+/** Starts a replica that must refuse to run, and returns its stderr. Exit code 1 means that a retry may succeed. */
 async function refusal(cluster: TestCluster, replica: number, exitCode = 2): Promise<string> {
   const config = join(cluster.home(replica), "node.yaml");
   return expectRefusal(await run(compiled("server/main"), ["--config", config, "--log-level", "error"]), exitCode);
@@ -20,7 +20,7 @@ function expectRefusal({ code, stdout, stderr }: Ended, exitCode: number): strin
   return stderr;
 }
 
-test("a second server on one directory", async () => {
+test("a second kv-server on the same data directory exits with STORAGE_LOCKED, and the first keeps serving", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const said = await refusal(cluster, 0, 1);
   expect(said).toContain("[STORAGE_LOCKED]");
@@ -28,7 +28,7 @@ test("a second server on one directory", async () => {
   expect((await cluster.kv(["put", "still", "served"])).code).toBe(0);
 });
 
-test("the data directory of the only replica that was removed after the founding", async () => {
+test("a single-replica cluster refuses to start without its data directory, and starts once it is restored", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const kv = await cluster.connect();
   await kv.put("a", "1");
@@ -47,7 +47,7 @@ test("the data directory of the only replica that was removed after the founding
   await kv.put("a", "2");
 });
 
-test("a cluster file of another cluster, and one in which another member's key was changed", async () => {
+test("kv-server exits with CLUSTER_MISMATCH if the cluster file has another cluster id or a changed member key", async () => {
   const cluster = await TestCluster.start();
   const kv = await cluster.connect();
   await kv.put("a", "1");
@@ -74,7 +74,7 @@ test("a cluster file of another cluster, and one in which another member's key w
   await cluster.agreement();
 });
 
-test("ports in use, keys that others may read, files that are missing or wrong", async () => {
+test("kv-server exits with a specific error for a busy port, and for an unsafe, missing or invalid key or config file", async () => {
   const cluster = await TestCluster.create();
   const [client, peer, admin] = [0, 1, 2].map((replica) => cluster.member(replica));
   if (!client || !peer || !admin) throw new Error("a cluster of four has three members");
@@ -101,7 +101,7 @@ test("ports in use, keys that others may read, files that are missing or wrong",
   expect(existsSync(join(cluster.home(3), "data", "journal"))).toBe(false);
 });
 
-test("kv-server says what it takes: its words, its environment, and config validate", async () => {
+test("kv-server --help lists its options and environment variables, and config validate accepts a valid file", async () => {
   const server = (...args: string[]): Promise<Ended> => run(compiled("server/main"), args);
   const help = await server("--help");
   expect(help.code).toBe(0);
@@ -122,7 +122,7 @@ test("kv-server says what it takes: its words, its environment, and config valid
   expect(valid).toMatchObject({ code: 0, stdout: expect.stringContaining("is valid: replica 0 of 4") });
 });
 
-test("kv init into an existing directory, and kv with bad input, change nothing", async () => {
+test("kv rejects bad input with exit code 2 and one line, and kv init leaves an existing directory untouched", async () => {
   const folder = temporaryFolder();
   const dir = join(folder, "here");
   mkdirSync(dir);

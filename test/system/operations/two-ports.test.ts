@@ -40,7 +40,7 @@ async function answersTo(cluster: TestCluster, identity: Identity): Promise<(num
 }
 
 test.skipIf(!PROXY_WORKS)(
-  "status, backup, etcd's status, a join and a recovery need no admin port, and a removed member reads nothing",
+  "status, backup, join and recovery work without the admin port, and a removed member's key is rejected",
   async () => {
     vi.stubEnv("QUORATE_LISTEN_ADMIN_HOST", HIDDEN.QUORATE_LISTEN_ADMIN_HOST);
     onTestFinished(() => void vi.unstubAllEnvs());
@@ -76,7 +76,7 @@ test.skipIf(!PROXY_WORKS)(
 );
 
 test.skipIf(MISSING !== null || !PROXY_WORKS)(
-  `kv of each release gets status and backup from replicas of both${SKIPPED}`,
+  `the old and the current kv get status and save snapshots from a mixed-version cluster${SKIPPED}`,
   async () => {
     const released = releasedPrograms("ec15e44a");
     const sizes = { mode: "bft", replicas: 4, basePort: await freeBasePort(4), checkpointPeriod: 1_000 } as const;
@@ -89,7 +89,7 @@ test.skipIf(MISSING !== null || !PROXY_WORKS)(
     await output(cluster, ["snapshot", "save", join(cluster.folder, "new.qsnap")]);
     expect(await output(cluster, ["status"], released.kv)).toContain("reachable=3");
     await output(cluster, ["snapshot", "save", join(cluster.folder, "old.qsnap")], released.kv);
-    // A frame that it does not know would count as a fault.
+    // An old replica would count an unknown frame as a fault.
     expect((await cluster.faults(0)).filter(({ source }) => source === "gateway")).toEqual([]);
   },
   300_000,

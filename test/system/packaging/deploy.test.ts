@@ -1,4 +1,4 @@
-/** The files in deploy/, as their own tools and a real API server judge them. `npm run test:deploy` runs them. */
+/** Validates the files in deploy/ with their own tools and a real API server. `npm run test:deploy` runs them. */
 import { spawnSync } from "node:child_process";
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
@@ -70,15 +70,15 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(folder, { recursive: true, force: true }));
 
-describe.skipIf(lacks("the chart", "helm"))("the chart", () => {
-  test("passes helm lint in both modes", () => {
+describe.skipIf(lacks("the chart", "helm"))("the Helm chart", () => {
+  test("passes helm lint for a whole cluster and for a single party's replica", () => {
     const whole = [...BASE, "--set-file", `cluster=${folder}/linted/cluster.json`, ...EVERYTHING];
     for (const values of [whole, MODES["party with everything"]]) {
       expect(tool("helm", "lint", "--strict", CHART, ...values)).toMatchObject({ status: 0, stderr: "" });
     }
   });
 
-  test("shows other parties two ports of its member, and sets only variables that exist", () => {
+  test("exposes only a party's client and peer ports, and sets only known environment variables", () => {
     const objects = rendered(MODES["party with everything"]);
     const open = objects.find(({ metadata }) => metadata.name === "quorate-public");
     expect(open?.spec.ports?.map(({ port }) => port)).toEqual([7_020, 7_021]);
@@ -92,7 +92,7 @@ describe.skipIf(lacks("the chart", "helm"))("the chart", () => {
     expect(unknownVariables(env, SETTINGS)).toEqual([]);
   });
 
-  test("mounts its backup claim at once, with a Job that is replaced instead of changed", () => {
+  test("mounts the backup volume claim at install time with a Job, and renames the Job when its spec changes", () => {
     const ofKind = (wanted: string, ...values: string[]) =>
       rendered([...WHOLE, "--set=backup.enabled=true", ...values]).filter(({ kind }) => kind === wanted);
     const [job] = ofKind("Job");
@@ -105,7 +105,7 @@ describe.skipIf(lacks("the chart", "helm"))("the chart", () => {
     expect(ofKind("Job", "--set=backup.existingClaim=mine")).toEqual([]);
   });
 
-  test("names no user or group if the platform assigns them", () => {
+  test("sets no user or group id if the platform assigns them", () => {
     const ids = /"(runAsUser|runAsGroup|fsGroup)"/;
     expect(JSON.stringify(rendered(WHOLE))).toMatch(ids);
     expect(JSON.stringify(rendered([...MODES["with assigned ids"], "--set=securityContext.runAsUser=5"]))).not.toMatch(
@@ -113,14 +113,14 @@ describe.skipIf(lacks("the chart", "helm"))("the chart", () => {
     );
   });
 
-  test("lets no pod be evicted if f is 0", () => {
+  test("sets a disruption budget of 0 if the cluster tolerates no faults", () => {
     const cluster = JSON.parse(readFileSync(join(folder, "pods/cluster.json"), "utf8"));
     writeFileSync(join(folder, "f0.json"), JSON.stringify({ ...cluster, f: 0 }));
     const objects = rendered([...BASE, "--set-file", `cluster=${folder}/f0.json`]);
     expect(objects.find(({ kind }) => kind === "PodDisruptionBudget")?.spec).toMatchObject({ maxUnavailable: 0 });
   });
 
-  test("reads a cluster.json that Windows has saved", () => {
+  test("accepts a cluster.json with a byte order mark and CRLF line endings", () => {
     expect(rendered([...BASE, "--set-file", `cluster=${folder}/windows.json`])).toEqual(rendered(WHOLE));
   });
 
@@ -134,13 +134,13 @@ describe.skipIf(lacks("the chart", "helm"))("the chart", () => {
     [/tolerates only f=1/, [...WHOLE, "--set=disruptionBudget.maxUnavailable=2"]],
     [/needs monitoring\.tokenSecret/, [...WHOLE, "--set=monitoring.serviceMonitor.enabled=true"]],
     [/replicas/, [...WHOLE, "--set=replicas=7"]],
-  ])("refuses with %s", (why, values) => {
+  ])("rejects invalid values with the error %s", (why, values) => {
     const refused = tool("helm", "template", "quorate", CHART, ...values);
     expect(refused).toMatchObject({ status: 1, stderr: expect.stringMatching(why) });
   });
 
   test.skipIf(lacks("the validation of the chart", "kube-apiserver", "etcd"))(
-    "renders objects that an API server accepts, with restricted pods",
+    "renders objects that a Kubernetes API server accepts under the restricted pod security standard",
     async () => {
       const plane = await ControlPlane.start();
       const validate = (object: Rendered) => {
@@ -160,21 +160,24 @@ describe.skipIf(lacks("the chart", "helm"))("the chart", () => {
   );
 });
 
-test("the chart has the version of the package", () => {
+test("the Helm chart has the same version as the npm package", () => {
   const { version } = JSON.parse(readFileSync(join(ROOT, "package.json"), "utf8"));
   expect(parse(readFileSync(join(ROOT, CHART, "Chart.yaml"), "utf8"))).toMatchObject({ version, appVersion: version });
 });
 
-test.skipIf(lacks("the compose file", "docker-compose"))("compose accepts its file", () => {
+test.skipIf(lacks("the compose file", "docker-compose"))("docker-compose accepts deploy/compose.yaml", () => {
   const { status, stdout, stderr } = tool("docker-compose", "-f", "deploy/compose.yaml", "config", "--services");
   expect({ status, stderr }).toEqual({ status: 0, stderr: "" });
   expect(stdout.trim().split("\n").sort()).toEqual(["cluster", "replica-0", "replica-1", "replica-2", "replica-3"]);
 });
 
-test.skipIf(lacks("the check of the units", "systemd-analyze"))("systemd accepts the units", () => {
-  const units = ["service", "timer"].map((type) => `deploy/systemd/quorate-backup.${type}`);
-  const { status, stderr } = tool("systemd-analyze", "verify", "docs/quorate.service", ...units);
-  // It also reports on the units of this machine.
-  const ours = stderr.split("\n").filter((line) => line.includes("quorate"));
-  expect({ status, ours }).toEqual({ status: 0, ours: [] });
-});
+test.skipIf(lacks("the check of the units", "systemd-analyze"))(
+  "systemd-analyze verify accepts the service and backup units",
+  () => {
+    const units = ["service", "timer"].map((type) => `deploy/systemd/quorate-backup.${type}`);
+    const { status, stderr } = tool("systemd-analyze", "verify", "docs/quorate.service", ...units);
+    // It also reports on the units of this machine.
+    const ours = stderr.split("\n").filter((line) => line.includes("quorate"));
+    expect({ status, ours }).toEqual({ status: 0, ours: [] });
+  },
+);

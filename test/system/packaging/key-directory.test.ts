@@ -26,7 +26,7 @@ function installed(): URL {
   return pathToFileURL(join(quorate, "examples/key-directory/start.mjs"));
 }
 
-test("the key directory shows what its mirror proves, refuses liars, and ends with Ctrl-C", {
+test("the key directory example shows keys proven by its mirror, rejects lying mirrors, and stops on Ctrl-C", {
   timeout: 600_000,
 }, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");

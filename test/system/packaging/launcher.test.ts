@@ -1,4 +1,4 @@
-/** `kv-server` as package managers install it: a link, or a script that hands the file to its shell; in folders with spaces in their names. */
+/** `kv-server` as package managers install it: as a symlink or a wrapper script, in a path with spaces. */
 import { chmodSync, cpSync, mkdirSync, readFileSync, statSync, symlinkSync, writeFileSync } from "node:fs";
 import { dirname, join } from "node:path";
 import { fileURLToPath, pathToFileURL } from "node:url";
@@ -20,7 +20,7 @@ function script(command: string, program: string): void {
   chmodSync(command, 0o755);
 }
 
-test("its first line needs nothing but a shell", () => {
+test("the kv-server launcher has a plain /bin/sh shebang", () => {
   const [first] = readFileSync(compiled("server/main"), "utf8").split("\n");
   expect(first).toBe("#!/bin/sh");
 });
@@ -28,25 +28,28 @@ test("its first line needs nothing but a shell", () => {
 test.each([
   { install: link, env: { QUORATE_HEAP_MIB: "300" } },
   { install: script, env: { NODE_OPTIONS: "--max-old-space-size=300" } },
-])("started by a $install.name it serves, takes signals and passes its exit code on", async ({ install, env }) => {
-  const cluster = await TestCluster.create({ replicas: 1 });
-  const command = join(cluster.folder, "my project", "node_modules", ".bin", "kv-server");
-  mkdirSync(dirname(command), { recursive: true });
-  install(command, fileURLToPath(compiled("server/main")));
-  const PATH = `${dirname(process.execPath)}:${process.env.PATH}`;
-  const config = join(cluster.home(0), "node.yaml");
-  const server = new Program(command, ["--config", config], { env: { PATH, ...env } });
-  await server.line((line) => line.startsWith("ready "), START_MS);
-  const kv = await cluster.connect();
-  await kv.put("a", "1");
-  expect((await cluster.status(0)).memory).toMatchObject({ heapBytesMax: 300 * MIB });
-  expect(await server.kill("SIGTERM")).toEqual({ code: 0, signal: null });
-  expect(server.stderr).toContain('"msg":"stopped"');
-  const wrong = new Program(command, ["--config", `${config} of nobody`], { env: { PATH, ...env } });
-  expect(await wrong.exited).toEqual({ code: 2, signal: null });
-});
+])(
+  "kv-server started through a $install.name applies the heap limit, handles SIGTERM and returns its exit code",
+  async ({ install, env }) => {
+    const cluster = await TestCluster.create({ replicas: 1 });
+    const command = join(cluster.folder, "my project", "node_modules", ".bin", "kv-server");
+    mkdirSync(dirname(command), { recursive: true });
+    install(command, fileURLToPath(compiled("server/main")));
+    const PATH = `${dirname(process.execPath)}:${process.env.PATH}`;
+    const config = join(cluster.home(0), "node.yaml");
+    const server = new Program(command, ["--config", config], { env: { PATH, ...env } });
+    await server.line((line) => line.startsWith("ready "), START_MS);
+    const kv = await cluster.connect();
+    await kv.put("a", "1");
+    expect((await cluster.status(0)).memory).toMatchObject({ heapBytesMax: 300 * MIB });
+    expect(await server.kill("SIGTERM")).toEqual({ code: 0, signal: null });
+    expect(server.stderr).toContain('"msg":"stopped"');
+    const wrong = new Program(command, ["--config", `${config} of nobody`], { env: { PATH, ...env } });
+    expect(await wrong.exited).toEqual({ code: 2, signal: null });
+  },
+);
 
-test("the second run of a program uses the compiled code that the first run has stored", async () => {
+test("kv and kv-server reuse the compile cache from their first run", async () => {
   const cluster = await TestCluster.create({ replicas: 1 });
   // A copy, because other tests run the installed programs at the same time.
   const dist = join(cluster.folder, "dist");

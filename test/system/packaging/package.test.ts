@@ -46,14 +46,14 @@ const FOR_BROWSERS = {
   types: [],
 };
 
-/** The whole programs in the documents about the package. */
+/** The complete example programs in the package's documentation. */
 function documented(): string[] {
   const documents = ["guides/own-service.md", "reference/client.md", "reference/server.md"];
   const blocks = documents.flatMap((name) => blocksOf(`docs/${name}`, "ts"));
   return [...blocks.filter((code) => code.startsWith("import ")), ...PROGRAM_PAGES.map(programOf)];
 }
 
-/** What `npm pack` takes: paths from the root of the package. */
+/** The files that `npm pack` includes, relative to the package root. */
 async function packedFiles(): Promise<string[]> {
   const npm = process.env.npm_execpath ?? join(process.execPath, "../../lib/node_modules/npm/bin/npm-cli.js");
   const args = ["pack", "--dry-run", "--json", "--ignore-scripts"];
@@ -94,7 +94,7 @@ beforeAll(async () => {
   packed = await packedFiles();
 });
 
-test("a project that imports the package is typed, compiles and runs; the programs in the documents compile, too", async () => {
+test("a TypeScript project that imports the package compiles and runs, and the documented examples compile", async () => {
   const examples = documented();
   expect(examples).toHaveLength(6);
   const folder = project([PROGRAM, ...examples], { skipLibCheck: false });
@@ -103,12 +103,12 @@ test("a project that imports the package is typed, compiles and runs; the progra
   expect({ code, stdout, stderr }).toEqual({ code: 0, stdout: "null true\n", stderr: "" });
 }, 300_000);
 
-test("a page is typed without the types of Node.js", async () => {
+test("a browser program that imports the SDK compiles without the Node.js types", async () => {
   const folder = project([PAGE], { skipLibCheck: false, ...FOR_BROWSERS });
   expect(await compile(folder)).toMatchObject({ code: 0, stdout: "" });
 }, 300_000);
 
-test("the types refuse a service that is none: the check above can fail", async () => {
+test("the package's types reject a Service with a wrong execute signature", async () => {
   const folder = project(
     [PROGRAM.replace("execute(command: Uint8Array): Uint8Array", "execute(command: string): string")],
     { skipLibCheck: true },
@@ -118,7 +118,7 @@ test("the types refuse a service that is none: the check above can fail", async 
   expect(stdout).toContain("Echo");
 }, 300_000);
 
-test("both programs name the package's version, and in a checkout the commit of their build", async () => {
+test("kv and kv-server --version print the package version and, in a git checkout, the commit", async () => {
   const { version } = JSON.parse(readFileSync(join(root, "package.json"), "utf8"));
   const commit = commitOf(root) === null ? "" : "\\+[0-9a-f]{8,}(\\.dirty)?";
   for (const program of ["cli/main", "server/main"] as const) {
@@ -136,7 +136,7 @@ test("every file that package.json exports is in the package", () => {
   expect(paths).toEqual(expect.arrayContaining(["./examples/counter/counter.ts", "./dist/LICENSES.txt"]));
 });
 
-test("beside node itself the compiled files need native packages alone", () => {
+test("the built files import only Node.js built-ins and native dependencies", () => {
   const needed = new Set<string>();
   for (const path of packed) {
     if (!/\.c?js$/.test(path)) continue;
@@ -149,7 +149,7 @@ test("beside node itself the compiled files need native packages alone", () => {
       if (!specifier.startsWith(".") && !isBuiltin(specifier)) needed.add(specifier);
     }
   }
-  // The last two are native, too, and optional in ws: nobody installs them here.
+  // The last two are optional native dependencies of ws, and are not installed here.
   const optional = ["uWebSockets.js", "bufferutil", "utf-8-validate"];
   expect([...Object.keys(manifest().dependencies), ...optional]).toEqual(expect.arrayContaining([...needed]));
   expect(needed).toContain("classic-level");
@@ -172,14 +172,14 @@ function declared(dist: string): Map<string, Listed> {
   return new Map(all(list).map((each) => [each.name, each]));
 }
 
-test("the package declares what is bundled, and nothing native", () => {
+test("the package's SBOM and licence notices list the bundled libraries, and omit BoringSSL", () => {
   const names = [...declared(join(root, "dist")).keys()];
   expect(names).toEqual(expect.arrayContaining(["ws", "zod", "@noble/hashes", "protobufjs"]));
   expect(names).not.toContain("BoringSSL");
   expect(packed).toContain("dist/sbom.cdx.json");
 });
 
-test("the package for servers takes uWebSockets.js from a named folder, says so, and declares what is in its binaries", async () => {
+test("the server package takes uWebSockets.js from --uws, and lists the binaries' components in its SBOM", async () => {
   const cwd = temporaryFolder();
   const pack = (...args: string[]) =>
     run(pathToFileURL(join(root, "build/pack-server.ts")), ["linux-x64", ...args], {
@@ -207,7 +207,7 @@ test("the package for servers takes uWebSockets.js from a named folder, says so,
   });
 }, 300_000);
 
-test("npx uses the build that is there, and everything else that prepares the package builds", async () => {
+test("the prepare script builds on npm install and npm pack, but npx reuses an existing build", async () => {
   const cwd = temporaryFolder();
   const { prepare } = JSON.parse(readFileSync(join(root, "package.json"), "utf8")).scripts;
   cpSync(join(root, "build/is-built.mjs"), join(cwd, "build/is-built.mjs"));

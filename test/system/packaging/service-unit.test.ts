@@ -1,6 +1,6 @@
 /**
- * docs/quorate.service without systemd: the same user, limits, mounts and filters of system calls. What a replica has to write outside its data,
- * its keys when they are changed and erased, must be possible there.
+ * Emulates docs/quorate.service without systemd: the same user, limits, mounts and system call filters. A replica must still be able
+ * to rotate and erase its keys, which are outside its data directory.
  */
 
 import { execFileSync, spawnSync } from "node:child_process";
@@ -38,7 +38,7 @@ const possible = spawnSync("unshare", ["--mount", "--net", "sh", "-c", TRIED.joi
 if (!possible)
   console.warn("skipped: the restrictions of docs/quorate.service need root, iproute2, python3 and libseccomp");
 
-/** The settings of the unit; a list where one stands more than once. */
+/** The unit's settings. Each is a list, because a setting may be repeated. */
 function unit(): ReadonlyMap<string, readonly string[]> {
   const text = readFileSync(join(ROOT, "docs/quorate.service"), "utf8");
   const settings = new Map<string, string[]>();
@@ -48,7 +48,7 @@ function unit(): ReadonlyMap<string, readonly string[]> {
   return settings;
 }
 
-/** What systemd does for the unit before it starts the program; `home` is the folder that its head tells to copy to /var/lib/quorate. */
+/** What systemd sets up before it starts the program. `home` is the folder that the unit's header says to copy to /var/lib/quorate. */
 function script(home: string): string {
   const settings = unit();
   const one = (name: string): string => settings.get(name)?.join("\n") ?? "";
@@ -83,51 +83,57 @@ exec setpriv --reuid=${NOBODY} --regid=${NOBODY} --clear-groups --no-new-privs -
 `;
 }
 
-test.skipIf(!possible)("a replica under the unit changes its keys, and erases them when it is removed", async () => {
-  compiled("server/main");
-  const cluster = await TestCluster.create({ replicas: 2 });
-  execFileSync("chown", ["-R", `${NOBODY}:${NOBODY}`, cluster.directory]);
-  const server = new Program("unshare", ["--mount", "sh", "-c", script(cluster.directory)]);
-  onTestFinished(() => void server.kill("SIGKILL"));
-  await cluster.startOne(1);
-  await server.line((line) => line.startsWith("ready replica=0 "), 30_000);
+test.skipIf(!possible)(
+  "a replica in the systemd unit's sandbox rotates its keys, and erases them when it is removed",
+  async () => {
+    compiled("server/main");
+    const cluster = await TestCluster.create({ replicas: 2 });
+    execFileSync("chown", ["-R", `${NOBODY}:${NOBODY}`, cluster.directory]);
+    const server = new Program("unshare", ["--mount", "sh", "-c", script(cluster.directory)]);
+    onTestFinished(() => void server.kill("SIGKILL"));
+    await cluster.startOne(1);
+    await server.line((line) => line.startsWith("ready replica=0 "), 30_000);
 
-  const key = join(cluster.home(0), "replica.key");
-  const before = readFileSync(key, "utf8");
-  const rotated = await cluster.kv(["init", "--rotate-key", join(cluster.home(0), "node.yaml")]);
-  expect(rotated.code, rotated.stderr).toBe(0);
-  expect(statSync(`${key}.next`).uid).toBe(NOBODY);
-  const change = await cluster.kv(["view", "rotate-key", join(cluster.home(0), "rotate.json"), "--yes"]);
-  expect(change.code, change.stderr).toBe(0);
-  await eventually(() => (existsSync(`${key}.next`) ? null : true));
-  expect(readFileSync(key, "utf8")).not.toBe(before);
+    const key = join(cluster.home(0), "replica.key");
+    const before = readFileSync(key, "utf8");
+    const rotated = await cluster.kv(["init", "--rotate-key", join(cluster.home(0), "node.yaml")]);
+    expect(rotated.code, rotated.stderr).toBe(0);
+    expect(statSync(`${key}.next`).uid).toBe(NOBODY);
+    const change = await cluster.kv(["view", "rotate-key", join(cluster.home(0), "rotate.json"), "--yes"]);
+    expect(change.code, change.stderr).toBe(0);
+    await eventually(() => (existsSync(`${key}.next`) ? null : true));
+    expect(readFileSync(key, "utf8")).not.toBe(before);
 
-  const removed = await cluster.kv(["view", "remove", "0", "--yes"]);
-  expect(removed.code, removed.stderr).toBe(0);
-  expect(await server.exited, server.stderr).toEqual({ code: 0, signal: null });
-  expect(server.stdout).toContain("its secret keys were erased");
-  expect([existsSync(key), existsSync(`${key}.retired`)]).toEqual([false, true]);
-});
+    const removed = await cluster.kv(["view", "remove", "0", "--yes"]);
+    expect(removed.code, removed.stderr).toBe(0);
+    expect(await server.exited, server.stderr).toEqual({ code: 0, signal: null });
+    expect(server.stdout).toContain("its secret keys were erased");
+    expect([existsSync(key), existsSync(`${key}.retired`)]).toEqual([false, true]);
+  },
+);
 
-test.skipIf(!possible)("a party's replica runs under the unit after the steps in its header", async () => {
-  const alice = new Party("alice", { folder: temporaryFolder(), index: 0, ownUser: false });
-  const state = join(alice.home, "state");
-  const steps = readFileSync(join(ROOT, "docs/quorate.service"), "utf8").match(/(?<=^# {5})\S.*/gm) ?? [];
-  for (const command of [
-    `kv party init alice --host ${alice.host} --base-port ${await freeBasePort(1)} --dir q`,
-    "kv party found --dir q q/alice.party.json",
-    ...steps.map((step) => step.replaceAll("/var/lib/quorate", state)),
-    `chown -R ${NOBODY}:${NOBODY} ${state}`,
-  ]) {
-    expect(await alice.run(command), command).toMatchObject({ code: 0 });
-  }
-  const server = new Program("unshare", ["--mount", "sh", "-c", script(state)]);
-  onTestFinished(() => void server.kill("SIGKILL"));
-  await server.line((line) => line.startsWith("ready replica=0 "), 30_000);
-  expect(await alice.run("kv put alice/a b --cluster q/cluster.json")).toMatchObject({ code: 0 });
-});
+test.skipIf(!possible)(
+  "a party's replica runs in the systemd unit's sandbox after the setup steps in the unit's header",
+  async () => {
+    const alice = new Party("alice", { folder: temporaryFolder(), index: 0, ownUser: false });
+    const state = join(alice.home, "state");
+    const steps = readFileSync(join(ROOT, "docs/quorate.service"), "utf8").match(/(?<=^# {5})\S.*/gm) ?? [];
+    for (const command of [
+      `kv party init alice --host ${alice.host} --base-port ${await freeBasePort(1)} --dir q`,
+      "kv party found --dir q q/alice.party.json",
+      ...steps.map((step) => step.replaceAll("/var/lib/quorate", state)),
+      `chown -R ${NOBODY}:${NOBODY} ${state}`,
+    ]) {
+      expect(await alice.run(command), command).toMatchObject({ code: 0 });
+    }
+    const server = new Program("unshare", ["--mount", "sh", "-c", script(state)]);
+    onTestFinished(() => void server.kill("SIGKILL"));
+    await server.line((line) => line.startsWith("ready replica=0 "), 30_000);
+    expect(await alice.run("kv put alice/a b --cluster q/cluster.json")).toMatchObject({ code: 0 });
+  },
+);
 
-test("the unit has no restriction that these tests leave out", () => {
+test("the systemd unit has no sandbox setting that these tests omit", () => {
   const restrictions = [...unit().keys()].filter((name) =>
     /^(Protect|Restrict|Private|Lock|SystemCall|Memory|IPAddress|Proc|Device)/.test(name),
   );
@@ -139,34 +145,37 @@ test("the unit has no restriction that these tests leave out", () => {
 test.skipIf(!possible).each([
   ["192.0.2.1", "192.0.2.1"],
   ["2001:db8::1", "[2001:db8::1]"],
-])("under the unit, %s is an address of this machine, and is printed as %s", async (host, printed) => {
-  const directory = join(temporaryFolder(), "cluster");
-  const made = await run(compiled("cli/main"), ["init", "--replicas", "1", "--dir", directory, "--host", host]);
-  expect(made.code, made.stderr).toBe(0);
-  execFileSync("chown", ["-R", `${NOBODY}:${NOBODY}`, directory]);
-  // The replica has a network of its own.
-  const network = `ip link set lo up; ip address add ${host} dev lo`;
-  const server = new Program("unshare", ["--mount", "--net", "sh", "-c", network + script(directory)]);
-  onTestFinished(() => void server.kill("SIGKILL"));
-  expect(await server.line((line) => line.startsWith("ready "), 30_000)).toBe(
-    `ready replica=0 clients=ws://${printed}:7000/ peers=${printed}:7001 http=http://${printed}:7002/`,
-  );
-  const there = async (...args: string[]): Promise<string> => {
-    const program = new Program("nsenter", ["--target", `${server.pid}`, "--net", process.execPath, ...args]);
-    expect((await program.exited).code, program.stderr).toBe(0);
-    return program.stdout;
-  };
-  const kv = (...args: string[]) =>
-    there(
-      fileURLToPath(compiled("cli/main")),
-      "--cluster",
-      join(directory, "cluster.json"),
-      "--timeout",
-      "20s",
-      ...args,
+])(
+  "a replica in the systemd unit's sandbox treats %s as a local address, and prints it as %s",
+  async (host, printed) => {
+    const directory = join(temporaryFolder(), "cluster");
+    const made = await run(compiled("cli/main"), ["init", "--replicas", "1", "--dir", directory, "--host", host]);
+    expect(made.code, made.stderr).toBe(0);
+    execFileSync("chown", ["-R", `${NOBODY}:${NOBODY}`, directory]);
+    // The replica has a network of its own.
+    const network = `ip link set lo up; ip address add ${host} dev lo`;
+    const server = new Program("unshare", ["--mount", "--net", "sh", "-c", network + script(directory)]);
+    onTestFinished(() => void server.kill("SIGKILL"));
+    expect(await server.line((line) => line.startsWith("ready "), 30_000)).toBe(
+      `ready replica=0 clients=ws://${printed}:7000/ peers=${printed}:7001 http=http://${printed}:7002/`,
     );
-  expect(
-    await there("-e", `fetch("http://${printed}:7002/metrics").then(({ status }) => console.log(String(status)))`),
-  ).toBe("200\n");
-  expect(await kv("status")).toContain("reachable=1");
-});
+    const there = async (...args: string[]): Promise<string> => {
+      const program = new Program("nsenter", ["--target", `${server.pid}`, "--net", process.execPath, ...args]);
+      expect((await program.exited).code, program.stderr).toBe(0);
+      return program.stdout;
+    };
+    const kv = (...args: string[]) =>
+      there(
+        fileURLToPath(compiled("cli/main")),
+        "--cluster",
+        join(directory, "cluster.json"),
+        "--timeout",
+        "20s",
+        ...args,
+      );
+    expect(
+      await there("-e", `fetch("http://${printed}:7002/metrics").then(({ status }) => console.log(String(status)))`),
+    ).toBe("200\n");
+    expect(await kv("status")).toContain("reachable=1");
+  },
+);

@@ -37,7 +37,9 @@ function load(entry: { require: string }, globals: string): typeof Sdk & typeof 
   return module.exports as never;
 }
 
-test("the guide's test runs, and both builds take the bytes of another realm", { timeout: 120_000 }, async () => {
+test("the SDK guide's Jest example runs, and the Node.js and browser builds accept byte arrays from another realm", {
+  timeout: 120_000,
+}, async () => {
   const bin = temporaryFolder();
   symlinkSync(fileURLToPath(compiled("cli/main")), join(bin, "kv"));
   vi.stubEnv("PATH", `${bin}${delimiter}${process.env.PATH}`);
@@ -74,14 +76,14 @@ test("the guide's test runs, and both builds take the bytes of another realm", {
   }
 });
 
-test("a receipt verifies in another realm", () => {
+test("verifyReceipt works in a separate JavaScript realm with jsdom's globals", () => {
   const { verifyReceipt } = load(entries["./verify"], IN_JSDOM);
   const cluster = read("test/vectors/receipts/cluster.json");
   const receipt = readFileSync(join(root, "test/vectors/receipts/key.receipt"));
   expect(verifyReceipt(receipt, { cluster }).entries).toHaveLength(1);
 });
 
-test("in Node.js, require and import give the same classes", () => {
+test("in Node.js, require and import of the SDK give the same classes", () => {
   const code = `import("quorate/client").then((sdk) => console.log(sdk.QuorateError === require("quorate/client").QuorateError))`;
   expect(execFileSync(process.execPath, ["--no-warnings", "-e", code], { cwd: root, encoding: "utf8" })).toBe("true\n");
 });

@@ -33,7 +33,7 @@ function commands(cluster: TestCluster) {
     linesOf(await cluster.kv([...args, ...WAIT, "-o", "json"], { timeoutMs: 2 * WAIT_MS }));
 }
 
-function follower(cluster: TestCluster, archive: string): Program {
+function startAuditor(cluster: TestCluster, archive: string): Program {
   const args = ["--cluster", cluster.clusterPath, "audit", "follow", archive, "--every", "50ms"];
   const program = new Program(compiled("cli/main"), args);
   onTestFinished(async () => void (await program.kill("SIGKILL")));
@@ -41,143 +41,151 @@ function follower(cluster: TestCluster, archive: string): Program {
 }
 
 if (SOAK)
-  test("an archive outlasts kills, a full disk and changes of members; older disks do not pass it", LONG, async () => {
-    const cluster = await TestCluster.start(FAILOVER);
-    const kv = commands(cluster);
-    const file = (name: string): string => join(cluster.folder, name);
-    const archive = file("archive");
-    const client = await cluster.connect({ timeoutMs: WAIT_MS });
-    const written: string[] = [];
-    const write = async (value = "v"): Promise<void> => {
-      const key = `key/${written.length}`;
-      await client.put(key, value);
-      written.push(key);
-    };
-    const logged = async (): Promise<unknown[]> =>
-      (await kv("audit", "log", archive, "--prefix", "key/", "--keys-only")).map(({ key }) => key);
+  test(
+    "an audit archive survives kills, a full disk and a key rotation, and detects a cluster rolled back to older disks",
+    LONG,
+    async () => {
+      const cluster = await TestCluster.start(FAILOVER);
+      const kv = commands(cluster);
+      const file = (name: string): string => join(cluster.folder, name);
+      const archive = file("archive");
+      const client = await cluster.connect({ timeoutMs: WAIT_MS });
+      const written: string[] = [];
+      const write = async (value = "v"): Promise<void> => {
+        const key = `key/${written.length}`;
+        await client.put(key, value);
+        written.push(key);
+      };
+      const logged = async (): Promise<unknown[]> =>
+        (await kv("audit", "log", archive, "--prefix", "key/", "--keys-only")).map(({ key }) => key);
 
-    for (const replica of [0, 1]) {
-      const running = follower(cluster, archive);
+      for (const replica of [0, 1]) {
+        const running = startAuditor(cluster, archive);
+        await running.line((line) => line.startsWith("following"), WAIT_MS);
+        const second = await cluster.kv(["audit", "follow", archive]);
+        expect(second).toMatchObject({ code: 2, stderr: expect.stringContaining("STORAGE_LOCKED") });
+        await cluster.kill(replica, "SIGKILL");
+        for (let count = 0; count < 5; count++) await write(randomBytes(100_000).toString("hex"));
+        await running.kill("SIGKILL");
+        await cluster.startOne(replica);
+        await cluster.agreement();
+      }
+
+      // A file size limit truncates a write, as a full disk does.
+      await write("x".repeat(900_000));
+      const once = [
+        process.execPath,
+        KV,
+        "--cluster",
+        cluster.clusterPath,
+        "audit",
+        "follow",
+        archive,
+        "--once",
+        ...WAIT,
+      ];
+      const full = spawnSync("bash", ["-c", 'trap "" XFSZ; ulimit -f 2500; exec "$@"', "bash", ...once], {
+        encoding: "utf8",
+      });
+      expect(full).toMatchObject({ status: 2, stderr: expect.stringContaining("cannot be written") });
+
+      const running = startAuditor(cluster, archive);
       await running.line((line) => line.startsWith("following"), WAIT_MS);
-      const second = await cluster.kv(["audit", "follow", archive]);
-      expect(second).toMatchObject({ code: 2, stderr: expect.stringContaining("STORAGE_LOCKED") });
-      await cluster.kill(replica, "SIGKILL");
-      for (let count = 0; count < 5; count++) await write(randomBytes(100_000).toString("hex"));
-      await running.kill("SIGKILL");
-      await cluster.startOne(replica);
+      await kv("init", "--rotate-key", join(cluster.home(2), "node.yaml"));
+      await kv("view", "rotate-key", join(cluster.home(2), "rotate.json"), "--yes");
+      await write();
+      await running.line((line) => line === "the cluster is in view 1", WAIT_MS);
+      expect(await running.kill("SIGTERM")).toMatchObject({ code: 0 });
+
+      await kv("put", "greeting", "hello", "--receipt", file("changes.receipt"));
+      await kv("receipt", "greeting", "--file", file("keys.receipt"));
+      await kv("audit", "follow", archive, "--once");
+      expect(await logged()).toEqual(written);
+      expect(await kv("audit", "check", archive, file("changes.receipt"), file("keys.receipt"))).toMatchObject([
+        { whole: true, view: 1, receipts: [{ verdict: "true" }, { verdict: "true" }] },
+      ]);
+      const log = [process.execPath, KV, "audit", "log", archive, "-o", "json", "--prefix", "key/"];
+      const cut = spawnSync("bash", ["-c", 'set -o pipefail; "$@" | head -c 8', "bash", ...log], { encoding: "utf8" });
+      expect(cut).toMatchObject({ status: 0, stdout: '{"type":', stderr: "" });
+      expect(readdirSync(archive).sort()).toEqual([".lock", "00000001.qlog"]);
+
+      const stopAll = () => cluster.killAll("SIGKILL");
       await cluster.agreement();
-    }
-
-    // A limit on the size of files cuts a write off, as a full disk does.
-    await write("x".repeat(900_000));
-    const once = [
-      process.execPath,
-      KV,
-      "--cluster",
-      cluster.clusterPath,
-      "audit",
-      "follow",
-      archive,
-      "--once",
-      ...WAIT,
-    ];
-    const full = spawnSync("bash", ["-c", 'trap "" XFSZ; ulimit -f 2500; exec "$@"', "bash", ...once], {
-      encoding: "utf8",
-    });
-    expect(full).toMatchObject({ status: 2, stderr: expect.stringContaining("cannot be written") });
-
-    const running = follower(cluster, archive);
-    await running.line((line) => line.startsWith("following"), WAIT_MS);
-    await kv("init", "--rotate-key", join(cluster.home(2), "node.yaml"));
-    await kv("view", "rotate-key", join(cluster.home(2), "rotate.json"), "--yes");
-    await write();
-    await running.line((line) => line === "the cluster is in view 1", WAIT_MS);
-    expect(await running.kill("SIGTERM")).toMatchObject({ code: 0 });
-
-    await kv("put", "greeting", "hello", "--receipt", file("changes.receipt"));
-    await kv("receipt", "greeting", "--file", file("keys.receipt"));
-    await kv("audit", "follow", archive, "--once");
-    expect(await logged()).toEqual(written);
-    expect(await kv("audit", "check", archive, file("changes.receipt"), file("keys.receipt"))).toMatchObject([
-      { whole: true, view: 1, receipts: [{ verdict: "true" }, { verdict: "true" }] },
-    ]);
-    const log = [process.execPath, KV, "audit", "log", archive, "-o", "json", "--prefix", "key/"];
-    const cut = spawnSync("bash", ["-c", 'set -o pipefail; "$@" | head -c 8', "bash", ...log], { encoding: "utf8" });
-    expect(cut).toMatchObject({ status: 0, stdout: '{"type":', stderr: "" });
-    expect(readdirSync(archive).sort()).toEqual([".lock", "00000001.qlog"]);
-
-    const stopAll = () => cluster.killAll("SIGKILL");
-    await cluster.agreement();
-    await stopAll();
-    for (const id of cluster.ids) cpSync(join(cluster.home(id), "data"), file(`older-${id}`), { recursive: true });
-    await cluster.startAll();
-    for (let count = 0; count < 5; count++) await write("lost");
-    await kv("audit", "follow", archive, "--once");
-    await client.close();
-    await stopAll();
-    for (const id of cluster.ids) {
-      rmSync(join(cluster.home(id), "data"), { recursive: true });
-      cpSync(file(`older-${id}`), join(cluster.home(id), "data"), { recursive: true });
-    }
-    await cluster.startAll();
-    const stopped = await cluster.kv(["audit", "follow", archive, "--once", ...WAIT], { timeoutMs: 2 * WAIT_MS });
-    expect(stopped).toMatchObject({ code: 4, stderr: expect.stringContaining("OTHER_HISTORY") });
-    const found = await cluster.kv(["audit", "log", archive, "--prefix", "key/", "--keys-only"]);
-    expect(found).toMatchObject({ code: 4, stdout: expect.stringContaining(`\t${written.at(-1)}\n`) });
-  });
+      await stopAll();
+      for (const id of cluster.ids) cpSync(join(cluster.home(id), "data"), file(`older-${id}`), { recursive: true });
+      await cluster.startAll();
+      for (let count = 0; count < 5; count++) await write("lost");
+      await kv("audit", "follow", archive, "--once");
+      await client.close();
+      await stopAll();
+      for (const id of cluster.ids) {
+        rmSync(join(cluster.home(id), "data"), { recursive: true });
+        cpSync(file(`older-${id}`), join(cluster.home(id), "data"), { recursive: true });
+      }
+      await cluster.startAll();
+      const stopped = await cluster.kv(["audit", "follow", archive, "--once", ...WAIT], { timeoutMs: 2 * WAIT_MS });
+      expect(stopped).toMatchObject({ code: 4, stderr: expect.stringContaining("OTHER_HISTORY") });
+      const found = await cluster.kv(["audit", "log", archive, "--prefix", "key/", "--keys-only"]);
+      expect(found).toMatchObject({ code: 4, stdout: expect.stringContaining(`\t${written.at(-1)}\n`) });
+    },
+  );
 
 if (SOAK)
-  test("a log that is cut gives a gap; a restored cluster is audited from its founding", LONG, async () => {
-    const cluster = await TestCluster.start({ replicas: 1, settings: { checkpointPeriod: 128 } });
-    const kv = commands(cluster);
-    const file = (name: string): string => join(cluster.folder, name);
-    const client = await cluster.connect({ timeoutMs: WAIT_MS });
-    await kv("audit", "follow", file("archive"), "--once");
-    const [{ instance: kept } = {}] = await kv("audit", "check", file("archive"));
-    const logFirst = async () => ((await cluster.status(0)) as unknown as { log: { first: number } }).log.first;
-    const cut = async (): Promise<true | null> => {
-      await client.put("a", "1");
-      return (await logFirst()) > Number(kept) + 1 || null;
-    };
-    await eventually(cut, { what: "a cut of the log", everyMs: 10, timeoutMs: WAIT_MS });
-    expect(await kv("audit", "follow", file("archive"), "--once")).toMatchObject([
-      { type: "snapshot", lostFrom: Number(kept) + 1 },
-      { type: "kept" },
-    ]);
-    expect(await cluster.kv(["audit", "check", file("archive")])).toMatchObject({
-      code: 4,
-      stdout: expect.stringMatching(/^gap /m),
-    });
+  test(
+    "kv audit reports a gap after log truncation, and audits a restored cluster from its origin snapshot",
+    LONG,
+    async () => {
+      const cluster = await TestCluster.start({ replicas: 1, settings: { checkpointPeriod: 128 } });
+      const kv = commands(cluster);
+      const file = (name: string): string => join(cluster.folder, name);
+      const client = await cluster.connect({ timeoutMs: WAIT_MS });
+      await kv("audit", "follow", file("archive"), "--once");
+      const [{ instance: kept } = {}] = await kv("audit", "check", file("archive"));
+      const logFirst = async () => ((await cluster.status(0)) as unknown as { log: { first: number } }).log.first;
+      const cut = async (): Promise<true | null> => {
+        await client.put("a", "1");
+        return (await logFirst()) > Number(kept) + 1 || null;
+      };
+      await eventually(cut, { what: "a cut of the log", everyMs: 10, timeoutMs: WAIT_MS });
+      expect(await kv("audit", "follow", file("archive"), "--once")).toMatchObject([
+        { type: "snapshot", lostFrom: Number(kept) + 1 },
+        { type: "kept" },
+      ]);
+      expect(await cluster.kv(["audit", "check", file("archive")])).toMatchObject({
+        code: 4,
+        stdout: expect.stringMatching(/^gap /m),
+      });
 
-    await kv("snapshot", "save", file("origin.qsnap"));
-    const folder = temporaryFolder();
-    const place = ["--dir", join(folder, "cluster"), "--replicas", "1", "--base-port", `${await freeBasePort(1)}`];
-    await kv("init", ...place, "--from-snapshot", file("origin.qsnap"));
-    const restored = TestCluster.over(folder);
-    await restored.startAll();
-    const again = commands(restored);
-    await again("put", "a", "2");
-    const wrong = await restored.kv([
-      "audit",
-      "follow",
-      file("restored"),
-      "--origin",
-      join(file("archive"), "00000001.qlog"),
-    ]);
-    expect(wrong).toMatchObject({ code: 2, stderr: expect.stringContaining("SNAPSHOT_INVALID") });
-    await again("audit", "follow", file("restored"), "--once", "--origin", file("origin.qsnap"));
-    const [entry] = await again("get", "a");
-    expect(await again("audit", "log", file("restored"), "--key", "a")).toMatchObject([
-      { value: "2", revision: entry?.modRevision, version: entry?.version },
-    ]);
-    expect(await again("audit", "follow", file("late"), "--once")).toMatchObject([
-      { type: "snapshot", lostFrom: null },
-      { type: "kept" },
-    ]);
-  });
+      await kv("snapshot", "save", file("origin.qsnap"));
+      const folder = temporaryFolder();
+      const place = ["--dir", join(folder, "cluster"), "--replicas", "1", "--base-port", `${await freeBasePort(1)}`];
+      await kv("init", ...place, "--from-snapshot", file("origin.qsnap"));
+      const restored = TestCluster.over(folder);
+      await restored.startAll();
+      const again = commands(restored);
+      await again("put", "a", "2");
+      const wrong = await restored.kv([
+        "audit",
+        "follow",
+        file("restored"),
+        "--origin",
+        join(file("archive"), "00000001.qlog"),
+      ]);
+      expect(wrong).toMatchObject({ code: 2, stderr: expect.stringContaining("SNAPSHOT_INVALID") });
+      await again("audit", "follow", file("restored"), "--once", "--origin", file("origin.qsnap"));
+      const [entry] = await again("get", "a");
+      expect(await again("audit", "log", file("restored"), "--key", "a")).toMatchObject([
+        { value: "2", revision: entry?.modRevision, version: entry?.version },
+      ]);
+      expect(await again("audit", "follow", file("late"), "--once")).toMatchObject([
+        { type: "snapshot", lostFrom: null },
+        { type: "kept" },
+      ]);
+    },
+  );
 
 test.skipIf(process.platform !== "linux")(
-  "a chartered cluster is audited through its client port alone",
+  "kv audit follows a cluster founded by parties through its client port alone",
   LONG,
   async () => {
     const alice = new Party("alice", { folder: temporaryFolder(), index: 0, ownUser: false });
@@ -202,7 +210,7 @@ test.skipIf(process.platform !== "linux")(
 );
 
 if (SOAK)
-  test("a follower finds the cluster after all members of its cluster file have left", LONG, async () => {
+  test("kv audit follow finds the cluster after all members in its cluster file were removed", LONG, async () => {
     const cluster = await TestCluster.start({ replicas: 1 });
     const kv = commands(cluster);
     const own = (name: string): string => join(cluster.folder, name);
@@ -222,7 +230,7 @@ if (SOAK)
   });
 
 test.skipIf(MISSING !== null).each(SOAK ? RELEASES : RELEASES.slice(0, 1))(
-  `replicas of %s are audited${SKIPPED}`,
+  `kv audit follows a replica of release %s across its upgrade${SKIPPED}`,
   LONG,
   async (release) => {
     const released = releasedPrograms(release);

@@ -9,7 +9,7 @@ import { compiled, run } from "../../support/programs.ts";
 
 const LIAR = await bundled(new URL("../../support/lying-replica.ts", import.meta.url));
 
-test("the file names the liar to an outsider, and the alarm lasts as long as the file, also across a restart", async () => {
+test("an equivocating replica is named in an evidence file that kv verify accepts, and the alarm lasts until the file is removed", async () => {
   const cluster = await TestCluster.start({ liar: { replica: 3, program: LIAR, args: ["--lies", "votes"] } });
   const kv = await cluster.connect();
   const alarm = async () => (await cluster.status(1)).alarms.find(({ code }) => code === "CONTRADICTION") ?? null;

@@ -1,4 +1,4 @@
-/** Go's sumdb/note and cosmos/ics23 judge the receipts and proofs of a real cluster and its mirror. */
+/** Go's sumdb/note and cosmos/ics23 verify the receipts and proofs of a real cluster and its mirror. */
 import { execFile, spawnSync } from "node:child_process";
 import { join } from "node:path";
 import { fileURLToPath } from "node:url";
@@ -48,7 +48,7 @@ function withAlteredNote(receipt: string): string[] {
   ];
 }
 
-/** One bit of each byte of the proof. */
+/** One receipt for each byte of the proof, with a bit flipped in that byte. */
 function withAlteredProof(receipt: string): string[] {
   const encoded = /^proof (.+)$/m.exec(receipt)?.[1] ?? "";
   const proof = Buffer.from(encoded, "base64");
@@ -58,7 +58,9 @@ function withAlteredProof(receipt: string): string[] {
   });
 }
 
-test("Go accepts today's receipts and proofs, and refuses altered ones", { timeout: 600_000 }, async ({ skip }) => {
+test("an independent Go verifier accepts receipts and mirror proofs, and rejects altered ones", {
+  timeout: 600_000,
+}, async ({ skip }) => {
   if (spawnSync("go", ["version"]).status !== 0) skip("Go is not installed");
   const program = await built();
   const cluster = await TestCluster.start({ settings: { mirrored: ["pub/"] } });

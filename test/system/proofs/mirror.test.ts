@@ -1,4 +1,4 @@
-/** `kv mirror` as a real process beside a real cluster, through what its life brings (docs/operating/mirrors.md). */
+/** `kv mirror` as a real process with a real cluster (docs/operating/mirrors.md). */
 import { copyFileSync, readFileSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
@@ -26,7 +26,7 @@ async function listed(entries: AsyncIterable<{ value: Uint8Array }>): Promise<st
 const plain = (_: string, value: unknown): unknown =>
   typeof value === "bigint" ? `${value}` : value instanceof Uint8Array ? hex(value) : value;
 
-/** The mirror gets to the cluster's present state, with all revisions and stamps. */
+/** Expects the mirror to reach the cluster's current state, with all revisions and stamps. */
 async function expectSame(kv: Kv<Uint8Array>, reader: Mirror<Uint8Array>, count: number): Promise<void> {
   const { revision } = await kv.now();
   const mirrored = await listed(reader.range({ prefix: "pub/", minRevision: revision }));
@@ -35,7 +35,7 @@ async function expectSame(kv: Kv<Uint8Array>, reader: Mirror<Uint8Array>, count:
   expect(mirrored).toHaveLength(count);
 }
 
-test("a mirror follows its cluster through writes, compaction, an outage and a change of members", {
+test("kv mirror stays in sync through writes, compaction, an outage and a membership change", {
   timeout: 900_000,
 }, async () => {
   const cluster = await TestCluster.start({
@@ -43,14 +43,14 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
     clients: "listed",
     settings: { mirrored: ["pub/"] },
   });
-  const patiently = async (...args: string[]) => {
+  const kvSucceeds = async (...args: string[]) => {
     const done = await cluster.kv([...args, "--timeout", "60s"], { timeoutMs: WAIT_MS });
     expect(done, done.stderr).toMatchObject({ code: 0 });
     return done.stdout;
   };
   const [key, publicKey] = [join(cluster.folder, "mirror.key"), join(cluster.folder, "mirror.pub")];
-  writeFileSync(publicKey, await patiently("client-key", key, "-o", "json"));
-  await patiently("client", "grant", "--key-file", publicKey, "--read", "pub/a");
+  writeFileSync(publicKey, await kvSucceeds("client-key", key, "-o", "json"));
+  await kvSucceeds("client", "grant", "--key-file", publicKey, "--read", "pub/a");
   const start = (prefix: string): Program => {
     const how = ["--prefix", prefix, "--identity", key, "--listen", "127.0.0.1:0", "--every", "1s", "-o", "json"];
     const program = new Program(KV, ["--cluster", cluster.clusterPath, "mirror", ...how]);
@@ -61,7 +61,7 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
     expect([(await program.exited).code, program.stderr]).toEqual([4, expect.stringContaining(`[${code}]`)]);
   await expectRefused(start("pub/"), "NOT_PERMITTED");
   await expectRefused(start("pub/a"), "NOT_MIRRORED");
-  await patiently("client", "grant", "--key-file", publicKey, "--read", "pub/");
+  await kvSucceeds("client", "grant", "--key-file", publicKey, "--read", "pub/");
 
   const mirror = start("pub/");
   const { url } = JSON.parse(await mirror.line(() => true, WAIT_MS)) as { url: string };
@@ -114,7 +114,7 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
 
   await kv.now();
   await cluster.agreement(cluster.ids, WAIT_MS);
-  await patiently("view", "remove", "4", "--yes");
+  await kvSucceeds("view", "remove", "4", "--yes");
   const { revision } = await kv.put("pub/new", bytesOf("member"));
   expect(await get("pub/new", "--min-revision", `${revision}`, "--max-age", "1h")).toMatchObject({
     code: 0,
@@ -130,7 +130,7 @@ test("a mirror follows its cluster through writes, compaction, an outage and a c
   expect(await mirror.kill("SIGTERM")).toMatchObject({ code: 0 });
 });
 
-test("the manual's configuration of nginx caches answers, passes minRevision on, and takes the longest keys", {
+test("the documented nginx configuration caches mirror responses, forwards minRevision, and accepts maximum-length keys", {
   timeout: 600_000,
 }, async ({ skip }) => {
   const program = installedNginx() ?? skip("nginx is not on PATH");
@@ -161,7 +161,7 @@ test("the manual's configuration of nginx caches answers, passes minRevision on,
   expect((await reader.page(bounds)).entries).toHaveLength(1);
 });
 
-test("the built quorate/verify is small, imports nothing, and reads across a change of the view", {
+test("the quorate/verify bundle is small, has no imports, and verifies mirror reads after a membership change", {
   timeout: 600_000,
 }, async () => {
   const built = new URL("verify.js", compiled("client/index"));

@@ -57,7 +57,7 @@ async function receiptInBrowser(cluster: TestCluster, key: string): Promise<stri
 }
 
 test(
-  "receipts of the command line, the SDK and a browser verify across changes of the leader and the members",
+  "receipts from the command line, the SDK and a browser verify across leader and membership changes",
   TIMEOUT,
   async () => {
     const cluster = await TestCluster.start({ clients: "listed" });
@@ -119,7 +119,7 @@ test(
 
 if (SOAK)
   test(
-    "liars: all operators, with older disks, cannot sign a lower revision with a later time without giving evidence",
+    "kv verify detects contradictory receipts after all replicas are rolled back to older disks",
     TIMEOUT,
     async () => {
       const cluster = await TestCluster.start();
@@ -153,23 +153,27 @@ if (SOAK)
     },
   );
 
-test.skipIf(MISSING)(`released replicas give a clear refusal, and nothing is written${SKIPPED}`, TIMEOUT, async () => {
-  const released = releasedPrograms("ec15e44a");
-  const cluster = await clusterMadeBy(released, {
-    mode: "bft",
-    replicas: 1,
-    basePort: await freeBasePort(1),
-    checkpointPeriod: 1_000,
-  });
-  await cluster.startOne(0, { program: released.server });
-  const { file, kv } = outsiderOf(cluster);
-  expect(await kv(["put", "a", "1"])).toMatchObject({ code: 0 });
-  for (const args of [
-    ["receipt", "a"],
-    ["receipt", "a", "--revision", "1"],
-    ["put", "a", "2", "--receipt", file("r")],
-  ]) {
-    expect(await kv(args)).toMatchObject({ code: 4, stdout: "", stderr: expect.stringContaining("below level 6") });
-  }
-  expect((await kv(["get", "a"])).stdout).toBe("1\n");
-});
+test.skipIf(MISSING)(
+  `a replica of an older release rejects receipt requests with a clear error, and writes nothing${SKIPPED}`,
+  TIMEOUT,
+  async () => {
+    const released = releasedPrograms("ec15e44a");
+    const cluster = await clusterMadeBy(released, {
+      mode: "bft",
+      replicas: 1,
+      basePort: await freeBasePort(1),
+      checkpointPeriod: 1_000,
+    });
+    await cluster.startOne(0, { program: released.server });
+    const { file, kv } = outsiderOf(cluster);
+    expect(await kv(["put", "a", "1"])).toMatchObject({ code: 0 });
+    for (const args of [
+      ["receipt", "a"],
+      ["receipt", "a", "--revision", "1"],
+      ["put", "a", "2", "--receipt", file("r")],
+    ]) {
+      expect(await kv(args)).toMatchObject({ code: 4, stdout: "", stderr: expect.stringContaining("below level 6") });
+    }
+    expect((await kv(["get", "a"])).stdout).toBe("1\n");
+  },
+);

@@ -1,6 +1,6 @@
 /**
- * A disk that cannot give back what was written (EIO, SIGBUS): the replica repairs itself from the others, with at most one restart
- * by whoever looks after the process (docs/internals/formats.md, "Damage, a full disk, or the system").
+ * Unreadable sectors (EIO, SIGBUS): the replica repairs itself from its peers, with at most one restart by its supervisor
+ * (docs/internals/formats.md, "Damage, a full disk, or the system").
  */
 import { execFileSync } from "node:child_process";
 import { copyFileSync, mkdirSync, rmSync, symlinkSync, truncateSync, writeFileSync } from "node:fs";
@@ -11,11 +11,11 @@ import { dataOf, expectRecords, type Filled, filledCluster, largestTable, write 
 import { SOAK, variants } from "../../support/soak.ts";
 
 const DISK_BYTES = 64 * 1024 * 1024;
-/** What is left of it holds the file system's own tables. */
+/** The part that stays readable, which holds the file system's metadata. */
 const GOOD_BYTES = 1024 * 1024;
 const STORES = variants(["journal"], ["state"]);
 
-/** Replica 3 has started once more: LevelDB puts what is in its logs into tables then, and no values are in memory. */
+/** Restarts replica 3, so that LevelDB flushes its logs into tables and no values are in memory. */
 async function filledWithTables(): Promise<Filled> {
   const filled = await filledCluster({ records: 2_000, together: 32 });
   await filled.cluster.kill(3, "SIGTERM");
@@ -24,7 +24,7 @@ async function filledWithTables(): Promise<Filled> {
   return filled;
 }
 
-/** A disk of its own, whose end can be taken away: reading there fails, as from bad sectors. */
+/** A loop device that can be truncated. Reads beyond its new end fail, as on bad sectors. */
 class FailingDisk {
   readonly folder: string;
   readonly #image: string;
@@ -51,7 +51,7 @@ class FailingDisk {
     execFileSync("sync", ["-f", this.folder]);
     truncateSync(this.#image, GOOD_BYTES);
     execFileSync("losetup", ["-c", this.#device]);
-    // What was read before is not asked of the disk again.
+    // Otherwise reads would be served from the page cache.
     writeFileSync("/proc/sys/vm/drop_caches", "1");
   }
 
@@ -61,7 +61,7 @@ class FailingDisk {
   }
 }
 
-/** Why there can be no such disk here, or null. */
+/** Why a FailingDisk cannot be created here, or null. */
 function diskProblem(): string | null {
   if (process.platform !== "linux" || process.getuid?.() !== 0) return "only root can mount a disk";
   try {
@@ -85,7 +85,7 @@ async function expectRepaired(filled: Filled, store: string): Promise<void> {
 }
 
 test.for(STORES)(
-  "a table of the %s lies on bad sectors at a start: repaired without another one",
+  "a replica that starts with a %s table on bad sectors repairs it without another restart",
   async (store, { skip }) => {
     const problem = diskProblem();
     skip(problem !== null, problem ?? "");
@@ -108,19 +108,19 @@ test.for(STORES)(
 
 if (SOAK)
   test.runIf(process.platform === "linux").each(STORES)(
-    "a table of the %s is lost while the replica runs: it goes on after one restart at most",
+    "a running replica whose %s table becomes unreadable recovers after at most one restart",
     async (store) => {
       const filled = await filledWithTables();
       const { cluster } = filled;
       const server = cluster.server(3);
-      // LevelDB maps its tables: the next look at this one is a SIGBUS, as where the disk cannot read it.
+      // LevelDB maps its tables into memory, so the next access to this one raises SIGBUS, as a bad sector would.
       truncateSync(largestTable(dataOf(filled, 3), store), 0);
       const kv = await cluster.connect();
       const noticed = async () => {
         const status = await cluster.status(3).catch(() => null);
         return server.ended || status?.alarms.some(({ code }) => code === "REPAIRED");
       };
-      // What nobody looks at while it runs, the next start finds.
+      // If the running replica never reads the table, the next start detects the damage.
       for (let round = 0; round < 3 && !(await noticed()); round++) {
         for await (const { key } of kv.range({ prefix: "record/" })) expect(key).toContain("record/");
         await write(filled, 300);

@@ -1,4 +1,4 @@
-/** Damage on one replica's disk is found, set aside, said, and made good from the others (protocol section 6). */
+/** Corruption on one replica's disk is detected, quarantined, reported, and repaired from its peers (protocol section 6). */
 import { existsSync, readdirSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -7,8 +7,8 @@ import { damage, dataOf, expectRecords, filledCluster, write } from "../../suppo
 import { variants } from "../../support/soak.ts";
 
 for (const store of variants(["state"], ["journal"])) {
-  test(`one bit turned in a table of the ${store}: it is set aside, said in log and status, and made good`, async () => {
-    // Enough for tables: what is younger is only in LevelDB's log.
+  test(`a replica quarantines, reports and repairs a ${store} table with a flipped bit`, async () => {
+    // Enough data to fill tables. The newest writes are only in LevelDB's log.
     const filled = await filledCluster({ records: 8_000, together: 200 });
     const { cluster } = filled;
     await cluster.kill(3, "SIGTERM");
@@ -22,8 +22,8 @@ for (const store of variants(["state"], ["journal"])) {
     });
     const { alarms } = await cluster.status(3);
     expect(alarms.map(({ detail }) => detail).join()).toContain(`the ${store} store`);
-    const said = () => cluster.log(3).filter((line) => line.store === store && Number(line.level) >= 40);
-    await eventually(() => expect(said()).not.toEqual([]));
+    const warnings = () => cluster.log(3).filter((line) => line.store === store && Number(line.level) >= 40);
+    await eventually(() => expect(warnings()).not.toEqual([]));
     expect(existsSync(join(dataOf(filled, 3), "aside"))).toBe(true);
     expect(readdirSync(join(dataOf(filled, 3), "aside")).join()).toContain(store);
     await cluster.votes(3);

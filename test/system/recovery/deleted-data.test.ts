@@ -1,4 +1,4 @@
-/** Data deleted under a running replica is noticed and made good like other damage (protocol section 6): real processes. */
+/** Data deleted under a running replica is detected and repaired like other damage (protocol section 6). */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import type { StatusDocument } from "../../../protocol/status.ts";
@@ -15,22 +15,22 @@ import {
 } from "../../support/lost-data.ts";
 import { SOAK, searched } from "../../support/soak.ts";
 
-/** What the alarm says, by what the replica missed first: the directory, a file that it needed, or the whole store at its next start. */
+/** The alarm's text depends on what the replica missed first: the directory, a file, or the whole store at its next start. */
 const GONE = /were moved or deleted while it was open|its files are gone|is missing/;
 
-const tellsLoss = ({ code, detail }: StatusDocument["alarms"][number]) => code === "REPAIRED" && GONE.test(detail);
+const reportsLoss = ({ code, detail }: StatusDocument["alarms"][number]) => code === "REPAIRED" && GONE.test(detail);
 
-/** Until the replica says that it lost this store and began it anew; nobody else does anything meanwhile. */
+/** Waits until the replica reports that it lost this store and recreated it. Sends no requests meanwhile. */
 async function notices({ cluster }: Filled, replica: number, store: "journal" | "state"): Promise<void> {
   const named = async () => {
     const { alarms } = await cluster.status(replica);
-    return alarms.some((alarm) => tellsLoss(alarm) && alarm.detail.startsWith(`the ${store} store`)) || null;
+    return alarms.some((alarm) => reportsLoss(alarm) && alarm.detail.startsWith(`the ${store} store`)) || null;
   };
   await eventually(named, { what: `replica ${replica} to notice that its ${store} is gone` });
 }
 
 if (SOAK)
-  test("the data directory deleted under load: the replica votes again in the same process, and nothing is lost", async () => {
+  test("a replica whose data directory is deleted under load recovers and votes again without a restart", async () => {
     const filled = await filledCluster({ records: 2_400, together: 8 });
     const { cluster } = filled;
     const { pid } = await cluster.status(3);
@@ -41,13 +41,13 @@ if (SOAK)
     await write(filled, 100);
     const { pid: now, alarms } = await cluster.votes(3);
     expect(now).toBe(pid);
-    expect(alarms.filter((alarm) => !tellsLoss(alarm))).toEqual([]);
+    expect(alarms.filter((alarm) => !reportsLoss(alarm))).toEqual([]);
     await eventually(async () => expect(await cluster.metric(3, "quorate_repairs_total")).toBeGreaterThan(0));
     await cluster.agreement();
     await expectRecords(filled, { recovered: 3, down: [0] });
   });
 
-test("the state alone deleted in an idle cluster is noticed without a request", async () => {
+test("an idle replica detects and repairs a deleted state store without any client request", async () => {
   const filled = await filledCluster({ records: searched(600, 40) });
   const { cluster } = filled;
   deleteInUse(join(dataOf(filled, 3), "state"));
@@ -58,7 +58,7 @@ test("the state alone deleted in an idle cluster is noticed without a request", 
 });
 
 if (SOAK)
-  test("the data directory deleted while a state is fetched into it: that is noticed at the latest when it is to be installed", async () => {
+  test("a replica whose data directory is deleted during a state transfer recovers without a restart", async () => {
     const filled = await filledCluster({ records: 6_000, together: 20 });
     const { pid } = await robUntilTransfers(filled, 3);
     deleteInUse(dataOf(filled, 3));
@@ -67,7 +67,7 @@ if (SOAK)
     await expectRecords(filled, { recovered: 3, down: [0] });
   });
 
-test("the data of the only replica: nobody could give it back, so it halts and says what an operator finds it by", async () => {
+test("the only replica halts with STORAGE_UNFOUNDED when its data directory is deleted", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   deleteInUse(join(cluster.home(0), "data"));
   expect(await cluster.server(0).exited).toMatchObject({ code: 1 });

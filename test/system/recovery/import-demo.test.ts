@@ -17,7 +17,7 @@ function generated(): { key: Uint8Array; value: Uint8Array }[] {
   });
 }
 
-test("5,000 records are imported while a replica is killed, and exported as they were", async () => {
+test("5,000 records imported while a replica is killed are exported unchanged", async () => {
   const records = generated();
   const programs = { kv: compiled("cli/main"), server: compiled("server/main") };
   const result = await runImportDemo({ records, programs });

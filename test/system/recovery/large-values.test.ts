@@ -1,4 +1,4 @@
-/** Large values are in files beside LevelDB (docs/internals/formats.md, "Value files"): real processes that crash or lose these files. */
+/** Large values are stored in files outside LevelDB (docs/internals/formats.md, "Value files"). Real processes crash or lose these files. */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -51,7 +51,7 @@ function flipBit(file: string): void {
 }
 
 test.each(
-  variants([["state", "has a wrong bit", flipBit]], [["journal", "is deleted", (file: string) => rmSync(file)]]),
+  variants([["state", "has a flipped bit", flipBit]], [["journal", "is deleted", (file: string) => rmSync(file)]]),
 )("a replica repairs its %s if a value file %s", async (store, _, harm) => {
   const filled = await clusterWithLargeValues();
   await filled.cluster.kill(3, "SIGTERM");

@@ -1,9 +1,9 @@
-/** Checkpoints make the log below them superfluous, and it goes (protocol section 6, "Checkpoints"). */
+/** The log below a checkpoint is deleted (protocol section 6, "Checkpoints"). */
 import { expect, test } from "vitest";
 import { eventually } from "../../support/eventually.ts";
 import { advance, expectRecords, fetched, filledCluster, SHORT_PERIOD } from "../../support/lost-data.ts";
 
-test("the log is truncated as checkpoints are taken, and a replica that was down for long fetches one", async () => {
+test("checkpoints truncate the log, and a replica that fell behind the log's start fetches a checkpoint", async () => {
   const filled = await filledCluster({ records: 400, together: 40 });
   const { cluster } = filled;
   const away = (await cluster.status(3)).executed;

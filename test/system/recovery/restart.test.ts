@@ -9,7 +9,7 @@ import { RecordedLoad } from "../../support/recorded-load.ts";
 import { SOAK, searched, variants } from "../../support/soak.ts";
 
 test.for(variants(["bft"], ["cft"]))(
-  "%s: all stop at SIGTERM under load, and restart with every write",
+  "%s: all replicas exit cleanly on SIGTERM under load, and keep every acknowledged write after the restart",
   async (mode) => {
     const cluster = await TestCluster.start({ ...FAILOVER, mode, replicas: mode === "bft" ? 4 : 3 });
     const connections = [await cluster.connect(), await cluster.connect()];
@@ -35,7 +35,7 @@ test.for(variants(["bft"], ["cft"]))(
 );
 
 if (SOAK)
-  test("a follower killed with SIGKILL again and again under load catches up each time, and nothing is lost", async () => {
+  test("followers killed repeatedly under load catch up each time, and no write is lost", async () => {
     const cluster = await TestCluster.start(FAILOVER);
     const load = new Load({
       connections: [await cluster.connect()],
@@ -50,7 +50,7 @@ if (SOAK)
       expect(await cluster.kill(victim, "SIGKILL")).toEqual({ code: null, signal: "SIGKILL" });
       await load.progress(300);
       await cluster.startOne(victim);
-      // Its vote, too, is needed when the next one is killed.
+      // Its vote is needed when the next follower is killed.
       await cluster.isBack(victim);
     }
     await load.stop();

@@ -1,4 +1,4 @@
-/** The way back from one replica's data, with real processes. */
+/** Disaster recovery from one replica's data, with real processes. */
 
 import { spawnSync } from "node:child_process";
 import { readdirSync } from "node:fs";
@@ -14,7 +14,9 @@ import { kv } from "../../unit/cli/streams.ts";
 
 const TIMEOUT_MS = 240_000;
 
-test("a running replica is refused; after SIGKILL its data founds a new cluster", { timeout: TIMEOUT_MS }, async () => {
+test("kv snapshot salvage refuses a running replica, and a killed replica's salvaged data starts a new cluster", {
+  timeout: TIMEOUT_MS,
+}, async () => {
   const cluster = await TestCluster.start();
   const file = (name: string): string => join(cluster.folder, name);
   const nodeFile = join(cluster.home(3), "node.yaml");

@@ -1,4 +1,4 @@
-/** Data that released versions stored opens whole with today's programs (docs/internals/formats.md). */
+/** Data that released versions stored opens intact with the current programs (docs/internals/formats.md). */
 
 import { existsSync, readFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
@@ -63,7 +63,7 @@ async function checkProofs(cluster: TestCluster): Promise<void> {
   expect(await printed(cluster, "audit", "log", archive, "--key", "alice/today")).toContain("p0/alice");
 }
 
-/** The data is salvaged whole, and its release accepts only a proven result. */
+/** Salvage recovers all data, and the old release accepts only a proven snapshot. */
 async function checkSalvage(cluster: TestCluster, release: Release): Promise<void> {
   const file = (name: string): string => join(cluster.directory, name);
   const named = ["--cluster", file("cluster.json")];

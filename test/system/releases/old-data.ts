@@ -16,7 +16,7 @@ import { releasedSdk } from "../../support/released-package.ts";
 
 const CHECKPOINT_PERIOD = 128;
 
-/** A port beside those of the stored clusters: who holds it may start them. */
+/** A port next to those of the stored clusters, used as a lock: only its holder may start them. */
 const LOCK_PORT: Readonly<Record<Release, Record<Mode, number>>> = {
   "3b6550c": { bft: 31_899, cft: 31_999 },
   ec15e44a: { bft: 31_699, cft: 31_799 },

@@ -11,16 +11,16 @@ import { eventually } from "../../support/eventually.ts";
 import { releasedPrograms } from "../../support/released.ts";
 import { MISSING } from "../../support/released-package.ts";
 
-const PATIENCE = ["--timeout", "60s"];
+const LONG_TIMEOUT = ["--timeout", "60s"];
 
 test.skipIf(MISSING !== null)(
-  `released clients work, are named, and are refused for good once clients must encrypt${MISSING ? ` (skipped: ${MISSING})` : ""}`,
+  `old clients without encryption are served and listed, and are rejected while encryption is required${MISSING ? ` (skipped: ${MISSING})` : ""}`,
   async () => {
     const released = releasedPrograms();
     const cluster = await TestCluster.start();
-    const old = (...args: string[]) => cluster.kv([...PATIENCE, ...args], { program: released.kv });
+    const old = (...args: string[]) => cluster.kv([...LONG_TIMEOUT, ...args], { program: released.kv });
     const today = async (...args: string[]): Promise<string> => {
-      const { code, stdout, stderr } = await cluster.kv([...PATIENCE, ...args]);
+      const { code, stdout, stderr } = await cluster.kv([...LONG_TIMEOUT, ...args]);
       expect(code, stderr).toBe(0);
       return stdout;
     };
@@ -39,7 +39,7 @@ test.skipIf(MISSING !== null)(
     await eventually(async () => (await cluster.status(3)).clientsMustEncrypt);
     await refused();
     expect(await today("get", "key")).toBe("in plain\n");
-    // The rule is in the state, also of a replica that starts again.
+    // The setting is replicated state, so it survives restarts.
     for (const id of cluster.ids) {
       await cluster.kill(id, "SIGTERM");
       await cluster.startOne(id);

@@ -6,7 +6,7 @@ import { decodeStoreResult, encodeStoreCommand } from "../../../protocol/store/s
 import { TestCluster } from "../../support/cluster.ts";
 import { MISSING, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
-test.skipIf(MISSING)(`nobody takes over the lock of a released client${SKIPPED}`, async () => {
+test.skipIf(MISSING)(`another client cannot re-grant the revoked lease id of an old SDK's lock${SKIPPED}`, async () => {
   const cluster = await TestCluster.start();
   const sdk = releasedSdk("ec15e44a");
   const holder = await sdk.connect({ cluster: cluster.clusterPath });

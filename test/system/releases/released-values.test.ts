@@ -9,7 +9,7 @@ import { MISSING, releasedSdk, SKIPPED } from "../../support/released-package.ts
 const UNREADABLE = { code: "DECODE_FAILED", message: expect.stringContaining("more than 1 MiB") };
 
 test.skipIf(MISSING)(
-  `today's client reads a large value, and released clients learn why they cannot${SKIPPED}`,
+  `the current SDK reads a value over 1 MiB, and older SDKs get a clear DECODE_FAILED error${SKIPPED}`,
   async () => {
     const cluster = await TestCluster.start();
     const kv = await cluster.connect();

@@ -1,4 +1,4 @@
-/** A removed member of a released package retires beside members of today (protocol section 7, "Removed members"). */
+/** A removed member that runs an old release retires while the other members run the current one (protocol section 7, "Removed members"). */
 
 import { expect, test } from "vitest";
 import { change } from "../../support/joining.ts";
@@ -18,7 +18,7 @@ const CASES = variants(
 );
 
 test.skipIf(MISSING).each(CASES)(
-  `a replica of %s that was down at its removal retires, after %i further views${SKIPPED}`,
+  `a replica of release %s that was removed while down retires on restart, %i membership changes later${SKIPPED}`,
   async (release, furtherViews) => {
     const released = releasedPrograms(release);
     const sizes = { mode: "bft", replicas: 5, basePort: await freeBasePort(5), checkpointPeriod: 1_000 } as const;

@@ -17,8 +17,8 @@ import { kv as kvInProcess } from "../../unit/cli/streams.ts";
 
 const TIMEOUT_MS = 900_000;
 
-/** A machine that is busy gets its time: nothing here is about how long it takes. */
-const PATIENCE = ["--timeout", "60s"];
+/** Generous, for busy machines: these tests do not measure time. */
+const LONG_TIMEOUT = ["--timeout", "60s"];
 
 /** Runs `kv`, today's by default. @returns what it wrote */
 async function succeeds(
@@ -26,7 +26,7 @@ async function succeeds(
   args: readonly string[],
   program = compiled("cli/main"),
 ): Promise<string> {
-  const { code, stdout, stderr } = await cluster.kv([...PATIENCE, ...args], { program, timeoutMs: 120_000 });
+  const { code, stdout, stderr } = await cluster.kv([...LONG_TIMEOUT, ...args], { program, timeoutMs: 120_000 });
   expect(code, `kv ${args.join(" ")}: ${stdout}${stderr}`).toBe(0);
   return stdout;
 }
@@ -55,7 +55,7 @@ async function backup(
 /** Waits until `kv view show` is connected to all members, and returns those that it names as not encrypted. */
 function notEncrypted(cluster: TestCluster): Promise<number[]> {
   const named = async (): Promise<number[] | null> => {
-    const { code, out, err } = await kvInProcess(["--cluster", cluster.clusterPath, ...PATIENCE, "view", "show"]);
+    const { code, out, err } = await kvInProcess(["--cluster", cluster.clusterPath, ...LONG_TIMEOUT, "view", "show"]);
     expect(code, err).toBe(0);
     const rows = [...out.matchAll(/^(\d+) .* yes(, not encrypted)? /gm)];
     return rows.length < cluster.ids.length ? null : rows.filter(([, , plain]) => plain).map(([, id]) => Number(id));
@@ -97,7 +97,7 @@ async function refusesRollback(cluster: TestCluster, program: URL, error: string
 
 export function testRollingUpgrade(release: Release, level: number, modes: readonly Mode[]): void {
   test.skipIf(MISSING !== null).for(modes)(
-    `%s: replicas of ${release} are replaced one by one, may roll back until the level rises, and no write is lost${SKIPPED}`,
+    `%s: a rolling upgrade from release ${release} loses no write, and can be rolled back until the level is raised${SKIPPED}`,
     { timeout: TIMEOUT_MS },
     async (mode, { annotate }) => {
       const replicas = mode === "bft" ? 4 : 3;
@@ -116,7 +116,7 @@ export function testRollingUpgrade(release: Release, level: number, modes: reado
       expect(await kv.level()).toBe(level);
       const levelRises = level < LEVEL_NEWEST;
       if (levelRises) {
-        const early = await cluster.kv([...PATIENCE, "view", "upgrade", "--yes"]);
+        const early = await cluster.kv([...LONG_TIMEOUT, "view", "upgrade", "--yes"]);
         expect(early).toMatchObject({ code: 2, stderr: expect.stringContaining("LEVEL_UNKNOWN") });
       }
 

@@ -11,7 +11,7 @@ import { checkOldData } from "./old-data-checks.ts";
 const CASES = RELEASES.flatMap((release) => variants(["bft"], ["cft"]).map((mode) => ({ release, mode })));
 
 test.skipIf(MISSING || !existsSync(SAMPLES)).for(CASES)(
-  `the $mode sample of $release opens whole${SKIPPED}`,
+  `the stored $mode data directories of release $release open with all data intact${SKIPPED}`,
   { timeout: 600_000 },
   async ({ release, mode }) => checkOldData(await storedCluster(release, mode), release),
 );

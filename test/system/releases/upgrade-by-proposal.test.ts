@@ -15,7 +15,7 @@ import { variants } from "../../support/soak.ts";
 const NAMES = ["alice", "bob", "carol", "dave"] as const;
 
 test.skipIf(MISSING !== null).for(variants([{ release: "ec15e44a", level: 5 }], [{ release: "3b6550c", level: 0 }]))(
-  `three of four administrators raise a cluster of $release from level $level${SKIPPED}`,
+  `three of four administrators upgrade a cluster of release $release from level $level by proposal${SKIPPED}`,
   { timeout: 600_000 },
   async ({ release, level }) => {
     const released = releasedPrograms(release);
@@ -27,7 +27,7 @@ test.skipIf(MISSING !== null).for(variants([{ release: "ec15e44a", level: 5 }], 
       checkpointPeriod: 128,
       clients: "listed",
     });
-    /** Each administrator has a folder with the cluster file and only the own key. */
+    /** Each administrator has a folder with the cluster file and only their own key. */
     const kv = (name: string, args: readonly string[]) =>
       run(compiled("cli/main"), ["--cluster", "cluster.json", "--timeout", "60s", ...args], {
         cwd: join(cluster.folder, name),

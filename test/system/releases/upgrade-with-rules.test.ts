@@ -13,7 +13,7 @@ import { variants } from "../../support/soak.ts";
 import { storedCluster } from "./old-data.ts";
 
 test.skipIf(MISSING || !existsSync(SAMPLES)).for(variants(["bft"], ["cft"]))(
-  `%s: owners and rights survive the upgrade, and a party above a new bound can still delete${SKIPPED}`,
+  `%s: owners and rights survive an upgrade to level 8, and a party over its new history limit can still delete${SKIPPED}`,
   { timeout: 600_000 },
   async (mode) => {
     const cluster = await storedCluster("c5c64f63", mode);
@@ -32,7 +32,7 @@ test.skipIf(MISSING || !existsSync(SAMPLES)).for(variants(["bft"], ["cft"]))(
       for (const other of administrators.slice(1)) info = await other.approve(info?.id ?? "");
       expect(info?.state).toBe("done");
     };
-    const standing = async () => ({
+    const ownersAndRights = async () => ({
       rights: (await Promise.all(parties.map((kv) => kv.whoami()))).map(({ usage: _, ...me }) => me),
       theft: await p0.put("names/oak", "stolen").catch((error: Error) => error.message),
       ownedByP1: (await p1.whoami()).usage.keys,
@@ -47,7 +47,7 @@ test.skipIf(MISSING || !existsSync(SAMPLES)).for(variants(["bft"], ["cft"]))(
       await p2.deletePrefix("p2/churn/");
     }
     await p2.put("p2/kept", "1");
-    const before = await standing();
+    const before = await ownersAndRights();
     expect(before.theft).toContain("it belongs to p1");
 
     const load = new Load({ connections: [p0.namespace("p0/")], writers: 4, strict: true, pauseMs: 200 });
@@ -63,7 +63,7 @@ test.skipIf(MISSING || !existsSync(SAMPLES)).for(variants(["bft"], ["cft"]))(
     await load.stop();
     await load.verify(p0.namespace("p0/"));
 
-    expect(await standing()).toEqual(before);
+    expect(await ownersAndRights()).toEqual(before);
     await expect(p2.put("p2/new", "1")).rejects.toMatchObject({ code: "HISTORY_FULL" });
     expect(await p2.delete("p2/kept")).toMatchObject({ deleted: true });
     await cluster.agreement();

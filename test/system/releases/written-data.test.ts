@@ -12,7 +12,7 @@ const WRITERS = SOAK || !existsSync(SAMPLES) ? RELEASES : RELEASES.slice(0, 1);
 const CASES = WRITERS.flatMap((release) => variants(["cft"], ["bft"]).map((mode) => ({ release, mode })));
 
 test.skipIf(MISSING).for(CASES)(
-  `$mode data that $release writes opens whole${SKIPPED}`,
+  `$mode data freshly written by release $release opens with all data intact${SKIPPED}`,
   { timeout: 600_000 },
   async ({ release, mode }) => checkOldData(await writtenCluster(release, mode), release),
 );

@@ -1,5 +1,5 @@
 /**
- * Somebody records everything that replicas and clients send each other while a cluster is founded, serves clients, transfers its state,
+ * An eavesdropper records everything that replicas and clients send each other while a cluster is founded, serves clients, transfers its state,
  * changes its members and saves a snapshot. The recording shows no key and no value, and all static keys together do not decrypt it later
  * (protocol section 2, "Encryption").
  */
@@ -59,7 +59,7 @@ function identityIn(path: string): Identity {
   return parseKeyFile(readFileSync(path, "utf8"), path).identity;
 }
 
-test("a recording of all traffic shows no key and no value, and all static keys together do not decrypt it", async () => {
+test("captured traffic reveals no stored key or value, and cannot be decrypted later with the replicas' static keys", async () => {
   const folder = recordAll();
   // Each step checks that the recording has at least as many bytes as the step must have sent.
   const bytesOf = (wanted: (each: Recorded) => boolean): number => bytesOn(recordedIn(folder).filter(wanted));

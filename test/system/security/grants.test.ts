@@ -38,7 +38,7 @@ async function states(cluster: TestCluster): Promise<Map<string, string>> {
   return new Map(clients.map(({ id, state }) => [id, state]));
 }
 
-test("granted, used within its rights, refused outside, revoked; all of it survives restarts and a lost disk", async () => {
+test("a client's prefix rights are enforced across restarts and a lost disk, until the client is revoked", async () => {
   const cluster = await TestCluster.start({ ...FAILOVER, clients: "listed" });
   const alice = await person(cluster, "alice");
   const as = (...args: string[]) => cluster.kv([...args, "--identity", alice.key]);
@@ -97,13 +97,13 @@ test("granted, used within its rights, refused outside, revoked; all of it survi
   };
   await within();
 
-  // Everybody forgets what he learned from connections; one replica forgets everything.
+  // All replicas lose their in-memory connection state, and one also loses its data.
   await cluster.killAll("SIGKILL");
   rmSync(join(cluster.home(3), "data"), { recursive: true });
   await cluster.startAll();
   await within();
   await cluster.agreement();
-  // And the one that did is needed for the quorum, once it votes again: until then it is one of the f that may fail.
+  // The wiped replica counts as faulty until it votes again. Then make the quorum depend on it.
   await cluster.isBack(3);
   await cluster.kill(0, "SIGKILL");
   await within();
@@ -123,7 +123,7 @@ test("granted, used within its rights, refused outside, revoked; all of it survi
   expect((await founder.get("a/1"))?.value).toBe("one");
 }, 240_000);
 
-test("a founding client can be revoked, which leaves the administrator in charge; a grant expires", async () => {
+test("an administrator can revoke the initial client, and a new grant stops working when it expires", async () => {
   const setAhead = shiftableClock();
   const cluster = await TestCluster.start({ clients: "listed" });
   const [founder] = [...(await states(cluster)).keys()];
@@ -153,7 +153,7 @@ test("a founding client can be revoked, which leaves the administrator in charge
   } finally {
     await administration.close();
   }
-  // Whoever is no administrator gets no statement through, and cannot connect to try.
+  // A key that is not an administrator's cannot run administrative commands.
   const forged = await cluster.kv(["client", "list", "--admin-key", bob.key]);
   expect(refusal(forged)).toBe(4);
 }, 120_000);

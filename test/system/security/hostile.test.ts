@@ -19,8 +19,8 @@ import { randomBytes } from "../../support/random.ts";
 import { Stranger, WireClient } from "../../support/wire.ts";
 
 const ROUNDS = 4;
-/** One that impostors dial, whoever they pose as. */
-const POSED_TO = 2;
+/** The replica that impostors dial, whichever member they impersonate. */
+const IMPOSTOR_TARGET = 2;
 /** A client like any other, as far as the gateway can tell. */
 const attacker = newIdentity();
 let session = 1;
@@ -79,7 +79,7 @@ const CLIENT_PORT_ATTACKS: Record<string, (cluster: TestCluster, replica: number
     stranger.send(encodeAuth({ keys, session: 1, mac: latin1(randomBytes(32)), signature: null }));
     expect(await stranger.closed).toBe(4401);
   },
-  /** Everything right, for another cluster. */
+  /** A valid authentication, but for another cluster. */
   async wrongCluster(cluster, replica) {
     const stranger = new Stranger(cluster.file, replica);
     const { nonce } = await stranger.hello();
@@ -95,14 +95,14 @@ const CLIENT_PORT_ATTACKS: Record<string, (cluster: TestCluster, replica: number
     );
     expect(await stranger.closed).toBe(4401);
   },
-  /** Known to the gateway, with a request that is somebody else's. */
+  /** An authenticated client sends a request in another client's name. */
   async forgedOwner(cluster, replica) {
     const client = await WireClient.open(cluster.file, { replica, identity: attacker, session: session++ });
     const request = client.request(1, put, { client: latin1(randomBytes(32)) });
     client.send(client.frameOf(request));
     expect(await client.closed).toBe(4400);
   },
-  /** Known to the gateway, with an authenticator that is good for nobody. */
+  /** An authenticated client sends a request with invalid MACs. */
   async forgedMac(cluster, replica) {
     const client = await WireClient.open(cluster.file, { replica, identity: attacker, session: session++ });
     const request = client.request(1, put);
@@ -111,8 +111,8 @@ const CLIENT_PORT_ATTACKS: Record<string, (cluster: TestCluster, replica: number
   },
 };
 
-/** What is sent to the port for replicas, by who cannot prove to be one. */
-const atTheLinks: Record<string, Uint8Array> = {
+/** What unauthenticated senders send to the peer port. */
+const PEER_PORT_ATTACKS: Record<string, Uint8Array> = {
   garbage: randomBytes(1_000),
   oversized: Buffer.concat([u32(0xffff_ffff), Buffer.alloc(64 * 1024)]),
   empty: u32(0),
@@ -120,7 +120,7 @@ const atTheLinks: Record<string, Uint8Array> = {
   halfOpen: Buffer.concat([u32(100), Buffer.alloc(50)]),
 };
 
-/** Somebody who knows the cluster file and poses as a replica: without its key, or from another cluster. */
+/** Impersonates a replica, either without its key or from another cluster. */
 async function poseAsReplica(
   cluster: TestCluster,
   options: { self: number; identity: Identity; clusterId?: string; refusal: string },
@@ -133,22 +133,27 @@ async function poseAsReplica(
     identity: options.identity,
     members: view.members,
     listen: { host: "127.0.0.1", port: 0 },
-    events: { onMessage: unwelcome, onConnected: unwelcome, onDisconnected: unwelcome, onFault: () => {} },
+    events: {
+      onMessage: failOnAdmission,
+      onConnected: failOnAdmission,
+      onDisconnected: failOnAdmission,
+      onFault: () => {},
+    },
     limits: { backoffMsMin: 50, backoffMsMax: 100 },
   });
   onTestFinished(() => links.close());
   await eventually(async () =>
-    (await cluster.faults(POSED_TO)).some(({ code, count }) => code === options.refusal && count >= ROUNDS),
+    (await cluster.faults(IMPOSTOR_TARGET)).some(({ code, count }) => code === options.refusal && count >= ROUNDS),
   );
   expect(links.connected()).toEqual([]);
   await links.close();
 }
 
-function unwelcome(): never {
+function failOnAdmission(): never {
   throw new Error("an impostor was let in");
 }
 
-async function atTheAdminPort(cluster: TestCluster, replica: number): Promise<void> {
+async function attackAdminPort(cluster: TestCluster, replica: number): Promise<void> {
   const { adminPort } = cluster.member(replica);
   await raw(adminPort, randomBytes(1_000));
   await raw(adminPort, Buffer.from(`GET /status HTTP/1.1\r\nHost: x\r\nX: ${"y".repeat(100_000)}\r\n\r\n`));
@@ -156,20 +161,20 @@ async function atTheAdminPort(cluster: TestCluster, replica: number): Promise<vo
   expect((await cluster.http(replica, "/livez")).code).toBe(200);
 }
 
-test("hostile connections to every port are closed, counted and logged once, and disturb nobody", async () => {
+test("hostile connections to every port are closed, counted and logged once per kind, without affecting other clients", async () => {
   const cluster = await TestCluster.start();
   const connections = [await cluster.connect()];
   const load = new Load({ connections, writers: 8, readers: 1, strict: true, putTimeoutMs: 30_000 });
   await load.progress(50);
-  const victims = [0, POSED_TO];
+  const victims = [0, IMPOSTOR_TARGET];
   const attacks: Promise<unknown>[] = [];
   for (const replica of victims) {
     const { peerPort, clientPort } = cluster.member(replica);
     attacks.push(raw(clientPort, randomBytes(1_000)));
     for (let round = 0; round < ROUNDS; round++) {
       for (const attack of Object.values(CLIENT_PORT_ATTACKS)) attacks.push(attack(cluster, replica));
-      for (const bytes of Object.values(atTheLinks)) attacks.push(raw(peerPort, bytes));
-      attacks.push(atTheAdminPort(cluster, replica));
+      for (const bytes of Object.values(PEER_PORT_ATTACKS)) attacks.push(raw(peerPort, bytes));
+      attacks.push(attackAdminPort(cluster, replica));
     }
   }
   attacks.push(poseAsReplica(cluster, { self: 0, identity: newIdentity(), refusal: "LINK_MAC" }));

@@ -1,6 +1,6 @@
 /**
  * Records everything that goes over the TCP connections that this process opens. Every connection is opened by one process, so the
- * recordings of all processes together are those of somebody who listens everywhere in the network.
+ * recordings of all processes together cover the whole network.
  */
 import { subscribe, unsubscribe } from "node:diagnostics_channel";
 import { openSync, writeSync } from "node:fs";

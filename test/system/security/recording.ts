@@ -1,5 +1,5 @@
 /**
- * The recordings of `recorder.ts`, and what somebody can read in them who later gets the static keys of all replicas and clients
+ * The recordings of `recorder.ts`, and what an eavesdropper can read in them after stealing the static keys of all replicas and clients
  * (protocol section 2, "Encryption").
  */
 import { readdirSync, readFileSync } from "node:fs";
@@ -21,7 +21,7 @@ export interface Recorded {
   readonly received: readonly Uint8Array[];
 }
 
-/** Returns the files in which one of the words stands. It may also stand in a header, or on a connection that got no answer. */
+/** Returns the files that contain one of the words, even in a header or on a connection that got no answer. */
 export function filesWith(folder: string, words: readonly string[]): string[] {
   return readdirSync(folder).filter((name) => {
     const stream = readFileSync(join(folder, name));

@@ -1,4 +1,4 @@
-/** The built SDK uses the `ws` of Bun 1.3, as that of 3b6550c did. Node.js plays Bun, with a `ws` that has no event "upgrade". */
+/** The built SDK uses the `ws` of Bun 1.3, as that of 3b6550c did. Node.js emulates Bun, with a `ws` that has no event "upgrade". */
 import { createRequire } from "node:module";
 import { expect, onTestFinished, test } from "vitest";
 import { TestCluster } from "../../../support/cluster.ts";
@@ -7,7 +7,7 @@ import { compiled, Program } from "../../../support/programs.ts";
 test.each([
   ["1.3.5", true],
   ["1.4.0", false],
-])("under Bun %s, the SDK connects with the ws of Bun: %s", async (version, expected) => {
+])("the SDK connects under Bun %s (uses Bun's built-in ws module: %s)", async (version, expected) => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const script = `
     let used = false;

@@ -19,7 +19,7 @@ import { TestCluster } from "../../../support/cluster.ts";
 
 const SILENT = { info: () => undefined, warn: () => undefined, error: () => undefined };
 
-/** Passes on the calls that the first release knew. */
+/** Forwards only the calls that the first release had. */
 function around(inner: Service): Service {
   return {
     load: (key, value) => inner.load(key, value),
@@ -41,9 +41,9 @@ class Counting extends KvService {
 test.each<[string, ServiceFactory, number]>([
   ["new KvService(state)", (state) => new KvService(state), LEVEL_NEWEST],
   ["kvService(state)", (state) => kvService(state), LEVEL_NEWEST],
-  ["a service around KvService", (state) => around(new KvService(state)), 0],
+  ["a wrapper around KvService", (state) => around(new KvService(state)), 0],
   ["a subclass with its own endBatch", (state) => new Counting(state), 0],
-])("%s serves a new Kv(service, codec, defaults), also after a restart", async (_, service, level) => {
+])("first-release API: %s serves a client made with new Kv(), also after a restart", async (_, service, level) => {
   const cluster = await TestCluster.create({ replicas: 1 });
   const start = () => Replica.start({ config: join(cluster.home(0), "node.yaml"), service, logger: SILENT });
   let replica = await start();
@@ -59,7 +59,7 @@ test.each<[string, ServiceFactory, number]>([
   expect(await kv.level()).toBe(level);
 });
 
-test("a KvService on a state and with a context of the program's own", () => {
+test("first-release API: KvService works with a caller-supplied state and execution context", () => {
   const entries = new Map<string, Uint8Array>();
   const state: ServiceState = {
     get: (key) => entries.get(key),
@@ -75,7 +75,7 @@ test("a KvService on a state and with a context of the program's own", () => {
   expect(decodeResult(found)).toMatchObject({ type: "found", modRevision: 1 });
 });
 
-test("a service of ec15e44a reads allRights of the same type of context as a boolean", () => {
+test("ExecutionContext.allRights is still typed as a boolean, as services for release ec15e44a expect", () => {
   const mayDoAll = (context: ExecutionContext): boolean => context.allRights;
   const context = { instance: 1, timestampMs: 0, client: "client" as Digest, replyFull: false };
   expect(mayDoAll({ ...context, allRights: true })).toBe(true);

@@ -1,5 +1,5 @@
 /**
- * Every example of every `--help` runs in a shell, and ends well. It runs as it is printed, except that its addresses, ports and ids are
+ * Every example of every `--help` runs in a shell, and succeeds. It runs as it is printed, except that its addresses, ports and ids are
  * replaced by some of this test, and that `CASES` may add options that confirm it or shorten it. The gate runs only one example of each
  * top-level command, and none that needs its own cluster.
  */
@@ -18,7 +18,7 @@ import { SOAK } from "../../../support/soak.ts";
 import { type Help, helpsOf, sectionOf } from "./help.ts";
 
 const TIMEOUT_MS = 900_000;
-/** Other addresses than 127.0.0.1 are there without being set up. */
+/** On Linux, loopback addresses other than 127.0.0.1 need no setup. */
 const RUNS_HERE = process.platform === "linux";
 
 interface Case {
@@ -60,7 +60,7 @@ const SHOP = `${MAIN_CLIENT}; kv client add shop.key --name alice/shop --read ''
 const OWNED = `${MAIN_CLIENT}; kv rule set names/ owned; kv put names/elm v ${AS_ALICE}`;
 const CHANGE = { options: "--yes", place: "alone" } as const;
 
-/** The first case whose pattern fits counts. An example without a case needs nothing. */
+/** The first matching pattern applies. An example without a case needs no setup. */
 const CASES: readonly (readonly [RegExp, Case])[] = [
   [/^kv dev.*--base-port/, { place: "empty", until: /Ctrl-C stops/ }],
   [/^kv dev/, { place: "empty", options: "--base-port $PORT", until: /Ctrl-C stops/ }],
@@ -248,40 +248,44 @@ async function folderOfCluster(stopped?: number): Promise<TestCluster> {
   return cluster;
 }
 
-test.skipIf(!RUNS_HERE)("the examples of every --help", { timeout: TIMEOUT_MS }, async () => {
-  const programs = { kv: compiled("cli/main"), "kv-server": compiled("server/main") };
-  const helps = [...(await helpsOf("kv", programs.kv)), ...(await helpsOf("kv-server", programs["kv-server"]))];
-  expect(helps.filter(({ text }) => sectionOf(text, "Examples").length === 0)).toEqual([]);
-  const examples = [...new Set(helps.flatMap(examplesOf))];
-  const used = new Set(examples.map(caseOf));
-  expect(
-    CASES.filter(([, each]) => !used.has(each)),
-    "cases without an example",
-  ).toEqual([]);
+test.skipIf(!RUNS_HERE)(
+  "every command's --help has examples, and the examples run successfully",
+  { timeout: TIMEOUT_MS },
+  async () => {
+    const programs = { kv: compiled("cli/main"), "kv-server": compiled("server/main") };
+    const helps = [...(await helpsOf("kv", programs.kv)), ...(await helpsOf("kv-server", programs["kv-server"]))];
+    expect(helps.filter(({ text }) => sectionOf(text, "Examples").length === 0)).toEqual([]);
+    const examples = [...new Set(helps.flatMap(examplesOf))];
+    const used = new Set(examples.map(caseOf));
+    expect(
+      CASES.filter(([, each]) => !used.has(each)),
+      "cases without an example",
+    ).toEqual([]);
 
-  const shared = await folderOfCluster();
-  const bin = join(shared.folder, "bin");
-  mkdirSync(bin);
-  for (const [name, program] of Object.entries(programs)) {
-    writeFileSync(join(bin, name), `#!/bin/sh\nexec "${process.execPath}" "${fileURLToPath(program)}" "$@"\n`, {
-      mode: 0o755,
-    });
-  }
-  const port = await freeBasePort(7);
-  const env = { ...process.env, PATH: `${bin}:${process.env.PATH}`, PORT: `${port}`, KV_TIMEOUT: "60s" };
-  const topLevel = helps.filter(({ command }) => command.split(" ").length === 2);
-  const inGate = topLevel.flatMap((help) => examplesOf(help).find((each) => caseOf(each).place !== "alone") ?? []);
-  for (const example of SOAK ? examples : inGate) {
-    const { before = ":", options = "", beside, place, stopped, until: sign } = caseOf(example);
-    const own = place === "alone" ? await folderOfCluster(stopped) : null;
-    const cwd = place === "empty" ? mkdtempSync(join(shared.folder, "empty-")) : (own ?? shared).directory;
-    const lines = [
-      `{ ${before}\n} >&2`,
-      beside ? `while sleep 0.5; do ${beside}; done >&2 &` : "",
-      `${example} ${options}`,
-    ];
-    const { works, report } = await shell(lines.join("\n"), { cwd, env, until: sign });
-    expect.soft(works, report).toBe(true);
-    await own?.close();
-  }
-});
+    const shared = await folderOfCluster();
+    const bin = join(shared.folder, "bin");
+    mkdirSync(bin);
+    for (const [name, program] of Object.entries(programs)) {
+      writeFileSync(join(bin, name), `#!/bin/sh\nexec "${process.execPath}" "${fileURLToPath(program)}" "$@"\n`, {
+        mode: 0o755,
+      });
+    }
+    const port = await freeBasePort(7);
+    const env = { ...process.env, PATH: `${bin}:${process.env.PATH}`, PORT: `${port}`, KV_TIMEOUT: "60s" };
+    const topLevel = helps.filter(({ command }) => command.split(" ").length === 2);
+    const inGate = topLevel.flatMap((help) => examplesOf(help).find((each) => caseOf(each).place !== "alone") ?? []);
+    for (const example of SOAK ? examples : inGate) {
+      const { before = ":", options = "", beside, place, stopped, until: sign } = caseOf(example);
+      const own = place === "alone" ? await folderOfCluster(stopped) : null;
+      const cwd = place === "empty" ? mkdtempSync(join(shared.folder, "empty-")) : (own ?? shared).directory;
+      const lines = [
+        `{ ${before}\n} >&2`,
+        beside ? `while sleep 0.5; do ${beside}; done >&2 &` : "",
+        `${example} ${options}`,
+      ];
+      const { works, report } = await shell(lines.join("\n"), { cwd, env, until: sign });
+      expect.soft(works, report).toBe(true);
+      await own?.close();
+    }
+  },
+);

@@ -21,7 +21,7 @@ const ONLY_REFUSED = new Set(["route etcd GET /v3/maintenance/transfer-leadershi
 const recordOf = (release: Release): URL => new URL(`${release}.txt`, import.meta.url);
 
 if (process.env.QUORATE_RECORD === "1") {
-  test.each(RELEASES)("records what %s offers", { timeout: TIMEOUT_MS }, async (release) => {
+  test.each(RELEASES)("records the public surface of release %s", { timeout: TIMEOUT_MS }, async (release) => {
     // In ec15e44a, kv bench --limit always fails.
     const lines = await surfaceOf(releasedPrograms(release), release === "ec15e44a" ? ["--limit"] : []);
     const steady = lines.filter((line) => !BY_CHANCE.test(line) && !BY_TIME.test(line));
@@ -31,7 +31,7 @@ if (process.env.QUORATE_RECORD === "1") {
   });
 }
 
-test("exports, flags, JSON fields, routes and metrics of all releases are still there", {
+test("the exports, flags, JSON fields, routes and metrics of all earlier releases still exist", {
   timeout: TIMEOUT_MS,
 }, async () => {
   const programs = { kv: compiled("cli/main"), server: compiled("server/main"), sdk: compiled("client/index") };

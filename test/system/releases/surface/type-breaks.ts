@@ -4,7 +4,7 @@
  */
 import ts from "@typescript/typescript6";
 
-/** Who makes a value. What the library makes may gain properties; what a program makes may not need more of them. */
+/** Which side creates a value. Values from the library may gain properties; values from a program must not need more. */
 type Maker = "library" | "program";
 
 interface Pair {
@@ -83,7 +83,7 @@ class Comparison {
     this.#depth++;
     const found = this.#compared({ ...pair, path: name });
     this.#depth--;
-    // Primitive types are the same objects everywhere, so their breaks are told anew at each place.
+    // Primitive types are shared objects, so their breaks are reported again at each place.
     if (old.flags & TypeFlags.Object) ofOld.set(now, found);
     else ofOld.delete(now);
     return found;
@@ -106,7 +106,7 @@ class Comparison {
     return before.flatMap((type, at) => this.breaks({ ...pair, old: type, now: after[at] ?? type }));
   }
 
-  /** Every case that there was must still be there. A result may gain cases, but not "nothing". */
+  /** Every old union member must remain. A result may gain members, but must not become nullable. */
   #ofUnions(pair: Pair): string[] | null {
     const casesOf = (type: ts.Type): ts.Type[] => (type.isUnion() ? type.types : [type]);
     const [before, after] = [casesOf(pair.old), casesOf(pair.now)];
@@ -182,7 +182,7 @@ class Comparison {
     return [old, now].every(({ flags }) => flags & (TypeFlags.Object | TypeFlags.Intersection));
   }
 
-  /** A string or number with a mark, such as `Digest`. */
+  /** A branded string or number, such as `Digest`. */
   #isBranded(type: ts.Type): boolean {
     return type.isIntersection() && type.types.some(({ flags }) => !(flags & (TypeFlags.Object | UNCHECKED)));
   }

@@ -36,17 +36,23 @@ const KNOWN: Readonly<Record<Release, readonly string[]>> = {
 
 const ENTRIES = ["index.d.ts", "browser.d.ts", "../server/index.d.ts"];
 
-test.skipIf(MISSING !== null)(`the exports of every release and their types${SKIPPED}`, { timeout: 360_000 }, () => {
-  const pathOf = (entry: string, release?: Release): string =>
-    fileURLToPath(new URL(entry, release ? releasedPrograms(release).sdk : compiled("client/index")));
-  const program = programOf(ENTRIES.flatMap((entry) => [pathOf(entry), ...RELEASES.map((old) => pathOf(entry, old))]));
-  for (const release of RELEASES) {
-    const breaks = ENTRIES.flatMap((entry) => typeBreaks(program, pathOf(entry, release), pathOf(entry)));
-    expect.soft([...new Set(breaks)].sort(), release).toEqual(KNOWN[release]);
-  }
-});
+test.skipIf(MISSING !== null)(
+  `the type declarations have no breaking changes since any release, except the known ones${SKIPPED}`,
+  { timeout: 360_000 },
+  () => {
+    const pathOf = (entry: string, release?: Release): string =>
+      fileURLToPath(new URL(entry, release ? releasedPrograms(release).sdk : compiled("client/index")));
+    const program = programOf(
+      ENTRIES.flatMap((entry) => [pathOf(entry), ...RELEASES.map((old) => pathOf(entry, old))]),
+    );
+    for (const release of RELEASES) {
+      const breaks = ENTRIES.flatMap((entry) => typeBreaks(program, pathOf(entry, release), pathOf(entry)));
+      expect.soft([...new Set(breaks)].sort(), release).toEqual(KNOWN[release]);
+    }
+  },
+);
 
-test("the comparison tells what breaks a program from what does not", () => {
+test("typeBreaks reports breaking type changes and ignores compatible ones", () => {
   const folder = temporaryFolder();
   const declared = (name: string, text: string): string => {
     writeFileSync(join(folder, name), text);
