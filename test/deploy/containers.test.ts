@@ -18,7 +18,7 @@ function start(options: ContainerOptions): Container {
   return container;
 }
 
-test("the image runs a replica from variables alone, is healthy without a quorum, and stops on SIGTERM", async () => {
+test("the container image runs a replica configured by environment variables, is live without a quorum, and stops on SIGTERM", async () => {
   const mounts = image.volumes.map((place) => newVolume(image, place, temporaryFolder()));
   const network = newNetwork();
   const files = { QUORATE_CLUSTER: "c/cluster.json", QUORATE_KEY_FILE: "c/replica-1/replica.key" };
@@ -56,7 +56,7 @@ interface Service {
 }
 
 test.skipIf(lacks("the compose file", "docker-compose"))(
-  "the first up makes a cluster, and the second keeps it",
+  "the compose services create a cluster on the first start, keep its data on the second, and rotate backups",
   { timeout: 600_000 },
   async () => {
     const config = ["-f", "deploy/compose.yaml", "config", "--format", "json"];

@@ -98,7 +98,7 @@ exec chroot ${root} setpriv --reuid=${uid} --regid=${gid} ${group ? `--groups=${
     ]);
   }
 
-  /** To its process 1, which ignores a signal that it has no handler for. */
+  /** Signals the container's process 1, which ignores a signal that it has no handler for. */
   async stop(graceMs: number): Promise<Exit> {
     const send = (signal: NodeJS.Signals): void => {
       const { pid, ended } = this.program;
@@ -154,7 +154,7 @@ export async function buildImage(folder: string): Promise<void> {
   const text = readFileSync(join(ROOT, "deploy/Containerfile"), "utf8").replaceAll("\\\n", "");
   const stages = new Map<string, Image>();
   let image = baseIn(join(folder, "base"));
-  // As an engine passes on its proxies and certificates.
+  // Pass on proxy and certificate settings, as a container engine does.
   const outside = Object.entries(process.env).filter(([name]) =>
     /^(?:(?:https?|no)_proxy|NODE_EXTRA_CA_CERTS)$/i.test(name),
   );

@@ -1,6 +1,6 @@
 /**
- * Plays the node for a real control plane: runs its pods in the image, with their volumes, variables and probes, and reports their
- * status. It also plays the name server and the load balancers, by the Services. It restarts no container. Like OpenShift, it assigns the
+ * Emulates the node for a real control plane: runs its pods in the image, with their volumes, variables and probes, and reports their
+ * status. It also emulates DNS and the load balancers from the Services. It restarts no container. Like OpenShift, it assigns the
  * ids that a pod omits, and it binds a claim only when a pod uses it.
  */
 import { execFileSync } from "node:child_process";
@@ -70,7 +70,7 @@ export interface Pod {
   object: PodObject;
   readonly network: Network;
   readonly volumes: Map<string, string>;
-  /** The one that runs, or ran last. */
+  /** The running container, or the last one that ran. */
   container?: Container;
   isReady: boolean;
   isDeleted: boolean;

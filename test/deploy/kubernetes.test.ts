@@ -70,7 +70,7 @@ const statusOf = async (node: Kubelet, pod: Pod): Promise<unknown> => {
 };
 
 test.skipIf(isSkipped)(
-  "a whole cluster starts on IPv6, restarts one by one under assigned ids, loses a volume, and is backed up and restored",
+  "on Kubernetes with IPv6, a cluster survives a rolling restart and a lost volume, and is backed up and restored",
   LONG,
   async () => {
     const { plane, node, userOf, podOf } = await kubernetes("IPv6");
@@ -146,7 +146,7 @@ test.skipIf(isSkipped)(
 );
 
 test.skipIf(isSkipped)(
-  "four parties start at different times; a replica joins, changes its keys, and is removed",
+  "on Kubernetes, four parties start their replicas separately, and a fifth joins, rotates its keys and is removed",
   LONG,
   async () => {
     const { plane, node, userOf, podOf } = await kubernetes("IPv4");

@@ -7,7 +7,7 @@ import { MESSAGE_TYPES } from "./faulty-member.ts";
 
 const seeds = (count: number): number[] => Array.from({ length: count }, (_, at) => at + 1);
 
-test("executors take inputs at their boundaries", () => {
+test("executors neither throw nor diverge on fuzzed boundary-value inputs", () => {
   let executed = 0;
   for (const seed of seeds(searched(30, 16))) {
     try {
@@ -19,7 +19,7 @@ test("executors take inputs at their boundaries", () => {
   expect(executed).toBeGreaterThan(0);
 });
 
-test("clusters take them too, in every type of message and through every stage", async () => {
+test("a simulated cluster survives fuzzed boundary values in every message type, through checkpoints and state transfer", async () => {
   const reached = new Set<string>();
   for (const seed of seeds(1 + searched(2))) {
     const counts = await fuzzCluster(seed).catch((cause: unknown) => {

@@ -1,4 +1,4 @@
-/** Administrators are replaced on real processes (protocol section 7): the old key opens nothing, the new ones everything. */
+/** Replacing administrators on real processes (protocol section 7): the old key loses all authority, and the new keys gain it. */
 import { rmSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -14,7 +14,7 @@ async function administrator(cluster: TestCluster, name: string): Promise<{ key:
   return { key, pub };
 }
 
-test("a stolen key is replaced: it has no say from then on, after restarts and for clients of the first view alike", async () => {
+test("a replaced administrator key is rejected, also after restarts and from a client that knows only the first view", async () => {
   const cluster = await TestCluster.start({ ...FAILOVER, clients: "listed" });
   const stolen = join(cluster.directory, "admin.key");
   const [alice, bob, carol] = await Promise.all(["alice", "bob", "carol"].map((name) => administrator(cluster, name)));
@@ -51,7 +51,7 @@ test("a stolen key is replaced: it has no say from then on, after restarts and f
   await accepted([bob.key], "sign", order, "--yes");
   expect(await listed()).toContain(client.id);
 
-  // All start again; and the client knows the first view alone, which names the stolen key.
+  // All replicas restart, and the client knows only the first view, which still lists the stolen key.
   await cluster.killAll("SIGKILL");
   await cluster.startAll();
   rmSync(`${cluster.clusterPath}.views`);
@@ -59,7 +59,7 @@ test("a stolen key is replaced: it has no say from then on, after restarts and f
   rmSync(`${cluster.clusterPath}.views`);
   await checked();
 
-  // Who joins is invited, and added, by the new ones.
+  // The new administrators invite and add a joining replica.
   const folder = join(cluster.folder, "joining");
   const init = ["init", "--join", "--dir", folder, "--base-port", `${await freeBasePort(1)}`];
   expect(await cluster.kv(init)).toMatchObject({ code: 0 });

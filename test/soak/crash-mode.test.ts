@@ -1,4 +1,4 @@
-/** A cluster in crash mode (protocol section 4, "Crash mode"), with real processes: three replicas stand one crash. */
+/** A cluster in crash mode (protocol section 4, "Crash mode"), with real processes: three replicas tolerate one crash. */
 import { join } from "node:path";
 import { expect, test } from "vitest";
 import { LEVEL_NEWEST } from "../../protocol/base/levels.ts";
@@ -7,7 +7,7 @@ import { expectRecords, fetched, filledCluster, write } from "../support/lost-da
 
 const CRASH_MODE = { mode: "cft", replicas: 3 } as const;
 
-test("a data directory deleted while its replica is down: the replica fetches the state, and is one of a majority again", async () => {
+test("in crash mode, a replica wiped while down fetches the state and counts towards the majority again", async () => {
   const filled = await filledCluster({ ...CRASH_MODE, records: 300 });
   const { cluster } = filled;
   const { stdout } = await cluster.kv(["status", "--timeout", "10s"]);

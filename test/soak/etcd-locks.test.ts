@@ -13,7 +13,7 @@ const TTL_SECONDS = 60;
 const TEST_MS_MAX = 400_000;
 
 test(
-  "a lock holds while replicas are killed and one lies",
+  "a lock taken through kv etcd stays exclusive while replicas are killed and one replica lies",
   async () => {
     const cluster = await TestCluster.start({ replicas: 7, liar: { replica: 5, program: LIAR } });
     const apiServer = await startApiServer(cluster);

@@ -1,6 +1,6 @@
 /**
- * One client floods a real cluster with all it may send, on many connections, paying no heed to BUSY (protocol section 8):
- * every write and read of the others succeeds, what waits stays within its bounds at every replica, and no leader is blamed.
+ * One client floods a real cluster on many connections, ignoring BUSY (protocol section 8). Every write and read of the other
+ * clients succeeds, and every replica's queues stay bounded.
  */
 import { expect, test } from "vitest";
 import { newIdentity } from "../../client/index.ts";
@@ -24,13 +24,13 @@ const FLOOD_MS = 5_000;
 function expectBounded({ queues }: StatusDocument): void {
   expect(queues?.pendingRequests).toBeLessThanOrEqual(2 * PENDING_PER_CLIENT_MAX + 1_000);
   expect(queues?.pendingBytes).toBeLessThanOrEqual(PENDING_BYTES_MAX);
-  // The flood may fill what may wait; the others have their shares beside it.
+  // The flood may fill the queue, and the other clients have their shares on top of that.
   expect(queues?.pendingCost).toBeLessThanOrEqual(4 * QUEUE_COST_START);
   expect(queues?.waitingForTurn).toBeLessThanOrEqual(2 * WAITING_MAX);
   expect(queues?.clientConnections).toBeLessThan(100);
 }
 
-test("a flood by one client fails nobody else's write or read, and fills nothing", async () => {
+test("a flood by one client causes no errors for other clients, and the replicas' queues stay bounded", async () => {
   const cluster = await TestCluster.start();
   const others = await Promise.all([1, 2, 3].map(() => cluster.connect({ identity: newIdentity() })));
   const load = new Load({ connections: others, writers: 12, readers: 3, strict: true, putTimeoutMs: 60_000 });

@@ -19,7 +19,7 @@ import {
 
 const LIAR = await bundled(new URL("../support/lying-replica.ts", import.meta.url));
 
-test("a data directory deleted while its replica is down: the replica votes again without help, with the state of the others", async () => {
+test("a replica wiped while down fetches the state and votes again without operator action", async () => {
   const filled = await filledCluster();
   const { cluster } = filled;
   await cluster.wipe(3);
@@ -36,7 +36,7 @@ test("a data directory deleted while its replica is down: the replica votes agai
   await expectRecords(filled, { recovered: 3, down: [0] });
 });
 
-test("a new directory with the key, node.yaml and cluster.json of a replica, and nothing else, becomes that replica", async () => {
+test("a replica is rebuilt from only its key, node.yaml and cluster.json", async () => {
   const filled = await filledCluster();
   const { cluster } = filled;
   await cluster.kill(2, "SIGKILL");
@@ -53,7 +53,7 @@ test("a new directory with the key, node.yaml and cluster.json of a replica, and
   await expectRecords(filled, { recovered: 2, down: [0] });
 });
 
-test("the receiver and then the donor are killed in the middle of a transfer, which is completed all the same", async () => {
+test("a state transfer completes although first the receiver and then the donor are killed during it", async () => {
   const filled = await filledCluster({ records: 6_000, together: 20 });
   const { cluster } = filled;
   let status: StatusDocument;
@@ -66,14 +66,14 @@ test("the receiver and then the donor are killed in the middle of a transfer, wh
   const donor = status.recovery?.donor ?? 0;
   await cluster.kill(donor, "SIGKILL");
   await eventually(() => fetched(cluster, 3));
-  // With the donor and the votes of one that forgot its own, two are missing: a quorum needs one of them back.
+  // The donor is down and replica 3 has lost its votes, so a quorum needs one of them back.
   await cluster.startOne(donor);
   await cluster.votes(3);
   await write(filled, 100);
   await expectRecords(filled, { recovered: 3, down: [donor] });
 });
 
-test("with f of seven down, one that lost its data fetches the state, and votes", async () => {
+test("a wiped replica fetches the state and votes while another of the seven replicas is down", async () => {
   const filled = await filledCluster({ replicas: 7, records: 900, together: 3 });
   const { cluster } = filled;
   await Promise.all([cluster.wipe(6), cluster.kill(5, "SIGKILL")]);
@@ -85,7 +85,7 @@ test("with f of seven down, one that lost its data fetches the state, and votes"
   await expectRecords(filled, { recovered: 6, down: [0, 5] });
 });
 
-test("two of seven lost their data at once: both fetch the state, and vote", async () => {
+test("two of seven replicas wiped at the same time both recover and vote", async () => {
   const filled = await filledCluster({ replicas: 7, records: 900, together: 3 });
   const { cluster } = filled;
   await Promise.all([cluster.wipe(6), cluster.wipe(5)]);
@@ -95,7 +95,7 @@ test("two of seven lost their data at once: both fetch the state, and vote", asy
   await expectRecords(filled, { recovered: 6, down: [0, 1] });
 });
 
-test("one lying donor: the state that is fetched is right, and the liar is named", async () => {
+test("a state transfer with a lying donor yields the correct state, and the log names the liar", async () => {
   const filled = await filledCluster({
     records: 2_400,
     together: 8,
@@ -107,7 +107,7 @@ test("one lying donor: the state that is fetched is right, and the liar is named
   const { cluster } = filled;
   const warnings = () =>
     cluster.log(3).filter(({ msg }) => msg === "a peer sent invalid data during state transfer and may be faulty");
-  // Another checkpoint may be completed after the look at them, and somebody else be asked first.
+  // Another checkpoint may complete after the check, and then a different donor is asked first.
   for (let attempts = 0; attempts < 5 && warnings().length === 0; attempts++) {
     await untilAskedFirst(filled, 1);
     await cluster.wipe(3);
@@ -119,7 +119,7 @@ test("one lying donor: the state that is fetched is right, and the liar is named
   await expectRecords(filled, { recovered: 3, down: [0] });
 });
 
-/** Writes until this replica is the last but one of three that took a checkpoint: one other can speak for its state. */
+/** Writes until this replica has the second-newest checkpoint of the three, so that one other replica can confirm its state. */
 async function untilAskedFirst(filled: Filled, replica: number): Promise<void> {
   const { cluster } = filled;
   for (let steps = 0; steps < 200; steps++) {

@@ -1,6 +1,6 @@
 /**
- * Clients that prove their requests to one replica only (protocol section 4, "Vouching"), beside an honest one, with real
- * processes: the honest writes go on, after one change of leader at most for each replica that has such a request waiting.
+ * Clients whose requests only one replica can authenticate (protocol section 4, "Vouching"), with real processes. An honest client's
+ * writes continue, after at most one leader change for each replica that holds such a request.
  */
 
 import { setTimeout as sleep } from "node:timers/promises";
@@ -26,7 +26,7 @@ async function connect(cluster: TestCluster, replica: number, identity: Identity
 
 const PUT = { type: "put", key: Buffer.from("odd"), value: Buffer.from("x"), ifRevision: null } as const;
 
-/** Of a new client for each replica: its MAC is good there, and all others are zero. */
+/** Sends each replica a request from a new client, with a valid MAC for that replica and zeros for all others. */
 async function withOneMac(cluster: TestCluster): Promise<void> {
   for (const replica of cluster.ids) {
     const client = await connect(cluster, replica, newIdentity(nodeCrypto));
@@ -34,7 +34,7 @@ async function withOneMac(cluster: TestCluster): Promise<void> {
   }
 }
 
-/** Signed, without the keys that only the replica knows to which the client is connected. */
+/** Sends signed requests that omit the client's public keys, which only the connected replica knows. */
 function withoutKeys(): (cluster: TestCluster) => Promise<void> {
   const clients = new Map<number, WireClient>();
   let sequence = 0;
@@ -50,21 +50,24 @@ function withoutKeys(): (cluster: TestCluster) => Promise<void> {
 }
 
 test.each([
-  ["with one good MAC", {}, () => withOneMac],
-  ["signed, without the keys of their client, where leaders take turns", { rotation: 40 }, withoutKeys],
-])("requests that one replica alone can check, %s: every honest write succeeds", async (_how, options, begin) => {
-  const cluster = await TestCluster.start({ ...FAILOVER, ...options });
-  const load = new Load({ connections: [await cluster.connect()], writers: 4, strict: true, putTimeoutMs: 30_000 });
-  await load.progress(20);
-  const send = begin();
-  for (let round = 0; round < ROUNDS; round++) {
-    await send(cluster);
-    await load.progress(20, 30_000);
-    await sleep(200);
-  }
-  await load.stop();
-  await cluster.agreement();
-  if ("rotation" in options) return;
-  const regencies = await Promise.all(cluster.ids.map(async (id) => (await cluster.status(id)).regency));
-  expect(Math.max(...regencies), "fewer changes of leader than rounds").toBeLessThan(ROUNDS / 2);
-});
+  ["one valid MAC", {}, () => withOneMac],
+  ["signed without public keys, with rotating leaders", { rotation: 40 }, withoutKeys],
+])(
+  "honest writes succeed despite requests that only one replica can authenticate (%s)",
+  async (_how, options, begin) => {
+    const cluster = await TestCluster.start({ ...FAILOVER, ...options });
+    const load = new Load({ connections: [await cluster.connect()], writers: 4, strict: true, putTimeoutMs: 30_000 });
+    await load.progress(20);
+    const send = begin();
+    for (let round = 0; round < ROUNDS; round++) {
+      await send(cluster);
+      await load.progress(20, 30_000);
+      await sleep(200);
+    }
+    await load.stop();
+    await cluster.agreement();
+    if ("rotation" in options) return;
+    const regencies = await Promise.all(cluster.ids.map(async (id) => (await cluster.status(id)).regency));
+    expect(Math.max(...regencies), "fewer changes of leader than rounds").toBeLessThan(ROUNDS / 2);
+  },
+);

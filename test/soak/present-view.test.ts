@@ -1,4 +1,4 @@
-/** A cluster that grew or shrank is treated as what it is now, not as what it was founded as (protocol section 7). */
+/** Recovery depends on the current membership, not on the initial one (protocol section 7). */
 import { copyFileSync, rmSync } from "node:fs";
 import { join } from "node:path";
 import { expect, test } from "vitest";
@@ -19,7 +19,7 @@ async function votes(cluster: TestCluster, id: number): Promise<void> {
 }
 
 test(
-  "a cluster that began with one replica recovers every disk, also that of its founder",
+  "in a cluster grown from one replica to four, every member recovers from a lost disk, including the first",
   async () => {
     const cluster = await TestCluster.start({ ...FAILOVER, replicas: 1 });
     const members = [{ folder: cluster.home(0), program: cluster.server(0) }];
@@ -61,7 +61,7 @@ test(
 );
 
 test(
-  "the last member of a cluster that shrank does not start without its journal",
+  "the last member of a shrunken cluster refuses to start without its journal",
   async () => {
     const cluster = await TestCluster.start({ ...FAILOVER, replicas: 2 });
     await change(cluster, ["remove", "1"]);

@@ -15,8 +15,8 @@ import { prepared } from "../support/joining.ts";
 import { freeBasePort } from "../support/ports.ts";
 import { type Ran, kv as run } from "../unit/cli/streams.ts";
 
-/** Two proposals whose ids begin with the same 4 digits, as a liar finds them. */
-function twins(cluster: string): Proposal[] {
+/** Finds two proposals whose ids share their first 4 digits, as an attacker could. */
+function collidingProposals(cluster: string): Proposal[] {
   const seen = new Map<string, Proposal>();
   const times = { number: Date.now() * 1_000, notAfterMs: Date.now() + 3_600_000 };
   for (let limit = 100; ; limit++) {
@@ -29,7 +29,7 @@ function twins(cluster: string): Proposal[] {
   }
 }
 
-test("two of three administrators raise the level, name the parties and change them", {
+test("two of three administrators use kv proposals to upgrade the cluster, name the parties and replace a party", {
   timeout: 600_000,
 }, async () => {
   const cluster = await TestCluster.start({ clients: "listed", level: 4 });
@@ -87,7 +87,7 @@ test("two of three administrators raise the level, name the parties and change t
   });
   await cluster.startOne(3);
 
-  // Names for what is there, and for a new client, which is then revoked by its name.
+  // Name the existing members and administrators, and a new client. Then propose to revoke that client by name.
   await agreed(
     "name",
     "set",
@@ -105,7 +105,7 @@ test("two of three administrators raise the level, name the parties and change t
   const chain = await knownChain({ path: cluster.clusterPath, file: cluster.file });
   const liar = { administrator: await readIdentityFile(at("carol.key")), nowMs: Date.now() };
   let id = "";
-  for (const proposal of twins(chain.newest.cluster)) {
+  for (const proposal of collidingProposals(chain.newest.cluster)) {
     id = hex(proposalId(nodeCrypto, chain.newest.cluster, proposal));
     const file = { id, proposal, chain, names: new Map(), ballots: [], approvers: [] };
     writeFileSync(at("p.json"), proposalFileText(withApproval(nodeCrypto, file, liar)));

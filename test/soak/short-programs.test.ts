@@ -1,11 +1,11 @@
-/** Programs that connect for one call, beside a service with the same key (protocol section 3, "The end of a session"). */
+/** Short-lived programs that share a key with a long-running service (protocol section 3, "The end of a session"). */
 import { expect, test } from "vitest";
 import { connect, newIdentity } from "../../client/index.ts";
 import { SESSIONS_MAX } from "../../protocol/base/limits.ts";
 import { TestCluster } from "../support/cluster.ts";
 import { WireClient } from "../support/wire.ts";
 
-test("more short programs than a client has sessions leave a service its session", async () => {
+test("a long-lived session is not evicted by more short-lived sessions of the same client than the session limit", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const identity = newIdentity();
   // Unlike the SDK, this client would not open another session.

@@ -20,13 +20,16 @@ function sim(args: readonly string[], plant?: string): Promise<{ exit: number | 
 }
 
 describe("npm run sim", () => {
-  it.each(FAILURES)("exits $exit after a $plant and prints one command that replays it", async ({ plant, exit }) => {
-    const many = await sim(["--seeds", "3", "--from", "40", "--workers", "1"], plant);
-    expect(many.exit).toBe(exit);
-    expect(many.text.match(/npm run sim -- .*/g)).toEqual(["npm run sim -- --seed 40 --trace"]);
-  });
+  it.each(FAILURES)(
+    "exits with code $exit after a planted $plant, and prints one command that replays it",
+    async ({ plant, exit }) => {
+      const many = await sim(["--seeds", "3", "--from", "40", "--workers", "1"], plant);
+      expect(many.exit).toBe(exit);
+      expect(many.text.match(/npm run sim -- .*/g)).toEqual(["npm run sim -- --seed 40 --trace"]);
+    },
+  );
 
-  it("replays one seed with a readable trace and fails as before", async () => {
+  it("replays a failing seed with a readable trace and the same failure", async () => {
     const one = await sim(["--seed", "40", "--trace"], "violation");
     expect(one.exit).toBe(129);
     expect(one.text).toContain("r0 > 1  PROPOSE 0/1");
@@ -34,7 +37,7 @@ describe("npm run sim", () => {
     expect(one.text).toContain("npm run sim -- --seed 40 --trace");
   });
 
-  it("prints what clean seeds add up to and exits 0", async () => {
+  it("prints a summary and exits with code 0 if all seeds pass", async () => {
     const { exit, text } = await sim(["--seeds", "4", "--from", "40", "--workers", "2"]);
     expect(exit).toBe(0);
     expect(text).toContain("seeds 40 to 43 in 2 processes");
@@ -44,7 +47,7 @@ describe("npm run sim", () => {
     expect(text).toContain("0 failures");
   });
 
-  it("gives the same run in a worker process, whatever ran there before", async () => {
+  it("gives the same result for a seed in a reused worker process as in the test process", async () => {
     const child = fork(new URL("../simulation/worker.ts", import.meta.url), { execArgv: ["--import", "tsx"] });
     const elsewhere = (seed: number): Promise<Report> =>
       new Promise((resolve) => {

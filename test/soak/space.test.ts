@@ -1,4 +1,4 @@
-/** Disk space comes back (protocol section 6, "Reclaiming space"). */
+/** Disk space is reclaimed (protocol section 6, "Reclaiming space"). */
 
 import { expect, test } from "vitest";
 import { bytes, type Kv } from "../../client/index.ts";
@@ -15,7 +15,7 @@ async function write(kv: Kv<Uint8Array>, keyOf: (at: number) => string, count: n
     await Promise.all(Array.from({ length: 50 }, (_, i) => kv.put(keyOf(at + i), value)));
 }
 
-test("disks shrink without further writes, and replicas that were away or lost their disk still recover", async () => {
+test("kv compact frees disk space without further writes, and lagging or wiped replicas still recover", async () => {
   const cluster = await TestCluster.start();
   const kv = (await cluster.connect()).withCodec(bytes);
   const diskOf = async (replica: number) => {

@@ -19,7 +19,7 @@ const others = (world: FaultFreeWorld, id: number): number[] =>
 const into = (world: FaultFreeWorld, id: number): Path[] => others(world, id).map((other) => [other, id]);
 const outOf = (world: FaultFreeWorld, id: number): Path[] => others(world, id).map((other) => [id, other]);
 
-function played(sizes: { n: number; f: number }, program: (world: FaultFreeWorld, kv: Kv<string>) => Promise<void>) {
+function simulate(sizes: { n: number; f: number }, program: (world: FaultFreeWorld, kv: Kv<string>) => Promise<void>) {
   const world = new FaultFreeWorld({ mode: "cft", ...sizes });
   return world.play(120, async () => {
     const kv = await world.connect("writer", 0);
@@ -47,9 +47,9 @@ const FAULTS: Record<string, (world: FaultFreeWorld, id: number) => () => void> 
 };
 
 test.each(SIZES.flatMap((sizes) => Object.keys(FAULTS).map((fault) => ({ fault, ...sizes }))))(
-  "$n replicas keep their leader while a follower $fault, and after each return",
+  "crash mode: $n replicas keep their leader while a follower $fault, and after it reconnects",
   ({ fault, n, f }) =>
-    played({ n, f }, async (world) => {
+    simulate({ n, f }, async (world) => {
       let suspects = 0;
       world.effectWatchers.push((_, effect) => {
         if (effect.type === "broadcast" && effect.message.type === "SUSPECT") suspects++;
@@ -65,8 +65,8 @@ test.each(SIZES.flatMap((sizes) => Object.keys(FAULTS).map((fault) => ({ fault, 
     }),
 );
 
-test("two followers that are deaf at different times do not replace the leader", () =>
-  played({ n: 3, f: 1 }, async (world) => {
+test("crash mode: two followers that lose incoming messages at different times do not cause a leader change", () =>
+  simulate({ n: 3, f: 1 }, async (world) => {
     for (const follower of [1, 2, 1, 2]) {
       const heal = world.network.block(into(world, follower), NEVER_US);
       await write(world, 4);
@@ -86,17 +86,17 @@ const FAILURES: Record<string, (world: FaultFreeWorld) => void> = {
 };
 
 test.each(SIZES.flatMap((sizes) => Object.keys(FAILURES).map((failure) => ({ failure, ...sizes }))))(
-  "$n replicas replace a leader that $failure",
+  "crash mode: $n replicas replace a leader that $failure",
   ({ failure, n, f }) =>
-    played({ n, f }, async (world, kv) => {
+    simulate({ n, f }, async (world, kv) => {
       FAILURES[failure]?.(world);
       for (let puts = 0; puts < 3; puts++) await kv.put("k", "v", { timeoutMs: 5_000 });
       expect(world.highestRegency).toBe(1);
     }),
 );
 
-test("five replicas, one of them down, replace a leader that has a link to only one follower", () =>
-  played({ n: 5, f: 2 }, async (world, kv) => {
+test("crash mode: five replicas, one of them down, replace a leader that is connected to only one follower", () =>
+  simulate({ n: 5, f: 2 }, async (world, kv) => {
     machineOf(world, 4).crash({ keep: "all", linger: true });
     const paths = [2, 3].flatMap((id): Path[] => [
       [0, id],

@@ -1,6 +1,6 @@
 /**
- * Leaders that do not do their part, each replaced within a bound that is checked in virtual time (protocol section 5):
- * T is the request timeout, counted from the first request that the leader lets wait. Afterwards every client finishes.
+ * Misbehaving leaders are replaced within a bound, checked in virtual time (protocol section 5). The bound is in request timeouts,
+ * counted from the first request that the leader delays. Afterwards every client finishes.
  */
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -13,10 +13,10 @@ import type { Attacker, Outgoing } from "../contract.ts";
 import { drawOddPlan } from "../plan.ts";
 import { World } from "../world.ts";
 
-const T_US = 1_000_000;
+const REQUEST_TIMEOUT_US = 1_000_000;
 const CLIENTS = 3;
 
-/** What the leader makes of its proposals; everything else it says is correct. */
+/** How the leader alters its proposals. It also stays silent in leader changes; its other messages are correct. */
 type Twist = (propose: MessageOf<"PROPOSE">, to: number, victim: Digest) => Partial<Outgoing> | null;
 
 function attacker(twist: Twist, victim: () => Digest): Attacker {
@@ -54,14 +54,14 @@ function later(propose: MessageOf<"PROPOSE">): Partial<Outgoing> {
 const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist])[] = [
   ["silent", 2.5, () => null],
   ["equivocating", 2.5, (propose, to) => (to === 1 ? {} : later(propose))],
-  ["censoring", 2.5, (propose, _, victim) => without(propose, victim)],
-  ["slow by 0.9 T", 9, () => ({ delayUs: 0.9 * T_US })],
-  ["slow by 0.3 T", 5, () => ({ delayUs: 0.3 * T_US })],
-  ["garbage-sending", 0.5, (propose) => ({ message: { ...propose, batch: propose.batch.slice(3) } })],
+  ["censoring a client", 2.5, (propose, _, victim) => without(propose, victim)],
+  ["late by 0.9 request timeouts", 9, () => ({ delayUs: 0.9 * REQUEST_TIMEOUT_US })],
+  ["late by 0.3 request timeouts", 5, () => ({ delayUs: 0.3 * REQUEST_TIMEOUT_US })],
+  ["proposing malformed batches", 0.5, (propose) => ({ message: { ...propose, batch: propose.batch.slice(3) } })],
 ];
 
 describe("a leader that is", () => {
-  it.each(LEADERS)("%s is replaced within %s T, and every client finishes", async (_, boundT, twist) => {
+  it.each(LEADERS)("%s is replaced within %s request timeouts, and every client finishes", async (_, boundT, twist) => {
     const drawn = drawOddPlan(1);
     const firstUs = new Map<Digest, number>();
     const world = new World({
@@ -70,7 +70,7 @@ describe("a leader that is", () => {
       f: 1,
       clients: CLIENTS,
       workload: { ...drawn.workload, commands: 150, callers: 2, thinkUs: 20_000, readShare: 0.1, timeoutMs: 20_000 },
-      consensus: { ...drawn.consensus, requestTimeoutMs: T_US / 1000 },
+      consensus: { ...drawn.consensus, requestTimeoutMs: REQUEST_TIMEOUT_US / 1000 },
       checkpointPeriod: 1_000,
       signedRequests: false,
       observers: ({ crypto, cluster, ...made }) => [
@@ -81,7 +81,7 @@ describe("a leader that is", () => {
           maxClients: cluster.maxClients,
           view: cluster.view,
           memoryLimits: {},
-          livenessUs: 60 * T_US,
+          livenessUs: 60 * REQUEST_TIMEOUT_US,
         }),
         {
           issued: ({ client, request }) => {
@@ -93,13 +93,13 @@ describe("a leader that is", () => {
     const victim = (): Digest => world.clients[0]?.id ?? "";
     world.corrupt(0, () => attacker(twist, victim));
     world.start();
-    await world.run({ untilUs: 60 * T_US, done: () => world.highestRegency > 0 });
+    await world.run({ untilUs: 60 * REQUEST_TIMEOUT_US, done: () => world.highestRegency > 0 });
     expect(world.highestRegency).toBe(1);
     const sinceUs = firstUs.get(victim()) ?? Number.NaN;
-    expect((world.nowUs - sinceUs) / T_US).toBeLessThanOrEqual(boundT);
+    expect((world.nowUs - sinceUs) / REQUEST_TIMEOUT_US).toBeLessThanOrEqual(boundT);
     for (const client of world.clients) client.finish();
     const finished = (): boolean => world.clients.every((client) => client.finished);
-    await world.run({ untilUs: 120 * T_US, done: finished });
+    await world.run({ untilUs: 120 * REQUEST_TIMEOUT_US, done: finished });
     expect(finished()).toBe(true);
     expect(assertLinearizable(world.calls)).toBe("ok");
   });

@@ -60,7 +60,7 @@ const frames = [
   encodeLeader({ view: 0, regency: 0, collects: false, direct: false, full: false }),
 ];
 
-/** A guild of replica 3 alone, which has heard of the genesis. */
+/** A coalition of attackers with only replica 3, which knows the genesis digest. */
 function guildOf3(): Guild {
   const guild = new Guild(view, fastCrypto);
   guild.join(3, signerOf(3));
@@ -78,8 +78,8 @@ function sentBy(attacker: Attacker, message: Message): Outgoing[] {
   return [0, 1, 2].flatMap((to) => [...attacker.rewrite({ to, message }, 0)]);
 }
 
-describe("mutation of one field", () => {
-  it("changes something, and whoever receives it can decode it", () => {
+describe("the simulator's message mutator", () => {
+  it("produces many different encodable variants of a message, and leaves the original unchanged", () => {
     const certificate = { ...place, digest, votes: [0, 1, 2].map((replica) => ({ replica, signature })) };
     const data: StopData = { replica: 1, record: certificate, signature };
     const messages: Message[] = [
@@ -111,8 +111,8 @@ describe("mutation of one field", () => {
   });
 });
 
-describe("what liars do", () => {
-  it("an equivocating leader shows two valid batches, and votes with each side for its own", () => {
+describe("the simulator's Byzantine replicas", () => {
+  it("equivocate as leader by proposing two valid batches, and send each follower the matching WRITE", () => {
     const { attacker, guild } = liar("equivocation");
     const proposals = sentBy(attacker, { type: "PROPOSE", view: 0, regency: 3, instance: 1, batch, envelopes: [] });
     const shown = proposals.map(({ message }) =>
@@ -124,7 +124,7 @@ describe("what liars do", () => {
     expect(writes.map(({ message }) => ("digest" in message ? message.digest : null))).toEqual(shown);
   });
 
-  it("the guild's own votes complete a certificate that nobody else has", () => {
+  it("complete a valid certificate by adding their own vote to the votes they observed", () => {
     const guild = guildOf3();
     const before = guild.certify(place, digest);
     expect(before).toBeNull();
@@ -158,7 +158,7 @@ describe("what liars do", () => {
     { type: "ROOT", view: 0, regency: 0, instance: 5, root: digest, signature },
   ];
 
-  it("each lie leaves its mark: something else leaves, or something leaves unasked", () => {
+  it("alter, drop, delay or inject at least one message with every tactic", () => {
     for (const name of Object.keys(TACTICS) as TacticName[]) {
       let marks = 0;
       for (let seed = 1; seed <= 20; seed++) {

@@ -98,7 +98,7 @@ test.each([1, 2, 3, 4])(
   },
 );
 
-test("waiting for a revision outside the cached range does not wait for the periodic progress report", async () => {
+test("cache.waitFor resolves promptly for a revision that changed only keys outside the cached prefix", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const kv = await world.connect("reader", 0);
@@ -112,7 +112,7 @@ test("waiting for a revision outside the cached range does not wait for the peri
   });
 });
 
-test("a cache that outgrows its limit or is closed refuses reads", async () => {
+test("a client cache rejects reads after it exceeds maxBytes or its connection is closed", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const kv = await world.connect("reader", 0);

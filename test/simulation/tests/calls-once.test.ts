@@ -17,14 +17,17 @@ function afterCalls(count: number): { checker: CallsOnceChecker; execute(instanc
   return { checker, execute };
 }
 
-describe("the checker of calls", () => {
-  it.each([1, 2])("lets %i equal calls take effect so often, and not once more", (count) => {
-    const { execute } = afterCalls(count);
-    for (let instance = 1; instance <= count; instance++) execute(instance);
-    expect(() => execute(9)).toThrow(/calls-once: .* takes effect in instances 1, .*9;/);
-  });
+describe("the simulator's at-most-once checker", () => {
+  it.each([1, 2])(
+    "allows %i execution(s) for as many identical calls, and reports one more as a violation",
+    (count) => {
+      const { execute } = afterCalls(count);
+      for (let instance = 1; instance <= count; instance++) execute(instance);
+      expect(() => execute(9)).toThrow(/calls-once: .* takes effect in instances 1, .*9;/);
+    },
+  );
 
-  it("holds the SDK to its word that a call was not executed, before or after", () => {
+  it("reports a violation if a call that the SDK declared not executed takes effect, earlier or later", () => {
     const before = afterCalls(1);
     before.execute(1);
     expect(() => before.checker.notExecuted(call)).toThrow("calls-once");

@@ -7,14 +7,18 @@ import { type FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 const SLOW = { mbit: 5, rttMs: 10, valueBytes: 700_000, bystanderTimeoutMs: 20_000 };
 const RELIABLE = { leaderChanges: 0, errors: {}, bystander: { failed: 0 } };
 
-describe("a correct leader stays", () => {
+describe("a correct leader is not replaced", () => {
   it.each<[string, Congestion, number]>([
     ["one writer of large values", { mbit: 20, valueBytes: 700_000, seconds: 6 }, 0.8],
-    ["the same in crash mode", { mode: "cft", replicas: 3, mbit: 10, valueBytes: 500_000, seconds: 6 }, 0.75],
+    [
+      "one writer of large values in crash mode",
+      { mode: "cft", replicas: 3, mbit: 10, valueBytes: 500_000, seconds: 6 },
+      0.75,
+    ],
     ["many writers", { mbit: 10, valueBytes: 100_000, writers: 20, seconds: 5 }, 0.8],
-    ["leaders in turn", { ...SLOW, rotation: 4, writers: 2 }, 0.6],
-    ["a lease and instances of several seconds", { ...SLOW, writers: 2, lease: true }, 0.7],
-  ])("and fills its link with %s", async (_, load, share) => {
+    ["rotating leaders", { ...SLOW, rotation: 4, writers: 2 }, 0.6],
+    ["an active lease and instances that take several seconds", { ...SLOW, writers: 2, lease: true }, 0.7],
+  ])("and uses most of its link's bandwidth with %s", async (_, load, share) => {
     const outcome = await congested(load);
     expect(outcome).toMatchObject(RELIABLE);
     expect(outcome.suspicions).toEqual({});
@@ -23,22 +27,22 @@ describe("a correct leader stays", () => {
   });
 
   it.each<[string, Congestion]>([
-    ["syncs of 2.5 s", { ...SLOW, valueBytes: 100, syncMs: 2_500, lease: true }],
+    ["disk syncs that take 2.5 s", { ...SLOW, valueBytes: 100, syncMs: 2_500, lease: true }],
     [
       "a slow member in every quorum",
       { ...SLOW, mbit: 50, siteMbit: { 1: 4 }, stopped: 2, valueBytes: 1_400_000, seconds: 4 },
     ],
     [
-      "its own wait for a closed loop, in crash mode over distance",
+      "a closed-loop writer at 100 ms round-trip time in crash mode",
       { mode: "cft", replicas: 3, mbit: 10, valueBytes: 100_000, rttMs: 100, seconds: 12, seed: 786290379 },
     ],
-    ["a writer that cannot reach it", { ...SLOW, detour: true, seconds: 1 }],
+    ["a writer that cannot reach the leader", { ...SLOW, detour: true, seconds: 1 }],
     [
-      "a backlog of 20 s in bytes",
+      "a 20 s backlog of large values",
       { ...SLOW, valueBytes: 100, rttMs: 100, seconds: 1, crowd: { clients: 6, valueBytes: 700_000 } },
     ],
     [
-      "a backlog of 20 s in batches",
+      "a 20 s backlog of small batches",
       {
         ...SLOW,
         valueBytes: 100,
@@ -55,7 +59,7 @@ describe("a correct leader stays", () => {
   });
 });
 
-describe("a leader in the middle of a large proposal", () => {
+describe("a leader that is sending a large proposal", () => {
   const cutOff = (world: FaultFreeWorld) =>
     world.network.block(
       [1, 2, 3].map((other) => [0, other] as const),
@@ -64,8 +68,8 @@ describe("a leader in the middle of a large proposal", () => {
   it.each<[string, number, (world: FaultFreeWorld) => void]>([
     ["crashes", 2.3, (world) => (world.machines[0] as Machine).crash({ keep: "all", linger: false })],
     ["is cut off", 2.3, cutOff],
-    ["trickles", 15, (world) => world.network.bandwidth.limit(0, 0.4, 5)],
-  ])("that %s is replaced once, within %d s", async (_, seconds, fault) => {
+    ["slows to a trickle", 15, (world) => world.network.bandwidth.limit(0, 0.4, 5)],
+  ])("and %s is replaced within %d s, by a single leader change", async (_, seconds, fault) => {
     let regency = 0;
     const onLoad = async (world: FaultFreeWorld): Promise<void> => {
       await world.scheduler.sleep(1.5 * SECOND_US);

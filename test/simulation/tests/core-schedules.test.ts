@@ -6,7 +6,7 @@ import { scheduleName, scheduleOf } from "../schedule-random.ts";
 
 const FIXED = searched(300, 30);
 
-/** The schedule as a failure names it: its seed replays it. */
+/** Runs a schedule. A failure names the command that replays it. */
 function run(seed: number): ReturnType<typeof runCoreSchedule> {
   try {
     return runCoreSchedule(seed);
@@ -17,8 +17,10 @@ function run(seed: number): ReturnType<typeof runCoreSchedule> {
   }
 }
 
-describe("schedules of real cores: safe while anything fails, live once at most f do", () => {
-  it(`${FIXED} fixed seeds`, { timeout: SEARCH_MS_MAX }, () => {
+describe("random fault schedules on consensus cores", () => {
+  it(`preserve safety, and liveness once at most f replicas are faulty, for ${FIXED} fixed seeds`, {
+    timeout: SEARCH_MS_MAX,
+  }, () => {
     const counts = new Map<string, number>();
     let changed = 0;
     let lied = 0;
@@ -58,7 +60,7 @@ describe("schedules of real cores: safe while anything fails, live once at most 
     expect(turns).toBeGreaterThan(FIXED / 8);
   });
 
-  it("the same schedule has the same trace; another last piece changes it from there", () => {
+  it("give the same trace for the same seed, and a different trace when reseeded partway", () => {
     for (const seed of [3, 8, 21]) {
       const { digest } = run(seed);
       expect(run(seed).digest).toBe(digest);
@@ -69,7 +71,7 @@ describe("schedules of real cores: safe while anything fails, live once at most 
     }
   });
 
-  it("a schedule's name is all that a replay needs", () => {
+  it("can be reconstructed from their names for a replay", () => {
     const schedule = {
       seed: 17,
       pieces: [

@@ -10,7 +10,7 @@ const POWER_OFF = { keep: "none", linger: false } as const;
 const BFT = { n: 4, f: 1, mode: "bft" } as const;
 const CFT = { n: 3, f: 1, mode: "cft" } as const;
 const SEEDS = [1, 2, 3, 4];
-/** A fifth of T, and far below every timeout that could replace the leader. */
+/** A fifth of the request timeout, and far below every timeout that could replace the leader. */
 const AT_ONCE_US = 200_000;
 
 const machineOf = (world: FaultFreeWorld, id: number): Machine => world.machines[id] as Machine;
@@ -18,7 +18,7 @@ const wanted = (world: FaultFreeWorld): number[] =>
   world.machines.flatMap(({ replica }) => replica?.core.state.wantedRegency ?? []);
 
 /** `put` resolves with the time that a put took. */
-function played(
+function simulate(
   options: Partial<WorldOptions>,
   program: (world: FaultFreeWorld, put: () => Promise<number>) => Promise<void>,
   prepare: (world: FaultFreeWorld) => void = () => undefined,
@@ -39,9 +39,9 @@ function played(
 }
 
 test.each([BFT, CFT].flatMap((sizes) => SEEDS.map((seed) => ({ seed, ...sizes }))))(
-  "in mode $mode, each leader in turn is killed and replaced at once (seed $seed)",
+  "in mode $mode, each successive leader is replaced within 200 ms of being killed (seed $seed)",
   (options) =>
-    played(options, async (world, put) => {
+    simulate(options, async (world, put) => {
       for (let leader = 0; leader < options.n; leader++) {
         machineOf(world, leader).crash(KILLED);
         expect(await put()).toBeLessThan(AT_ONCE_US);
@@ -55,8 +55,8 @@ test.each([BFT, CFT].flatMap((sizes) => SEEDS.map((seed) => ({ seed, ...sizes })
 test.each([
   { n: 7, f: 2, mode: "bft" },
   { n: 5, f: 2, mode: "cft" },
-] as const)("in mode $mode, a next leader that was killed long before is skipped at once", (sizes) =>
-  played(sizes, async (world, put) => {
+] as const)("in mode $mode, a leader change immediately skips a successor that was killed earlier", (sizes) =>
+  simulate(sizes, async (world, put) => {
     machineOf(world, 1).crash(KILLED);
     await world.scheduler.sleep(10 * SECOND_US);
     expect(world.highestRegency).toBe(0);
@@ -66,8 +66,8 @@ test.each([
   }),
 );
 
-test("a killed member loses each of its turns at once, and keeps them after its restart", () =>
-  played({ rotation: 5 }, async (world, put) => {
+test("with rotating leaders, a killed member's turns are skipped immediately, and it leads again after a restart", () =>
+  simulate({ rotation: 5 }, async (world, put) => {
     machineOf(world, 2).crash(KILLED);
     for (let puts = 0; puts < 60; puts++) expect(await put()).toBeLessThan(AT_ONCE_US / 2);
     machineOf(world, 2).start();
@@ -77,38 +77,42 @@ test("a killed member loses each of its turns at once, and keeps them after its 
     expect(world.highestRegency).toBe(regency);
   }));
 
-test.each([BFT, CFT])("in mode $mode, a leader that lost power is replaced by the timeouts", (sizes) =>
-  played(sizes, async (world, put) => {
-    machineOf(world, 0).crash(POWER_OFF);
-    expect(await put()).toBeGreaterThan(SECOND_US);
-    expect(world.trace.counts.get("suspected: LEADER_DOWN")).toBeUndefined();
-  }),
+test.each([BFT, CFT])(
+  "in mode $mode, a leader that lost power is replaced by timeout, not by crash detection",
+  (sizes) =>
+    simulate(sizes, async (world, put) => {
+      machineOf(world, 0).crash(POWER_OFF);
+      expect(await put()).toBeGreaterThan(SECOND_US);
+      expect(world.trace.counts.get("suspected: LEADER_DOWN")).toBeUndefined();
+    }),
 );
 
 test.each(
   [BFT, CFT].flatMap((sizes) => [
     { port: "accepts connections", rejects: false, ...sizes },
-    { port: "is behind a firewall that rejects them", rejects: true, ...sizes },
+    { port: "is behind a rejecting firewall", rejects: true, ...sizes },
   ]),
-)("in mode $mode, a leader whose links break stays if its client port $port", ({ rejects, n, f, mode }) =>
-  played(
-    { n, f, mode },
-    async (world, put) => {
-      for (let round = 0; round < 3; round++) {
-        for (let follower = 1; follower < n; follower++) world.network.breakBetween(0, follower);
-        await world.scheduler.sleep(SECOND_US);
-        await put();
-      }
-      expect(new Set(wanted(world))).toEqual(new Set([0]));
-    },
-    (world) => {
-      world.links.rejects = () => rejects;
-    },
-  ),
+)(
+  "in mode $mode, a leader whose peer links break is not replaced if its client port $port",
+  ({ rejects, n, f, mode }) =>
+    simulate(
+      { n, f, mode },
+      async (world, put) => {
+        for (let round = 0; round < 3; round++) {
+          for (let follower = 1; follower < n; follower++) world.network.breakBetween(0, follower);
+          await world.scheduler.sleep(SECOND_US);
+          await put();
+        }
+        expect(new Set(wanted(world))).toEqual(new Set([0]));
+      },
+      (world) => {
+        world.links.rejects = () => rejects;
+      },
+    ),
 );
 
 test.each([BFT, CFT])("in mode $mode, a clean stop of the leader causes one leader change", (sizes) =>
-  played(sizes, async (world, put) => {
+  simulate(sizes, async (world, put) => {
     machineOf(world, 0).stop(1_000);
     await world.scheduler.sleep(3 * SECOND_US);
     await put();
@@ -117,9 +121,9 @@ test.each([BFT, CFT])("in mode $mode, a clean stop of the leader causes one lead
 );
 
 test.each([BFT, CFT].flatMap((sizes) => SEEDS.map((seed) => ({ seed, ...sizes }))))(
-  "in mode $mode, a leader that closes its ports to switch views stays, even if its disk is slow (seed $seed)",
+  "in mode $mode, a leader with a slow disk is not replaced when it reopens its ports for a new view (seed $seed)",
   (options) =>
-    played(options, async (world, put) => {
+    simulate(options, async (world, put) => {
       const administrator = new Administrator(world);
       machineOf(world, 0).diskUs = { min: 20_000, max: 100_000 };
       for (let view = 1; view <= 3; view++) {

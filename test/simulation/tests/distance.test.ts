@@ -23,20 +23,20 @@ it.each([
   { mode: "bft", clients: 1, least: 2.5 },
   { mode: "bft", clients: 10, least: 2.5 },
   { mode: "cft", clients: 10, least: 1.5 },
-] as const)("$clients in a closed loop need hardly more than $least round trips in mode $mode", async (row) => {
+] as const)("puts of $clients closed-loop client(s) take about $least round trips in mode $mode", async (row) => {
   expect(await roundTrips({ mode: row.mode, rttMs: 50 }, row.clients, closed)).toBeLessThan(row.least + 0.15);
 });
 
-it("so do ten callers that share a session", async () => {
+it("puts of ten closed-loop callers that share a session take about 2.5 round trips", async () => {
   const shared: Load = (world, [kv]) => closed(world, Array(10).fill(kv));
   expect(await roundTrips({ rttMs: 50 }, 1, shared)).toBeLessThan(2.65);
 });
 
-it("callers that fill three batches need three instances, and no wait", async () => {
+it("closed-loop callers that fill three batches wait for three instances, with no extra batching delay", async () => {
   expect(await roundTrips({ rttMs: 50, consensus: { batchRequestsMax: 4 } }, 12, closed)).toBeLessThan(4.75);
 });
 
-it("callers that cannot be back within the longest wait are hardly waited for", async () => {
+it("the leader adds little batching delay for clients whose round trip exceeds its maximum wait", async () => {
   expect(await roundTrips({ rttMs: 300 }, 10, closed)).toBeLessThan(3.3);
 });
 
@@ -48,27 +48,30 @@ it("a put at a random time waits about half a round trip for the next proposal",
 it.each([
   { rttMs: 50, direct: true },
   { rttMs: 0.5, direct: false },
-])("with $rttMs ms between the members, far clients are advised to ask all: $direct", async ({ rttMs, direct }) => {
-  await roundTrips({ rttMs, clientRttMs: () => 50 }, 2, async (world, sessions) => {
-    const taken = await world.closedLoop(sessions, 4);
-    expect(world.machines[0]?.replica?.collector).toMatchObject({ collects: true, direct });
-    return taken;
-  });
-});
+])(
+  "with $rttMs ms between replicas, the leader's advice to distant clients is direct=$direct (send to all replicas)",
+  async ({ rttMs, direct }) => {
+    await roundTrips({ rttMs, clientRttMs: () => 50 }, 2, async (world, sessions) => {
+      const taken = await world.closedLoop(sessions, 4);
+      expect(world.machines[0]?.replica?.collector).toMatchObject({ collects: true, direct });
+      return taken;
+    });
+  },
+);
 
-it("the leader measures an instance that ends between a timer and its turn", async () => {
+it("put latency stays under 1.8 round trips in crash mode when an instance takes exactly one timer interval", async () => {
   // An instance takes as long as the interval of the timers.
   const random: Load = (world, sessions) => world.randomArrivals(sessions, { perSecond: 5, count: 100 });
   expect(await roundTrips({ mode: "cft", rttMs: 50 }, 10, random)).toBeLessThan(1.8);
 });
 
-it("the first get of a session takes one round trip, however long that is", async () => {
+it("the first get of a session takes one round trip, even at 200 ms", async () => {
   const first: Load = (world, [kv]) => world.roundTrips(async () => kv?.get("a"));
   expect(await roundTrips({ rttMs: 200 }, 1, first)).toBeLessThan(1.05);
 });
 
 it.each(variants(["writes now and then"], ["counts, ordered"]))(
-  "others keep their share beside a client that %s",
+  "on a wide-area network, other clients keep most of their write throughput with a client that %s",
   async (client) => {
     const plan = { seed: 1, n: 4, f: 1, mode: "bft", rotation: 0, delayUs: 25_000, sessions: 1 } as const;
     const odd = { ...plan, followers: [], leader: null, client };
@@ -76,11 +79,11 @@ it.each(variants(["writes now and then"], ["counts, ordered"]))(
   },
 );
 
-it("two followers that are nearer to the leader than to each other stop forwarding an executed request", async () => {
+it("two followers that are closer to the leader than to each other stop forwarding an executed request", async () => {
   expect((await runSeed({ seed: 900_174, distant: true })).failure).toBeNull();
 }, 120_000);
 
-it("a closed loop of large writers keeps 70% of a thin uplink busy at 80 ms", async () => {
+it("closed-loop writers of large values use over 70% of a 10 Mbit/s uplink at 80 ms round-trip time", async () => {
   const outcome = await limitedWrites({ mbit: 10, rttMs: 80, writers: 8, valueBytes: 100_000, seconds: 15 });
   expect(outcome).toMatchObject({ leaderChanges: 0, errors: {} });
   expect(outcome.share).toBeGreaterThan(0.7);

@@ -8,16 +8,16 @@ import { World } from "../world.ts";
 const SECOND_US = 1_000_000;
 const WORKLOAD = { commands: 100_000, callers: 2, keys: 10, thinkUs: 20_000, burstMax: 1, readShare: 0.5 };
 
-/** What was acknowledged of the calls made from one moment to another. */
+/** The command types of the calls that started and were acknowledged in this interval. */
 function typesOf(seen: readonly Acknowledged[], fromUs: number, toUs: number): Set<string> {
   const calls = seen.filter(({ callUs = 0, returnUs = 0 }) => callUs >= fromUs && returnUs < toUs);
   return new Set(calls.map(({ command }) => decodeCommand(command).type));
 }
 
 test.each([
-  ["half of them", [2, 3]],
-  ["all", [0, 1, 2, 3]],
-])("with %s full reads are answered, no write is, and writes go on when there is room", async (_, full) => {
+  ["half of the disks", [2, 3]],
+  ["all disks", [0, 1, 2, 3]],
+])("with %s full, reads succeed and writes stall until space is freed", async (_, full) => {
   const seen: Acknowledged[] = [];
   const { consensus } = drawOddPlan(9);
   const workload = { ...WORKLOAD, orderedReadShare: 0, timeoutMs: 500 };

@@ -4,7 +4,7 @@ import { GuidedSearch } from "../guided.ts";
 
 const RUNS = 60;
 
-it("a guided search keeps what leads into danger, and does the same again from the same seed", () => {
+it("the simulator's guided search keeps schedules that reach risky states, and is deterministic for a seed", () => {
   const searches = [new GuidedSearch(7), new GuidedSearch(7)];
   for (const search of searches) for (let run = 0; run < RUNS; run++) expect(search.try(true)).toBeNull();
   const [first, second] = searches as [GuidedSearch, GuidedSearch];

@@ -6,7 +6,7 @@ import { World } from "../world.ts";
 
 const SECOND_US = 1_000_000;
 
-test("an idle replica sends STATUS twice a second, and four times while it has work", async () => {
+test("a replica sends STATUS heartbeats twice a second when idle, and four times a second when it has work", async () => {
   const { workload, consensus } = drawOddPlan(9);
   const world = new World({
     seed: 9,

@@ -9,7 +9,7 @@ import { administrationIn } from "../registrar.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 import type { WorldOptions } from "../world.ts";
 
-function played(
+function simulate(
   options: Partial<WorldOptions>,
   program: (world: FaultFreeWorld, admin: Administration) => Promise<void>,
 ) {
@@ -23,7 +23,7 @@ function played(
 const POWER_OFF = { keep: "none", linger: false } as const;
 const machineOf = (world: FaultFreeWorld, id: number): Machine => world.machines[id] as Machine;
 
-/** The regencies that the running replicas have installed or want, after some calm seconds. */
+/** The regencies that the running replicas have installed or want, after three idle seconds. */
 async function regencies(world: FaultFreeWorld): Promise<number[]> {
   await world.scheduler.sleep(3 * SECOND_US);
   const states = world.machines.flatMap(({ replica }) => replica?.core.state ?? []);
@@ -34,34 +34,36 @@ test.each([
   { n: 4, f: 1, mode: "bft" },
   { n: 7, f: 2, mode: "bft" },
   { n: 3, f: 1, mode: "cft" },
-] as const)("$n replicas in mode $mode hand over to any member in one change, while no put waits", (sizes) =>
-  played(sizes, async (world, admin) => {
-    const writers = await Promise.all([1, 2, 3].map((endpoint) => world.connect(`writer ${endpoint}`, endpoint)));
-    let [moving, longestUs, puts, changes] = [true, 0, 0, 0];
-    world.effectWatchers.push(({ self }, { type }) => void (type === "regency" && self === 0 && changes++));
-    const writing = writers.map(async (kv) => {
-      for (; moving; puts++) {
-        const sinceUs = world.nowUs;
-        await kv.put("k", "v");
-        longestUs = Math.max(longestUs, world.nowUs - sinceUs);
+] as const)(
+  "$n replicas in mode $mode transfer leadership to any member in one leader change, with puts under 100 ms",
+  (sizes) =>
+    simulate(sizes, async (world, admin) => {
+      const writers = await Promise.all([1, 2, 3].map((endpoint) => world.connect(`writer ${endpoint}`, endpoint)));
+      let [moving, longestUs, puts, changes] = [true, 0, 0, 0];
+      world.effectWatchers.push(({ self }, { type }) => void (type === "regency" && self === 0 && changes++));
+      const writing = writers.map(async (kv) => {
+        for (; moving; puts++) {
+          const sinceUs = world.nowUs;
+          await kv.put("k", "v");
+          longestUs = Math.max(longestUs, world.nowUs - sinceUs);
+        }
+      });
+      const last = sizes.n - 1;
+      let previous = 0;
+      for (const leader of [last, 1, 1, 0, 1, last]) {
+        expect(await admin.moveLeader(leader)).toEqual({ previous, leader });
+        previous = leader;
       }
-    });
-    const last = sizes.n - 1;
-    let previous = 0;
-    for (const leader of [last, 1, 1, 0, 1, last]) {
-      expect(await admin.moveLeader(leader)).toEqual({ previous, leader });
-      previous = leader;
-    }
-    moving = false;
-    await Promise.all(writing);
-    expect(longestUs).toBeLessThan(100_000);
-    expect(await regencies(world)).toEqual([2 * sizes.n + last]);
-    expect([changes, machineOf(world, 0).executor?.revision]).toEqual([5, puts]);
-  }),
+      moving = false;
+      await Promise.all(writing);
+      expect(longestUs).toBeLessThan(100_000);
+      expect(await regencies(world)).toEqual([2 * sizes.n + last]);
+      expect([changes, machineOf(world, 0).executor?.revision]).toEqual([5, puts]);
+    }),
 );
 
-test("a leader that executes the MOVE before the others does not pull them into the next regency", () =>
-  played({}, async (world, admin) => {
+test("a leader that executes a MOVE does not start the leader change on its own, and each replica sends one STOP", () =>
+  simulate({}, async (world, admin) => {
     const stops: number[] = [];
     world.effectWatchers.push(({ self }, effect) => {
       if (effect.type === "broadcast" && effect.message.type === "STOP") stops.push(self);
@@ -72,8 +74,8 @@ test("a leader that executes the MOVE before the others does not pull them into 
     expect(stops.sort()).toEqual([0, 1, 2, 3]);
   }));
 
-test("the leader stays if the chosen member is down, and a move works beside it", () =>
-  played({}, async (world, admin) => {
+test("a leadership transfer to a member that is down times out, and a transfer to a running member still works", () =>
+  simulate({}, async (world, admin) => {
     machineOf(world, 2).crash(POWER_OFF);
     await world.scheduler.sleep(2 * SECOND_US);
     const message = expect.stringContaining("replica 2 has not taken over, and replica 0 leads");
@@ -82,8 +84,8 @@ test("the leader stays if the chosen member is down, and a move works beside it"
     expect(await admin.moveLeader(3)).toEqual({ previous: 0, leader: 3 });
   }));
 
-test("a chosen member that fails is replaced for good, also when all replay the MOVE after a restart", () =>
-  played({}, async (world, admin) => {
+test("a leader chosen by MOVE that crashes is replaced, and does not regain leadership after its restart", () =>
+  simulate({}, async (world, admin) => {
     const kv = await world.connect("writer", 1);
     const down = machineOf(world, 3);
     down.crash(POWER_OFF);
@@ -98,8 +100,8 @@ test("a chosen member that fails is replaced for good, also when all replay the 
     expect(world.trace.counts.get("moves: followed")).toBe(6);
   }));
 
-test("an order that is sent again moves nothing", () =>
-  played({}, async (world, admin) => {
+test("a replayed MOVE statement does not change the leader", () =>
+  simulate({}, async (world, admin) => {
     const nowMs = Math.floor(world.clock.wallMs());
     const order = { type: "move", number: nowMs * 1_000, notAfterMs: nowMs + 3_600_000, body: encodeMove(2) } as const;
     const send = (): void => new Administrator(world).send(order, world.crypto.sha256(utf8("carrier")));
@@ -110,10 +112,10 @@ test("an order that is sent again moves nothing", () =>
     expect(await regencies(world)).toEqual([3]);
   }));
 
-test("a stranger cannot be chosen, and nobody where leaders take turns", async () => {
-  await played({}, async (_, admin) => {
+test("moveLeader rejects a non-member, and any target when leaders rotate", async () => {
+  await simulate({}, async (_, admin) => {
     await expect(admin.moveLeader(4)).rejects.toThrow("replica 4 is not a member; the members are 0, 1, 2, 3");
     await expect(admin.moveLeader(0.5)).rejects.toMatchObject({ code: "INVALID_ARGUMENT" });
   });
-  await played({ rotation: 100 }, (_, admin) => expect(admin.moveLeader(1)).rejects.toThrow("lead in turn"));
+  await simulate({ rotation: 100 }, (_, admin) => expect(admin.moveLeader(1)).rejects.toThrow("lead in turn"));
 });

@@ -1,7 +1,7 @@
 /**
- * Leaders that make the worst of their turn in the malicious fault model, each replaced within a bound that is checked in virtual
- * time (protocol section 5, "Rotating leaders"), counted from the first proposal of that turn, or from when there should have been one. T is
- * the request timeout.
+ * In the malicious fault model, leaders that misbehave in their turn are replaced within a bound, checked in virtual time (protocol
+ * section 5, "Rotating leaders"). The bound is in request timeouts, counted from the first proposal of that turn, or from when it
+ * was due.
  */
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -14,19 +14,19 @@ import type { Attacker, Outgoing } from "../contract.ts";
 import { drawOddPlan } from "../plan.ts";
 import { World } from "../world.ts";
 
-const T_US = 1_000_000;
+const REQUEST_TIMEOUT_US = 1_000_000;
 const CLIENTS = 3;
 const LIAR = 1;
 const ROTATION = 100;
 
-interface Told {
+interface Sent {
   readonly message: Outgoing["message"];
   readonly to: number;
   readonly clients: readonly Digest[];
 }
 
-/** What the liar makes of what its correct code says; null: as it is. */
-type Twist = (told: Told) => readonly Partial<Outgoing>[] | null;
+/** How the liar alters a correct outgoing message. Null leaves it unchanged. */
+type Twist = (sent: Sent) => readonly Partial<Outgoing>[] | null;
 
 function selecting(propose: MessageOf<"PROPOSE">, keep: (client: Digest) => boolean): Partial<Outgoing> {
   const { instance, timestampMs, requests } = decodeBatch(nodeCrypto, propose.batch);
@@ -37,26 +37,26 @@ function selecting(propose: MessageOf<"PROPOSE">, keep: (client: Digest) => bool
 }
 
 const proposals =
-  (twist: (propose: MessageOf<"PROPOSE">, told: Told) => readonly Partial<Outgoing>[]): Twist =>
-  (told) =>
-    told.message.type === "PROPOSE" ? twist(told.message, told) : null;
+  (twist: (propose: MessageOf<"PROPOSE">, sent: Sent) => readonly Partial<Outgoing>[]): Twist =>
+  (sent) =>
+    sent.message.type === "PROPOSE" ? twist(sent.message, sent) : null;
 
 const LEADERS: readonly (readonly [what: string, boundT: number, twist: Twist, rotation: number])[] = [
   ["silent", 2.7, proposals(() => []), ROTATION],
-  ["slow by 0.9 T", 1.1, proposals(() => [{ delayUs: 0.9 * T_US }]), ROTATION],
-  ["slow by 0.1 T", 1.2, proposals(() => [{ delayUs: 0.1 * T_US }]), ROTATION],
+  ["late by 0.9 request timeouts", 1.1, proposals(() => [{ delayUs: 0.9 * REQUEST_TIMEOUT_US }]), ROTATION],
+  ["late by 0.1 request timeouts", 1.2, proposals(() => [{ delayUs: 0.1 * REQUEST_TIMEOUT_US }]), ROTATION],
   [
-    "slow by 0.2 T with every second proposal",
+    "late by 0.2 request timeouts with every second proposal",
     1.4,
-    proposals(({ instance }) => [{ delayUs: instance % 2 === 0 ? 0.2 * T_US : 0 }]),
+    proposals(({ instance }) => [{ delayUs: instance % 2 === 0 ? 0.2 * REQUEST_TIMEOUT_US : 0 }]),
     ROTATION,
   ],
   [
-    "slow to f correct ones only, and writes nothing itself",
+    "late to one follower only and withholding its own WRITE",
     1.6,
     ({ message, to }) => {
       if (message.type === "WRITE") return [];
-      return message.type === "PROPOSE" && to === 2 ? [{ delayUs: 0.15 * T_US }] : null;
+      return message.type === "PROPOSE" && to === 2 ? [{ delayUs: 0.15 * REQUEST_TIMEOUT_US }] : null;
     },
     ROTATION,
   ],
@@ -99,7 +99,7 @@ function worldWith(twist: Twist | null, options: { rotation?: number; commands?:
       readShare: 0.1,
       timeoutMs: 20_000,
     },
-    consensus: { ...drawn.consensus, requestTimeoutMs: T_US / 1000 },
+    consensus: { ...drawn.consensus, requestTimeoutMs: REQUEST_TIMEOUT_US / 1000 },
     checkpointPeriod: 1_000,
     signedRequests: true,
     rotation,
@@ -111,7 +111,7 @@ function worldWith(twist: Twist | null, options: { rotation?: number; commands?:
         maxClients: cluster.maxClients,
         view: cluster.view,
         memoryLimits: {},
-        livenessUs: 60 * T_US,
+        livenessUs: 60 * REQUEST_TIMEOUT_US,
       }),
     ],
   });
@@ -136,9 +136,9 @@ function worldWith(twist: Twist | null, options: { rotation?: number; commands?:
   return { world, beganUs: () => beganUs };
 }
 
-/** @returns when every command was answered */
+/** @returns the time at which every command was answered */
 async function complete(world: World): Promise<number> {
-  await world.run({ untilUs: 300 * T_US, done: () => world.clients.every((client) => client.idle) });
+  await world.run({ untilUs: 300 * REQUEST_TIMEOUT_US, done: () => world.clients.every((client) => client.idle) });
   const { nowUs } = world;
   await finish(world);
   return nowUs;
@@ -147,24 +147,27 @@ async function complete(world: World): Promise<number> {
 async function finish(world: World): Promise<void> {
   for (const client of world.clients) client.finish();
   const finished = (): boolean => world.clients.every((client) => client.finished);
-  await world.run({ untilUs: 300 * T_US, done: finished });
+  await world.run({ untilUs: 300 * REQUEST_TIMEOUT_US, done: finished });
   expect(finished()).toBe(true);
   expect(assertLinearizable(world.calls)).toBe("ok");
 }
 
-describe("a leader that is, in its turn,", () => {
-  it.each(LEADERS)("%s is replaced within %s T, and every client finishes", async (_, boundT, twist, rotation) => {
-    const { world, beganUs } = worldWith(twist, { rotation });
-    await world.run({ untilUs: 60 * T_US, done: () => world.highestRegency > 0 });
-    expect(world.highestRegency).toBe(1);
-    expect((world.nowUs - beganUs()) / T_US).toBeLessThanOrEqual(boundT);
-    expect((world.nowUs - beganUs()) / T_US).toBeGreaterThan(boundT / 4);
-    await finish(world);
-  });
+describe("a rotating leader that is", () => {
+  it.each(LEADERS)(
+    "%s is replaced within %s request timeouts, and every client finishes",
+    async (_, boundT, twist, rotation) => {
+      const { world, beganUs } = worldWith(twist, { rotation });
+      await world.run({ untilUs: 60 * REQUEST_TIMEOUT_US, done: () => world.highestRegency > 0 });
+      expect(world.highestRegency).toBe(1);
+      expect((world.nowUs - beganUs()) / REQUEST_TIMEOUT_US).toBeLessThanOrEqual(boundT);
+      expect((world.nowUs - beganUs()) / REQUEST_TIMEOUT_US).toBeGreaterThan(boundT / 4);
+      await finish(world);
+    },
+  );
 });
 
-describe("leaders in turn", () => {
-  it("while all are correct regencies do not change, whatever K is", async () => {
+describe("with rotating leaders", () => {
+  it("correct leaders hand over without a regency change, for any turn length", async () => {
     for (const rotation of [1, 2, 5, ROTATION]) {
       const { world } = worldWith(null, { rotation, commands: 60 });
       await complete(world);
@@ -176,12 +179,12 @@ describe("leaders in turn", () => {
     }
   });
 
-  it("a leader that is late by 0.9 T whenever it leads costs the rest less than half of the time", async () => {
+  it("a leader that delays every proposal by 0.9 request timeouts less than doubles the workload's duration", async () => {
     const commands = 600;
     const { world: plain } = worldWith(null, { commands });
     const undisturbedUs = await complete(plain);
     const { world } = worldWith(
-      proposals(() => [{ delayUs: 0.9 * T_US }]),
+      proposals(() => [{ delayUs: 0.9 * REQUEST_TIMEOUT_US }]),
       { commands },
     );
     const disturbedUs = await complete(world);

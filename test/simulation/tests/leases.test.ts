@@ -10,7 +10,7 @@ import { seeded } from "../random.ts";
 import { administrationIn } from "../registrar.ts";
 import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
-test("a client that may read one prefix takes over no lease, and sees no key outside of the prefix", async () => {
+test("a client limited to one prefix cannot reuse another client's lease id, or list a lease's keys outside its prefix", async () => {
   const world = new FaultFreeWorld({ rights: true, clients: 1 });
   await world.play(60, async () => {
     const administration = await administrationIn(world, 1);
@@ -30,7 +30,7 @@ test("a client that may read one prefix takes over no lease, and sees no key out
 });
 
 test.each([1, 2, 3, 4, 5, 6].flatMap((lie) => [0, 5].map((rotation) => ({ lie, rotation }))))(
-  "the lock of a holder that has died is free on time beside a leader that lies about time: %j",
+  "a dead holder's lock is released near its TTL although the leader lies about time: %j",
   async ({ lie, rotation }) => {
     const world = new FaultFreeWorld({ rotation });
     const liar = timeLiar(world.machines[0] as Machine, seeded(lie));
@@ -50,7 +50,7 @@ test.each([1, 2, 3, 4, 5, 6].flatMap((lie) => [0, 5].map((rotation) => ({ lie, r
   },
 );
 
-test("followers that have caught up hold no proposal for its elapsed time, also when all their votes are needed", async () => {
+test("followers that caught up after a crash or pause do not delay their votes on suspicion of clock drift", async () => {
   const world = new FaultFreeWorld({});
   const [, first, second, third] = world.machines as Machine[];
   await world.play(120, async () => {

@@ -36,7 +36,7 @@ function worldOf(options: { n?: number; mode?: Mode; checkpointPeriod?: number }
       new StateRootsChecker(),
     ],
   });
-  /** Why processes ended by themselves. */
+  /** The errors with which processes exited by themselves. */
   const ended: { replica: number; code: string }[] = [];
   world.onFailed = ({ self }, error) => ended.push({ replica: self, code: (error as QuorateError).code });
   return { world, administrator: new Administrator(world), ended };
@@ -51,26 +51,26 @@ async function until({ world }: At, done: () => boolean, seconds = 30): Promise<
   expect(done(), world.machines.map((machine) => world.standing(machine)).join("; ")).toBe(true);
 }
 
-/** Clients go on to have answers. */
+/** Waits until more instances are decided. */
 function progress(at: At, instances = 5): Promise<void> {
   const before = at.world.decided;
   return until(at, () => at.world.decided >= before + instances);
 }
 
-/** It is ordered, and in force at all these. */
+/** Orders an UPGRADE to level 1, and waits until it is in force at these replicas. */
 async function raised(at: At, ids = at.world.machines.map(({ self }) => self)): Promise<void> {
   at.administrator.raise(1);
   await until(at, () => ids.every((id) => machineOf(at, id).executor?.level === 1));
 }
 
-/** No store was set aside or begun anew, and nobody was blamed for anything. */
-function untouched({ world }: At): void {
+/** Expects that no store was repaired and no message was rejected. */
+function expectNoRepairsOrRejections({ world }: At): void {
   const { counts } = world.trace;
   expect([...counts.keys()].filter((name) => name === "repaired" || name.startsWith("rejected"))).toEqual([]);
 }
 
-describe.each(MODES)("in $mode mode", (sizes) => {
-  it("rises everywhere at the same instance, and everybody goes on", async () => {
+describe.each(MODES)("a level upgrade in $mode mode", (sizes) => {
+  it("takes effect on every replica, and the cluster keeps deciding", async () => {
     const at = worldOf(sizes);
     at.world.start();
     await progress(at);
@@ -80,12 +80,12 @@ describe.each(MODES)("in $mode mode", (sizes) => {
     expect(at.ended).toEqual([]);
   });
 
-  it("old-member-sleeps-through: it stops before the level, its data are sound, and the new release goes on with them", async () => {
+  it("stops an old-release replica that missed it with LEVEL_UNKNOWN, and the new release resumes from its data", async () => {
     const at = worldOf(sizes);
     const sleeper = machineOf(at, 2);
     at.world.start();
     await progress(at);
-    // Else the one that starts last may lack the last decision, and then the others need the sleeper for the next.
+    // Otherwise the replica that starts last may lack the last decision, and the others would need the sleeper for the next one.
     await until(at, () => at.world.machines.every(({ replica }) => (replica?.executedInstance ?? 0) >= 5));
     sleeper.crash({ keep: "all", linger: false });
     await raised(
@@ -100,13 +100,13 @@ describe.each(MODES)("in $mode mode", (sizes) => {
       await progress(at);
     }
     expect(at.ended).toEqual([1, 2].map(() => ({ replica: 2, code: "LEVEL_UNKNOWN" })));
-    untouched(at);
+    expectNoRepairsOrRejections(at);
     sleeper.levelNewest = 1;
     sleeper.start();
     await until(at, () => sleeper.executor?.level === 1 && at.world.converged(at.world.machines));
   });
 
-  it("links-are-encrypted: from level 3 on a replica that cannot encrypt has no links, until it has the new release", async () => {
+  it("to level 3 refuses links to a replica that cannot encrypt, until that replica runs the new release", async () => {
     const at = worldOf(sizes);
     const old = machineOf(at, 2);
     old.levelNewest = 2;
@@ -122,7 +122,7 @@ describe.each(MODES)("in $mode mode", (sizes) => {
     const linksOf = ({ parts, number }: Machine) => parts.links.connected(number).length;
     old.start();
     await progress(at);
-    // One that starts again knows the rule from its state.
+    // A restarted replica reads the encryption requirement from its state.
     const again = machineOf(at, 0);
     again.crash({ keep: "all", linger: false });
     again.start();
@@ -134,10 +134,10 @@ describe.each(MODES)("in $mode mode", (sizes) => {
     old.start();
     await until(at, () => old.executor?.level === 3 && at.world.converged(at.world.machines), 60);
     await progress(at);
-    untouched(at);
+    expectNoRepairsOrRejections(at);
   });
 
-  it("leader-is-the-old-one: another one orders the UPGRADE, and it stops", async () => {
+  it("succeeds although the leader runs the old release, and that leader exits with LEVEL_UNKNOWN", async () => {
     const at = worldOf(sizes);
     machineOf(at, 0).levelNewest = 0;
     at.world.start();
@@ -151,7 +151,7 @@ describe.each(MODES)("in $mode mode", (sizes) => {
     await progress(at);
   });
 
-  it("crash-between-journal-and-state: all lose power when the UPGRADE is journaled and no state knows of it", async () => {
+  it("survives a power loss of all replicas right after the first one executes the UPGRADE", async () => {
     const at = worldOf(sizes);
     at.world.start();
     await progress(at);
@@ -161,10 +161,10 @@ describe.each(MODES)("in $mode mode", (sizes) => {
     for (const machine of at.world.machines) machine.start();
     await until(at, () => levels(at).every((level) => level === 1), 60);
     await progress(at);
-    untouched(at);
+    expectNoRepairsOrRejections(at);
   });
 
-  it("upgrade-and-reconfigure, in either order", async () => {
+  it("and a concurrent reconfiguration both take effect, in either order", async () => {
     for (const first of ["upgrade", "reconfigure"]) {
       const at = worldOf(sizes);
       const { administrator, world } = at;
@@ -175,7 +175,7 @@ describe.each(MODES)("in $mode mode", (sizes) => {
       administrator.raise(1);
       if (first === "upgrade") move();
       const moved = () => world.machines.every(({ replica }) => replica?.core.state.view === 1);
-      // Like any client the administrator says it again: what waited in the view before is gone with it.
+      // The administrator retries like any client, because a view change drops pending requests.
       for (let again = 0; again < 5 && !(moved() && levels(at).every((level) => level === 1)); again++) {
         await world.run({ untilUs: world.nowUs + 3 * SECOND_US });
         if (administrator.view.id === 0) move();
@@ -187,7 +187,7 @@ describe.each(MODES)("in $mode mode", (sizes) => {
     }
   });
 
-  it("level-1-checkpoint-for-a-level-0-state: who missed the log takes the level with the state, or stops", async () => {
+  it("reaches a lagging replica by state transfer, or stops it with LEVEL_UNKNOWN if it runs the old release", async () => {
     const at = worldOf({ ...sizes, checkpointPeriod: 3 * sizes.n });
     const late = machineOf(at, 2);
     at.world.start();
@@ -205,13 +205,13 @@ describe.each(MODES)("in $mode mode", (sizes) => {
     late.start();
     await until(at, () => at.ended.length === 1, 60);
     expect(at.ended).toEqual([{ replica: 2, code: "LEVEL_UNKNOWN" }]);
-    untouched(at);
+    expectNoRepairsOrRejections(at);
     late.levelNewest = 1;
     late.start();
     await until(at, () => late.executor?.level === 1 && at.world.converged(at.world.machines), 60);
   });
 
-  it("9.7: a new cluster answers no read before its level is raised, so no client sees a lower one", async () => {
+  it("9.7: at a new cluster's first start completes before any replica answers reads", async () => {
     const at = worldOf(sizes);
     const { crypto, cluster, machines } = at.world;
     const text = foundingUpgradesText(crypto, { cluster, administrator: administratorIn(0), from: 0, to: 1 });

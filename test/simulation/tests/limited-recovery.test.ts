@@ -15,14 +15,23 @@ test.each<[string, LimitedRecovery]>([
   expect(Math.abs(estimateErrors[estimateErrors.length >> 1] ?? Number.NaN)).toBeLessThan(3);
 });
 
-test.each([false, true])("writes during the recovery cross the link once (disk kept: %s)", async (keepsDisk) => {
-  const outcome = await limitedRecovery({ keepsDisk, mbit: 100, siteMbit: { 3: 5 }, megabytes: 6, writeBytes: 30_000 });
-  // The writes take a quarter of the link.
-  expect(outcome.seconds).toBeLessThan(outcome.linkSeconds / 0.75 + 3.5);
-});
+test.each([false, true])(
+  "concurrent writes slow a recovery only by their share of the link's bandwidth (disk kept: %s)",
+  async (keepsDisk) => {
+    const outcome = await limitedRecovery({
+      keepsDisk,
+      mbit: 100,
+      siteMbit: { 3: 5 },
+      megabytes: 6,
+      writeBytes: 30_000,
+    });
+    // The writes take a quarter of the link.
+    expect(outcome.seconds).toBeLessThan(outcome.linkSeconds / 0.75 + 3.5);
+  },
+);
 
 test.each([false, true])(
-  "recovery with packet loss at 300 ms keeps up with one TCP connection (disk kept: %s)",
+  "recovery with 2 percent packet loss at 300 ms nearly matches the throughput of one TCP connection (disk kept: %s)",
   async (keepsDisk) => {
     const path = { lossRate: 0.02, roundTripUs: 300_000 };
     const outcome = await limitedRecovery({ keepsDisk, mbit: 20, rttMs: 300, lossRate: path.lossRate, megabytes: 3 });
@@ -36,7 +45,7 @@ test.each<[string, LimitedRecovery, number]>([
   ["by the log", { keepsDisk: true }, 1.5],
   // Large batches that follow many small ones are requested from two members.
   ["by an old checkpoint and its log, in crash mode", { mode: "cft", replicas: 3 }, 2.5],
-])("a replica recovers at a tenth of the minimum bandwidth: %s", async (_, options, times) => {
+])("a replica recovers over a link with a tenth of the minimum supported bandwidth: %s", async (_, options, times) => {
   const siteMbit = { [(options.replicas ?? 4) - 1]: 0.4 };
   const { seconds, linkSeconds } = await limitedRecovery({ mbit: 100, siteMbit, megabytes: 2, ...options });
   expect(seconds).toBeLessThan(times * linkSeconds);

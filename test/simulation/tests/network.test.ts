@@ -28,15 +28,15 @@ function wires(options: { profile?: Partial<Profile>; lossy?: boolean } = {}) {
 
 const NUMBERS = Array.from({ length: 50 }, (_, number) => number);
 
-describe("streams of the simulator", () => {
-  it("deliver everything once and in order, however much delays vary", async () => {
+describe("simulated network streams", () => {
+  it("deliver every packet once and in order, however much delays vary", async () => {
     const { stream, seen, run } = wires({ profile: { meanUs: 20_000, lossChance: 0.5, reorderChance: 0.5 } });
     for (const number of NUMBERS) stream.send(0, number);
     await run();
     expect(seen).toEqual(NUMBERS.map((number) => `1 got ${number}`));
   });
 
-  it("lose, double and reorder single packets only where that is allowed", async () => {
+  it("drop, duplicate and reorder packets if they are marked as lossy", async () => {
     const profile = { meanUs: 5_000, lossChance: 0.2, duplicateChance: 0.2, reorderChance: 0.3 };
     const { stream, seen, run, trace } = wires({ profile, lossy: true });
     for (const number of NUMBERS) stream.send(0, number);
@@ -49,7 +49,7 @@ describe("streams of the simulator", () => {
     expect(seen).not.toEqual([...seen].sort((a, b) => Number(a.slice(6)) - Number(b.slice(6))));
   });
 
-  it("keep what meets a blocked path and deliver it in order when the path opens", async () => {
+  it("buffer packets on a blocked path, and deliver them in order when it is unblocked", async () => {
     const { network, stream, seen, run } = wires();
     const release = network.block([[0, 1]], 10 * SECOND_US);
     stream.send(0, 1);
@@ -62,7 +62,7 @@ describe("streams of the simulator", () => {
     expect(seen).toEqual(["0 got 2", "1 got 1", "1 got 3"]);
   });
 
-  it("break over a path that stays blocked, and tell both sides", async () => {
+  it("close at both ends when a path stays blocked past its timeout", async () => {
     const { network, stream, seen, run } = wires();
     network.block([[0, 1]], SECOND_US / 2);
     stream.send(0, 1);
@@ -71,7 +71,7 @@ describe("streams of the simulator", () => {
     expect(stream.whole).toBe(false);
   });
 
-  it("lose everything under way when they break", async () => {
+  it("lose all packets in flight when they break", async () => {
     const { stream, seen, run } = wires();
     stream.send(0, 1);
     stream.send(1, 2);
@@ -81,7 +81,7 @@ describe("streams of the simulator", () => {
     expect([...seen].sort()).toEqual(["0 closed", "1 closed"]);
   });
 
-  it("deliver what a side sent last before its end, or nothing of it", async () => {
+  it("deliver the last packets before a close only with linger", async () => {
     for (const linger of [true, false]) {
       const { stream, seen, run } = wires();
       stream.send(0, 1);
@@ -91,7 +91,7 @@ describe("streams of the simulator", () => {
     }
   });
 
-  it("delay what is sent into a clogged path, in one direction", async () => {
+  it("delay packets on a clogged path, in one direction only", async () => {
     const { network, scheduler, stream, seen, run } = wires();
     network.clog(0, 1, 5 * SECOND_US);
     stream.send(0, 1);
@@ -103,7 +103,7 @@ describe("streams of the simulator", () => {
     expect(scheduler.nowUs).toBe(6 * SECOND_US);
   });
 
-  it("are all open and whole again once the network is healed", async () => {
+  it("deliver packets again once the network is healed", async () => {
     const { network, stream, seen, run } = wires({ profile: { breakChance: 1 } });
     network.block(
       [
@@ -120,8 +120,8 @@ describe("streams of the simulator", () => {
   });
 });
 
-describe("limited bandwidth", () => {
-  it("is shared fairly, and what a slow receiver leaves goes to the others", async () => {
+describe("a simulated bandwidth limit", () => {
+  it("is shared fairly among flows, and the share that a slow receiver leaves unused goes to the others", async () => {
     const { network, scheduler, run } = wires();
     const { bandwidth } = network;
     bandwidth.limit(0, 40);
@@ -136,7 +136,7 @@ describe("limited bandwidth", () => {
     expect(seconds).toEqual([1, 2, 3]);
   });
 
-  it("keeps a small packet behind a large one, in that direction only", async () => {
+  it("queues a small packet behind a large one, in that direction only", async () => {
     const { network, stream, seen, run } = wires();
     network.bandwidth.limit(0, 8);
     stream.send(0, 1_900_000);

@@ -17,7 +17,7 @@ function faultyLeader(policy: Partial<Policy>): FaultyPlan {
 }
 
 it.each(["bft", "cft"] as const)(
-  "random plans pass in mode %s",
+  "random load and fault plans meet the liveness checks in mode %s",
   async (mode) => {
     for (let seed = SEED; seed < SEED + searched(50, 8); seed++) {
       const plan = drawPlan(seed, mode);
@@ -27,7 +27,7 @@ it.each(["bft", "cft"] as const)(
   SEARCH_MS_MAX,
 );
 
-describe("a leader that ignores a small put is replaced within the longest wait", () => {
+describe("a leader that ignores a small put is replaced within the maximum wait", () => {
   it.each<[string, Partial<Policy>, number]>([
     [
       "while it sends its own large puts at the minimum rate",
@@ -52,10 +52,10 @@ it("a follower keeps up in crash mode although the leader sends it no batches", 
   expect((await judge({ ...plan, mode: "cft", n: 3, rttMs: 2 })).failure).toBeNull();
 });
 
-describe("a correct leader stays", () => {
+describe("a correct leader is not replaced", () => {
   it.each<[string, Partial<HealthyPlan>]>([
-    ["in crash mode at 300 ms", { mode: "cft", n: 3, links: { rttMs: 300, lossRate: 0, mbit: null } }],
-    ["at 400 ms with 2% loss", { links: { rttMs: 400, lossRate: 0.02, mbit: 20 } }],
+    ["in crash mode at 300 ms round-trip time", { mode: "cft", n: 3, links: { rttMs: 300, lossRate: 0, mbit: null } }],
+    ["at 400 ms round-trip time with 2% packet loss", { links: { rttMs: 400, lossRate: 0.02, mbit: 20 } }],
     [
       "when lost packets pause its large proposals",
       {
@@ -73,14 +73,14 @@ describe("a correct leader stays", () => {
       },
     ],
     [
-      "when loss slows a proposal to a third of the average rate",
+      "when packet loss slows a proposal to a third of the average rate",
       {
         seed: 2_141_959_654,
         links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
         load: { ...SMALL_PUTS, clients: 30, valueBytes: 125_400, pauseMs: 0 },
       },
     ],
-    ["in its first turn of the malicious fault model at 400 ms", { rotation: 1_000 }],
+    ["in its first turn as a rotating leader at 400 ms round-trip time", { rotation: 1_000 }],
   ])("%s", async (_, plan) => {
     const links = { rttMs: 400, lossRate: 0, mbit: null };
     expect((await judge({ type: "healthy", ...FOUR, links, load: SMALL_PUTS, ...plan })).failure).toBeNull();

@@ -10,20 +10,20 @@ import { runSeed } from "../run.ts";
 import { Totals } from "../totals.ts";
 import type { AttackerParts } from "../world.ts";
 
-test("most worlds in the mode bft have clients that ask for notes, and no kept seed has", () => {
+test("most random BFT simulation plans include clients that request receipts, and the regression seeds' plans do not", () => {
   const seeds = Array.from({ length: 1_000 }, (_, seed) => seed);
   const plans = seeds.map((seed) => drawPlan(seed)).filter(({ mode }) => mode === "bft");
   expect(plans.filter(({ proofs }) => proofs).length / plans.length).toBeGreaterThan(0.55);
   expect(seeds.map(drawOddPlan).filter(({ proofs }) => proofs)).toEqual([]);
 });
 
-test("stamps of a revision from before level 6 are judged when the log reaches that level", {
+test("the simulator's checkers accept the writer and time stamps of a revision written before the upgrade to level 6", {
   timeout: 120_000,
 }, async () => {
   expect((await runSeed({ seed: 801_723 })).failure).toBeNull();
 });
 
-/** Proposes two batches, and votes for whatever it hears of. */
+/** Proposes two batches, and votes for every batch that it sees. */
 function doubleVoter({ self, cluster, identity, crypto, random }: AttackerParts) {
   const rates = new Map([
     ["equivocation", 1],
@@ -39,7 +39,7 @@ function doubleVoter({ self, cluster, identity, crypto, random }: AttackerParts)
   });
 }
 
-test("beside a liar, receipts and heads arrive, and its notes and its votes name it", {
+test("clients get receipts and signed heads despite a lying replica, whose own notes and votes identify it", {
   timeout: 120_000,
 }, async () => {
   const plan: Plan = {

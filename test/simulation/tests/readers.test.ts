@@ -29,7 +29,7 @@ async function withGarbage(world: FaultFreeWorld) {
   return { writer, kv: (await world.connect("reader", 1)).namespace("n/").withCodec(json<number>()) };
 }
 
-test("every read can skip or report invalid values and keys", async () => {
+test("every SDK read method can skip or report undecodable values and keys", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { writer, kv } = await withGarbage(world);
@@ -51,7 +51,7 @@ test("every read can skip or report invalid values and keys", async () => {
   });
 });
 
-test("the error of an invalid value names the key, its writer and the option", async () => {
+test("the error for an undecodable value names the key, its writer and the onInvalid option", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { writer, kv } = await withGarbage(world);
@@ -68,7 +68,7 @@ test("the error of an invalid value names the key, its writer and the option", a
   });
 });
 
-test("any error of a custom codec marks a value as invalid, but a misspelt option is an error", async () => {
+test("onInvalid handles any error from a custom codec, and rejects an unknown mode", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { kv } = await withGarbage(world);
@@ -79,7 +79,7 @@ test("any error of a custom codec marks a value as invalid, but a misspelt optio
   });
 });
 
-test("watchRevisions delivers each transaction whole, without waiting for a later one", async () => {
+test("watchRevisions delivers each transaction as one event, without waiting for a later revision", async () => {
   const world = new FaultFreeWorld({});
   await world.play(5, async () => {
     const kv = await world.connect("writer", 0);
@@ -107,7 +107,7 @@ async function traced(world: FaultFreeWorld) {
   return { traces, kv: await open<string>({ ...ends, trace, timeoutMs: 60_000 }) };
 }
 
-test("list returns the children that a scan of all keys finds", async () => {
+test("list returns the same keys and folders as a full scan, for any prefix, delimiter and limit", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const kv = (await world.connect("writer", 0)).namespace("n/");
@@ -133,7 +133,7 @@ test("list returns the children that a scan of all keys finds", async () => {
   });
 });
 
-test("list needs one request for each large folder, and few for many keys", async () => {
+test("list skips each large folder with one request, and lists 500 keys in at most six requests", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { kv, traces } = await traced(world);
@@ -146,7 +146,7 @@ test("list needs one request for each large folder, and few for many keys", asyn
   });
 });
 
-test("a trace has the operation, duration, retries and outcome of a call", async () => {
+test("an SDK trace records the operation, duration, retries and outcome of a call", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const { kv, traces } = await traced(world);

@@ -6,7 +6,7 @@ import { World } from "../world.ts";
 
 const SECOND_US = 1_000_000;
 
-test("after a start no read is answered before the others were heard", async () => {
+test("a restarted replica answers no reads until it has heard from its peers", async () => {
   const { workload, consensus } = drawOddPlan(9);
   const sizes = { seed: 9, n: 4, f: 1, clients: 2, consensus, checkpointPeriod: 100_000, signedRequests: false };
   const writes = { ...workload, commands: 5_000, callers: 2, thinkUs: 20_000, readShare: 0 };

@@ -12,7 +12,7 @@ import { World } from "../world.ts";
 const SECOND_US = 1_000_000;
 const REMOVED = 4;
 
-/** Five members under load. The last one is down while it is removed, and the others go on for `seconds`. */
+/** Five members under load. The last one is down while it is removed, and the others keep running for `seconds`. */
 async function afterRemoval(options: { checkpointPeriod: number; seconds: number; furtherViews?: number }) {
   const { workload, consensus } = drawOddPlan(9);
   const world = new World({
@@ -53,7 +53,7 @@ async function afterRemoval(options: { checkpointPeriod: number; seconds: number
   return { world, pass, removed, member, last };
 }
 
-/** The newest instance that a message tells about. */
+/** The newest instance that a message reveals. */
 function newestIn(message: Message): number {
   switch (message.type) {
     case "HISTORY":
@@ -72,7 +72,7 @@ function newestIn(message: Message): number {
 }
 
 describe("7: a removed member", () => {
-  it("gets the log up to its last instance, and nothing newer, whatever it asks", async () => {
+  it("gets the log up to its last instance, and nothing newer, whatever it requests", async () => {
     const { pass, member, last } = await afterRemoval({ checkpointPeriod: 1_000, seconds: 3 });
     const got: Message[] = [];
     member.parts.links.attach({
@@ -114,10 +114,10 @@ describe("7: a removed member", () => {
   });
 
   it.each([
-    { name: "the log is still there", checkpointPeriod: 1_000, seconds: 3 },
-    { name: "further views have followed", checkpointPeriod: 1_000, seconds: 3, furtherViews: 2 },
-    { name: "the log is gone", checkpointPeriod: 16, seconds: 15 },
-  ])("that was down retires without newer data: $name", async (options) => {
+    { name: "the log is still available", checkpointPeriod: 1_000, seconds: 3 },
+    { name: "more view changes followed", checkpointPeriod: 1_000, seconds: 3, furtherViews: 2 },
+    { name: "the log was truncated", checkpointPeriod: 16, seconds: 15 },
+  ])("that was down during its removal retires without executing newer instances: $name", async (options) => {
     const { pass, removed, last } = await afterRemoval(options);
     let executed = 0;
     removed.start();

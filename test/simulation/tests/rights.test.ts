@@ -1,11 +1,11 @@
-/** A lying client under an administrator's hand, in whole simulated worlds with faults (protocol section 2, "Rights"). */
+/** A malicious client whose rights an administrator keeps changing, in simulations with faults (protocol section 2, "Rights"). */
 import { expect, test } from "vitest";
 import { searched } from "../../support/soak.ts";
 import { drawOddPlan, drawPlan } from "../plan.ts";
 import { runSeed } from "../run.ts";
 import { rights } from "../targeted/rights.ts";
 
-test("no command runs without the right to its keys, whatever breaks meanwhile", async () => {
+test("no command is executed without the rights to its keys, under random faults", async () => {
   const counts: Record<string, number> = {};
   for (let seed = 1; seed <= searched(12, 4); seed++) {
     const plan = { ...drawOddPlan(seed), mallory: true, rights: true };
@@ -13,12 +13,12 @@ test("no command runs without the right to its keys, whatever breaks meanwhile",
     expect(report.failure, `seed ${seed}`).toBeNull();
     for (const [name, count] of Object.entries(report.counts)) counts[name] = (counts[name] ?? 0) + count;
   }
-  // Else nothing was granted, or nothing tried.
+  // Make sure that rights were granted, and that forbidden commands were tried.
   expect(counts["registrar: orders executed"]).toBeGreaterThan(searched(20, 3));
   expect(counts["mallory: NOT_PERMITTED"]).toBeGreaterThan(searched(5, 0));
 }, 240_000);
 
-test("from level 2 on a client with limited rights learns and changes nothing of others", async () => {
+test("from level 2 on, a client with limited rights can neither read nor change other clients' data", async () => {
   const counts: Record<string, number> = {};
   for (let seed = 1; seed <= searched(6, 3); seed++) {
     const plan = { ...drawPlan(seed), mallory: true, rights: true, storeUs: 0 };
@@ -26,11 +26,11 @@ test("from level 2 on a client with limited rights learns and changes nothing of
     expect(report.failure, `seed ${seed}`).toBeNull();
     for (const [name, count] of Object.entries(report.counts)) counts[name] = (counts[name] ?? 0) + count;
   }
-  // Else level 2 was never reached, or nothing tried.
+  // Make sure that level 2 was reached, and that forbidden commands were tried.
   expect(counts["store: calls that succeeded"]).toBeGreaterThan(0);
   expect(counts["mallory: NOT_PERMITTED"]).toBeGreaterThan(0);
 }, 240_000);
 
-test("execution agrees with a naive model of grants, revocations and time", () => {
+test("access control agrees with a reference model of grants, revocations and expiry", () => {
   for (let seed = 1; seed <= searched(60); seed++) rights(seed);
 });

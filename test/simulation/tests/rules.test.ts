@@ -3,7 +3,7 @@ import { expect, test } from "vitest";
 import { searched } from "../../support/soak.ts";
 import { runSeed } from "../run.ts";
 
-test("no change violates a rule or a quota, whatever breaks meanwhile", async () => {
+test("no write violates a key rule or a quota, under random faults", async () => {
   const seen = new Set<string>();
   for (let seed = 1; seed <= searched(20, 2); seed++) {
     const report = await runSeed({ seed, rules: true });

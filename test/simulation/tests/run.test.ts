@@ -14,8 +14,8 @@ function explained(report: Report): string {
   return report.failure ? `${report.failure.message}; ${replayOf(report)}` : "clean";
 }
 
-describe("seeds", () => {
-  it("are at least 80 % clusters as users run them, and most of these have a liar", () => {
+describe("simulator seeds", () => {
+  it("use production settings in over 80% of plans, and most of those include a Byzantine replica", () => {
     const plans = Array.from({ length: 2_000 }, (_, seed) => drawPlan(seed));
     const released = plans.filter((plan) => plan.released && plan.sessionsMax === null);
     expect(released.length / plans.length).toBeGreaterThan(0.8);
@@ -24,7 +24,7 @@ describe("seeds", () => {
     expect(plans.filter(({ upgradeUs }) => upgradeUs !== null).length).toBeGreaterThan(20);
   });
 
-  it(`${FIXED_SEEDS} fixed ones are clean`, { timeout: SEARCH_MS_MAX }, async () => {
+  it(`1 to ${FIXED_SEEDS} pass all checks`, { timeout: SEARCH_MS_MAX }, async () => {
     const totals = new Totals();
     const happened = new Set<string>();
     for (let seed = 1; seed <= FIXED_SEEDS; seed++) {
@@ -38,13 +38,13 @@ describe("seeds", () => {
     expect(totals.lines(1).join("\n")).toMatch(/[1-9]\d* instances decided, [1-9]\d* regency changes/);
   });
 
-  it("include some that saturate the links", async () => {
+  it("include one that saturates the links, and it passes all checks", async () => {
     const report = await runSeed({ seed: 59 });
     expect(explained(report)).toBe("clean");
     expect(report.counts).toHaveProperty(["seeds by bandwidth: saturated, without faults"]);
   });
 
-  it("run twice give the same trace digest, and others give others", async () => {
+  it("are deterministic: the same seed gives the same trace, and different seeds give different traces", async () => {
     const digests = new Set<string>();
     const seeds = variants([3], [11, 17]);
     for (const seed of seeds) {
@@ -59,11 +59,11 @@ describe("seeds", () => {
     expect(digests.size).toBe(seeds.length);
   });
 
-  it("hold at sites with long and uneven delays", async () => {
+  it("pass all checks with long and uneven network delays", async () => {
     for (const seed of variants([1], [2, 3])) expect(explained(await runSeed({ seed, distant: true }))).toBe("clean");
   }, 120_000);
 
-  it("without faults decide everything under the first leader", async () => {
+  it("without faults complete every call with no leader change", async () => {
     const drawn = drawPlan(5);
     const faultFree = {
       ...drawn,

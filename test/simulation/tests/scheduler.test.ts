@@ -3,7 +3,7 @@ import { Scheduler } from "../scheduler.ts";
 
 const HOUR_US = 3_600_000_000;
 
-describe("scheduler of the simulator", () => {
+describe("the simulator's scheduler", () => {
   it("runs events in order of time, and in order of insertion at the same time", async () => {
     const scheduler = new Scheduler({ seed: 1, startUs: 0 });
     const seen: string[] = [];
@@ -14,7 +14,7 @@ describe("scheduler of the simulator", () => {
     expect(scheduler.nowUs).toBe(HOUR_US);
   });
 
-  it("runs every microtask dry before the next event, however long the chain", async () => {
+  it("drains all microtasks before the next event, however long the chain", async () => {
     const scheduler = new Scheduler({ seed: 1, startUs: 0 });
     const seen: string[] = [];
     scheduler.after(1, () => {
@@ -29,7 +29,7 @@ describe("scheduler of the simulator", () => {
     expect(seen).toEqual(["chain at 1", "next"]);
   });
 
-  it("runs them dry also when the run begins in the callback of a timer", async () => {
+  it("drains microtasks before the first event when the run starts in a timer callback", async () => {
     const scheduler = new Scheduler({ seed: 1, startUs: 0 });
     const seen: string[] = [];
     scheduler.after(1, () => seen.push("event"));
@@ -46,7 +46,7 @@ describe("scheduler of the simulator", () => {
     expect(seen).toEqual(["chain", "event"]);
   });
 
-  it("forgets cancelled events and leaves later ones for the next run", async () => {
+  it("skips cancelled events, and leaves events after the deadline for the next run", async () => {
     const scheduler = new Scheduler({ seed: 1, startUs: 0 });
     const seen: number[] = [];
     scheduler.after(1, () => seen.push(1)).cancel();
@@ -58,7 +58,7 @@ describe("scheduler of the simulator", () => {
     expect(seen).toEqual([2, 20]);
   });
 
-  it("ends a run with the first failure, after the event at hand", async () => {
+  it("rejects with the first failure, and runs no later event", async () => {
     const scheduler = new Scheduler({ seed: 1, startUs: 0 });
     let later = false;
     scheduler.after(1, () => {

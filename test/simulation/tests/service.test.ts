@@ -1,4 +1,4 @@
-/** The shares of service that docs/concepts/guarantees.md promises, beside each faulty member and odd client that the search draws. */
+/** The throughput shares that docs/concepts/guarantees.md promises, with each kind of faulty member and disruptive client. */
 import { expect, it } from "vitest";
 import { MEMBER_FAULTS, type MemberFault } from "../service/faulty-members.ts";
 import { judgeService, type ServicePlan, SHARES, serviceWorld } from "../service/judge.ts";
@@ -14,15 +14,21 @@ function share(faults: Partial<ServicePlan>): Promise<number> {
   return judgeService(serviceWorld(plan), plan);
 }
 
-it.each(Object.keys(MEMBER_FAULTS) as MemberFault[])("beside a follower: %s", async (fault) => {
-  expect(await share({ followers: [fault] })).toBeGreaterThan(SHARES.one);
-});
+it.each(Object.keys(MEMBER_FAULTS) as MemberFault[])(
+  "clients keep most of their write throughput with a faulty follower (%s)",
+  async (fault) => {
+    expect(await share({ followers: [fault] })).toBeGreaterThan(SHARES.one);
+  },
+);
 
-it.each(Object.keys(ODD_CLIENTS) as OddClientKind[])("beside a client that %s", async (client) => {
-  expect(await share({ client })).toBeGreaterThan(SHARES.one);
-});
+it.each(Object.keys(ODD_CLIENTS) as OddClientKind[])(
+  "other clients keep most of their write throughput with a disruptive client (%s)",
+  async (client) => {
+    expect(await share({ client })).toBeGreaterThan(SHARES.one);
+  },
+);
 
-it("beside a client that cannot reach the leader, where leaders take turns", async () => {
+it("with rotating leaders, other clients keep 70% of their write throughput if one client cannot reach the leader", async () => {
   expect(await share({ client: "cannot reach the leader", rotation: 1_000 })).toBeGreaterThan(SHARES.one);
 });
 
@@ -35,14 +41,17 @@ it.each<Partial<ServicePlan>>([
   { client: "shows a backlog to the leader and a follower", delayUs: 10_000 },
   { client: "lists, ordered", rotation: 1_000, delayUs: 10_000 },
   { followers: ["replays"], delayUs: 10_000 },
-])("over distance, with unequal replicas: %j", async (faults) => {
-  expect(await share({ ...DISTANT, ...faults })).toBeGreaterThan(SHARES.one);
-});
+])(
+  "clients keep most of their write throughput on a wide-area network with unequal replicas and %j",
+  async (faults) => {
+    expect(await share({ ...DISTANT, ...faults })).toBeGreaterThan(SHARES.one);
+  },
+);
 
-it("after a silent leader was replaced", async () => {
+it("clients keep 70% of their write throughput after a silent leader is replaced", async () => {
   expect(await share({ leader: "silent" })).toBeGreaterThan(SHARES.one);
 });
 
-it("the judge objects when more than f members are slow", async () => {
+it("the throughput check fails when more than f members are slow", async () => {
   await expect(share({ followers: ["slow", "slow"] })).rejects.toThrow(/of the writes remain|changes of the leader/);
 });

@@ -28,7 +28,7 @@ function inWorld(program: (world: FaultFreeWorld, kv: Kv<string>) => Promise<voi
 it.each([
   { rotation: 0, copies: 1 },
   { rotation: 8, copies: 4 },
-])("a client on a slow link uploads $copies of each put, also of its first", ({ rotation, copies }) =>
+])("a client on a slow link uploads each put $copies time(s), including its first put", ({ rotation, copies }) =>
   inWorld(async (world, kv) => {
     world.network.bandwidth.limit(world.endpointOf(0), 2);
     for (const key of ["a", "b"]) expect((await cost(world, () => kv.put(key, VALUE))).up).toBeCloseTo(copies, 1);
@@ -60,7 +60,7 @@ it("a replica that trickles its results delays a reader only briefly", () =>
     expect(seconds).toBeLessThan(4);
   }));
 
-it("a leader that ignores a large put is bypassed after the usual wait", () =>
+it("a client sends a large put to the followers within 0.7 s if the leader ignores it", () =>
   inWorld(async (world) => {
     const reachedUs: number[] = [];
     const transport = altered(world.transport(1), (frame, { id }) => {
@@ -75,7 +75,7 @@ it("a leader that ignores a large put is bypassed after the usual wait", () =>
     expect(Math.max(...followersUs) - leaderUs).toBeLessThan(0.7 * SECOND_US);
   }));
 
-it("a body that all replicas have dropped silently is sent again", () =>
+it("a client resends a request that all replicas dropped silently", () =>
   inWorld(async (world) => {
     let dropped = 0;
     const transport = altered(world.transport(1), (frame) => (frame.length > 5_000 && dropped++ < 4 ? [] : [frame]));
@@ -84,13 +84,13 @@ it("a body that all replicas have dropped silently is sent again", () =>
     expect(dropped).toBe(8);
   }));
 
-it("slow disks cost at most one upload for each replica", async () => {
+it("with slow disks, a client uploads each put at most once per replica", async () => {
   const outcome = await limitedWrites({ mbit: 1_000, valueBytes: 100_000, syncMs: 700, seconds: 4 });
   expect(outcome.errors).toEqual({});
   expect(outcome.uploads).toBeLessThan(4.2);
 });
 
-it("a leader on a slow link stays the only replica that gets large puts", async () => {
+it("a client uploads large puts only to the leader, even if the leader's link is slow", async () => {
   const outcome = await limitedWrites({ mbit: 8, valueBytes: 500_000, seconds: 6 });
   expect(outcome.uploads).toBeLessThan(1.1);
 });

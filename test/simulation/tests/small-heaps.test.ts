@@ -1,4 +1,4 @@
-/** Replicas with little left of their heaps (protocol section 8, "Memory"): up to f of them hold nobody up, a quorum refuses. */
+/** Replicas that are low on heap (protocol section 8, "Memory"): up to f of them block nothing, and a quorum of them rejects new keys. */
 import { expect, test } from "vitest";
 import { decodeCommand } from "../../unit/service/fixtures.ts";
 import type { Acknowledged } from "../checkers/events.ts";
@@ -9,7 +9,7 @@ const SECOND_US = 1_000_000;
 /** So many keys that nearly every put adds one. */
 const WORKLOAD = { commands: 100_000, callers: 2, keys: 100_000, thinkUs: 200_000, burstMax: 1, readShare: 0 };
 
-/** A cluster led by replica 0, and the types of commands that it acknowledged while `period` ran. */
+/** A cluster led by replica 0. `during` runs it for some seconds, and returns the types of the acknowledged commands. */
 async function cluster() {
   const seen: Acknowledged[] = [];
   const { consensus } = drawOddPlan(9);
@@ -27,7 +27,7 @@ async function cluster() {
   return { world, during };
 }
 
-test("one that leads gets the requests from the others, and new keys are taken as before", async () => {
+test("the cluster accepts new keys without a leader change when only the leader is low on memory", async () => {
   const { world, during } = await cluster();
   const [small, other] = world.machines;
   if (small?.replica) small.replica.space.memoryLow = true;
@@ -38,12 +38,12 @@ test("one that leads gets the requests from the others, and new keys are taken a
   expect(small?.replica?.executedInstance).toBeGreaterThan((other?.replica?.executedInstance ?? 0) - 3);
 });
 
-test("a quorum of them refuses new keys and takes deletes", async () => {
+test("the cluster rejects new keys but accepts deletes when a quorum of replicas is low on memory", async () => {
   const { world, during } = await cluster();
   const writesIn = (types: string[]): number => types.filter((type) => type !== "delete").length;
   const usual = writesIn(await during(5));
   for (const { replica } of world.machines.slice(1)) if (replica) replica.space.memoryLow = true;
-  // What was on its way is over after a second.
+  // Requests in flight complete within a second.
   await during(1);
   const types = await during(5);
   expect(types).toContain("delete");

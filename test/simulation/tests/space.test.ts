@@ -13,30 +13,33 @@ test.each([
   ["bft", {}],
   ["cft", { mode: "cft", n: 3 }],
   ["rotating leaders", { rotation: 4 }],
-] as const)("%s: f low members stop nothing; f+1 stop growth until one has space again", async (_, options) => {
-  const world = new FaultFreeWorld(options);
-  await world.play(30, async () => {
-    const kv = await world.connect("writer", 0);
-    await setLow(world, [0]);
-    expect(world.machines[0]?.replica?.space.refusesSome).toBe(false);
-    await kv.put("old", "v");
-    await setLow(world, [1, 2]);
-    await expect(kv.put("new", "v")).rejects.toMatchObject({
-      detail: { reason: "STORAGE_FULL", outcome: "not-executed" },
+] as const)(
+  "%s: puts succeed with f members low on disk, and are rejected with f+1 until one has space again",
+  async (_, options) => {
+    const world = new FaultFreeWorld(options);
+    await world.play(30, async () => {
+      const kv = await world.connect("writer", 0);
+      await setLow(world, [0]);
+      expect(world.machines[0]?.replica?.space.refusesSome).toBe(false);
+      await kv.put("old", "v");
+      await setLow(world, [1, 2]);
+      await expect(kv.put("new", "v")).rejects.toMatchObject({
+        detail: { reason: "STORAGE_FULL", outcome: "not-executed" },
+      });
+      await kv.delete("old");
+      expect(await kv.count({ prefix: "" })).toBe(0);
+      await setLow(world, [2]);
+      await kv.put("new", "v");
+      await kv.close();
     });
-    await kv.delete("old");
-    expect(await kv.count({ prefix: "" })).toBe(0);
-    await setLow(world, [2]);
-    await kv.put("new", "v");
-    await kv.close();
-  });
-  expect(world.highestRegency).toBe(0);
-});
+    expect(world.highestRegency).toBe(0);
+  },
+);
 
 test.each([
   ["the leader", 0],
   ["a follower", 3],
-])("nothing is stored when %s admits a put regardless", async (_, liar) => {
+])("with f+1 members low on disk, a put is not stored even if %s admits it", async (_, liar) => {
   const world = new FaultFreeWorld({});
   await world.play(30, async () => {
     const withheld = (frame: Uint8Array, to: number) =>
@@ -51,7 +54,7 @@ test.each([
   expect(world.highestRegency).toBe(0);
 });
 
-test("a leader that ignores reports is replaced", async () => {
+test("a leader that ignores low-disk reports is replaced", async () => {
   const world = new FaultFreeWorld({});
   await world.play(30, async () => {
     const kv = await world.connect("writer", 0);

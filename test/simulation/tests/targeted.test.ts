@@ -1,22 +1,22 @@
-/** Attacks aimed at one rule each come to nothing. Which planted bugs they find: `npm run planted-bugs`. */
+/** Each attack targets one protocol rule, and must fail. `npm run planted-bugs` shows which planted bugs they find. */
 import { describe, expect, it } from "vitest";
 import { SEARCH_MS_MAX, searched } from "../../support/soak.ts";
 import { Violation } from "../contract.ts";
 import { ATTACKS } from "../targeted/all.ts";
 import { Stage } from "../targeted/stage.ts";
 
-/** Every variant of every attack comes up within so many. */
+/** Enough seeds to cover every variant of every attack. */
 const SEEDS = searched(42);
 
-describe("targeted attacks", () => {
+describe("targeted attacks on the protocol", () => {
   for (const [name, attack] of Object.entries(ATTACKS)) {
-    it(name, { timeout: SEARCH_MS_MAX }, () => {
+    it(`violate no invariant: ${name}`, { timeout: SEARCH_MS_MAX }, () => {
       for (let seed = 1; seed <= SEEDS; seed++) attack(seed);
     });
   }
 
-  it("run where a broken promise is noticed", () => {
-    // Liars may vote, but here are more of them than the view stands: two batches are decided.
+  it("are reported as an agreement violation when more than f replicas lie", () => {
+    // There are more liars than the view tolerates, so two different batches are decided.
     const stage = new Stage({ seed: 1, n: 4, liars: [0, 3] });
     const decide = (timestampMs: number, at: number): void => {
       const batch = stage.batch(1, timestampMs);

@@ -5,7 +5,7 @@ import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 
 const [LATE, FAULTY] = [2, 3];
 
-test("a lagging replica fetches a checkpoint although one member trickles the log", async () => {
+test("a lagging replica catches up although a faulty member serves its log one slow batch at a time", async () => {
   const world = new FaultFreeWorld({ seed: 1, checkpointPeriod: 128 });
   let [trickled, gap] = [0, Number.POSITIVE_INFINITY];
   await world.play(200, async () => {

@@ -11,7 +11,7 @@ async function leasesOf(kv: Kv<string>) {
   return leases;
 }
 
-test.each([5, 100])("a key with a TTL of %i s expires on time after its writer has gone", async (ttl) => {
+test.each([5, 100])("a key with a TTL of %i s expires on time after its writer disconnects", async (ttl) => {
   const world = new FaultFreeWorld({});
   await world.play(200, async () => {
     const [writer, reader] = [await world.connect("writer", 0), await world.connect("reader", 1)];
@@ -38,7 +38,7 @@ test("puts with nearly equal expiry share a lease, also across connections with 
   });
 });
 
-test("a put gets a lease of its own if the shared one was revoked, or another client has taken its id", async () => {
+test("a put with a TTL gets a new lease if the shared lease was revoked and another client took its id", async () => {
   const world = new FaultFreeWorld({});
   await world.play(60, async () => {
     const [kv, other] = [await world.connect("writer", 0), await world.connect("other", 1)];

@@ -4,7 +4,7 @@ import { searched } from "../../support/soak.ts";
 import { seeded } from "../random.ts";
 import { mirrored, PARTITIONS, ROLES, runScenario, scenarioName, scenarioOf, scenarios } from "../twins.ts";
 
-it("a random sample of Twins: two of one identity break nothing, and the rest goes on without one of them", () => {
+it("random Twins scenarios, in which two replicas share one identity, preserve safety and liveness", () => {
   const random = seeded(2);
   let early = 0;
   let pipelined = 0;
@@ -29,7 +29,7 @@ it("a random sample of Twins: two of one identity break nothing, and the rest go
   expect(pipelined).toBeGreaterThan(searched(200) / 2);
 });
 
-it("and where leaders take turns", () => {
+it("random Twins scenarios preserve safety and liveness with rotating leaders", () => {
   const random = seeded(3);
   let early = 0;
   for (let drawn = 0; drawn < searched(100); drawn++) {
@@ -48,7 +48,7 @@ it("and where leaders take turns", () => {
   expect(early).toBeGreaterThan(searched(100));
 });
 
-it("the same scenario has the same trace, and its name is all that a replay needs", () => {
+it("a Twins scenario is deterministic, and can be reconstructed from its name", () => {
   const scenario = { twin: 1, partitions: [3, 5, 12, 1] };
   expect(scenarioOf(scenarioName(scenario))).toEqual(scenario);
   expect(scenarioOf("1:3.5.12.1/2")).toEqual({ ...scenario, rotation: 2 });
@@ -58,7 +58,7 @@ it("the same scenario has the same trace, and its name is all that a replay need
   expect(runScenario(scenario).digest).toBe(runScenario(scenario).digest);
 });
 
-it("of scenarios that differ in the names of the twins only, one is kept", () => {
+it("the Twins enumeration keeps only one of two scenarios that differ by swapping the twins", () => {
   for (const twin of ROLES) {
     for (let partition = 0; partition < PARTITIONS; partition++) {
       expect(mirrored(twin, mirrored(twin, partition))).toBe(partition);

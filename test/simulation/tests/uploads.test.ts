@@ -20,7 +20,7 @@ import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
 const THIN = { mbit: 5, rttMs: 20 };
 const sum = (counts: readonly number[]): number => counts.reduce((a, b) => a + b, 0);
 
-/** An authenticated client that sends what it likes. `closed` has the times at which a gateway cut it off as a flood. */
+/** An authenticated client that sends raw frames. `closed` has the times at which a gateway disconnected it for flooding. */
 async function rawClient(world: FaultFreeWorld, name: string) {
   const { cluster, crypto } = world;
   const credentials = new Credentials(crypto, cluster, identityOf(name));
@@ -82,18 +82,18 @@ function reporting(
   };
 }
 
-describe("a crowd of large writers", () => {
+describe("uploads of large values", () => {
   it.each<[string, Crowd]>([
     [
-      "that all get their turn before the first gives up on the leader",
+      "that all start before a client gives up on the leader",
       { ...THIN, clients: 15, valueBytes: 100_000, seconds: 16 },
     ],
     [
-      "that waits longer than a client waits for the leader",
+      "that queue for longer than a client waits for the leader",
       { ...THIN, clients: 30, valueBytes: 300_000, seconds: 40 },
     ],
     ["in crash mode", { ...THIN, mode: "cft", replicas: 3, clients: 20, valueBytes: 700_000, seconds: 40 }],
-  ])("%s is served in turn, and fills the leader's link", async (_, crowd) => {
+  ])("%s are served fairly, and use most of the leader's bandwidth", async (_, crowd) => {
     const { puts, ...outcome } = await crowded(crowd);
     const most = (crowd.seconds * crowd.mbit * 125_000) / ((crowd.replicas ?? 4) - 1) / crowd.valueBytes;
     expect(outcome).toMatchObject({ leaderChanges: 0, failed: 0 });
@@ -105,7 +105,7 @@ describe("a crowd of large writers", () => {
     { accounts: 1, secondsMax: 0.5 },
     { accounts: 3, secondsMax: 8 },
   ])(
-    "is delayed at most $secondsMax s by $accounts accounts that take grants and send nothing",
+    "are delayed at most $secondsMax s by $accounts client(s) that take upload grants and send nothing",
     ({ accounts, secondsMax }) => {
       const world = new FaultFreeWorld({});
       return world.play(60, async () => {
@@ -121,7 +121,7 @@ describe("a crowd of large writers", () => {
     },
   );
 
-  it("pays no round trip for grants on a fast, distant link", () => {
+  it("need no extra round trip for an upload grant on a fast, high-latency link", () => {
     const world = new FaultFreeWorld({});
     world.network.distanceUs = () => 50_000;
     return world.play(60, async () => {
@@ -141,9 +141,12 @@ describe("a crowd of large writers", () => {
 
 describe("a small put with the default timeout", () => {
   it.each<[string, Crowd]>([
-    ["a batch that takes longer", { ...THIN, clients: 1, valueBytes: 1_400_000, seconds: 18 }],
     [
-      "such batches on lossy links",
+      "a batch that takes longer than the timeout to transmit",
+      { ...THIN, clients: 1, valueBytes: 1_400_000, seconds: 18 },
+    ],
+    [
+      "large batches on lossy links",
       { mbit: 20, rttMs: 100, lossRate: 0.005, clients: 2, valueBytes: 1_400_000, seconds: 30 },
     ],
   ])("does not time out behind %s", async (_, crowd) => {
@@ -156,7 +159,7 @@ describe("a small put with the default timeout", () => {
     { liars: [0], decidedMsAgo: 0, seconds: 5 },
     { liars: [0, 1], decidedMsAgo: 1e9, seconds: 30 },
   ])(
-    "times out after $seconds s if replicas $liars report a batch that never ends",
+    "times out after $seconds s if replicas $liars keep reporting progress on a batch that is never decided",
     ({ liars, decidedMsAgo, seconds }) => {
       const world = new FaultFreeWorld({});
       return world.play(60, async () => {
@@ -175,7 +178,7 @@ describe("a small put with the default timeout", () => {
     },
   );
 
-  it("reaches all replicas within a second, although the leader grants nothing and reports progress", () => {
+  it("completes within a second although the leader ignores it and falsely reports it as queued", () => {
     const world = new FaultFreeWorld({});
     return world.play(60, async () => {
       let ignores = false;
@@ -199,7 +202,7 @@ describe("a small put with the default timeout", () => {
 });
 
 describe("a flood of large puts", () => {
-  it("is cut off by every replica after a second, with its backlog, although the other client is seldom heard", () => {
+  it("is disconnected by every replica within 1.3 s and its backlog is dropped, even if the other client is mostly idle", () => {
     const world = new FaultFreeWorld({});
     return world.play(30, async () => {
       const kv = await connectPlainly(world, "other");

@@ -51,7 +51,7 @@ function worldOf(options: Sizes = {}) {
   return { world, administrator: new Administrator(world), retired, sleeping: new Set<number>() };
 }
 
-/** Runs until every member of the newest view is in it, and the change took place. */
+/** Orders the change, and runs until every running member of the new view has installed it. */
 async function changed(at: ReturnType<typeof worldOf>, change: Change, seconds = 20): Promise<void> {
   const { world, administrator } = at;
   const before = administrator.view.id;
@@ -61,7 +61,7 @@ async function changed(at: ReturnType<typeof worldOf>, change: Change, seconds =
     const awake = view.members.filter(({ id }) => !at.sleeping.has(id));
     return awake.every(({ id }) => world.machines[id]?.replica?.core.state.view === view.id);
   };
-  // Like any client it says it again while nobody answers.
+  // The administrator retries like any client until it gets an answer.
   for (let left = seconds; left > 0 && !done(); left -= RESEND_SECONDS) {
     if (administrator.view.id === before) administrator.order(change);
     await world.run({ untilUs: world.nowUs + RESEND_SECONDS * SECOND_US, done });
@@ -86,8 +86,8 @@ function keysEver(views: readonly View[]): Key[] {
   return [...keys.values()];
 }
 
-/** In every view a quorum of its keys makes a certificate, and none in which one key is of another time. */
-function oldVotesNeverCount({ crypto, cluster, views }: World): void {
+/** In every view, a quorum of its keys makes a valid certificate, and one key from another view invalidates it. */
+function expectOldKeysRejected({ crypto, cluster, views }: World): void {
   const counts = (view: View, keys: readonly Key[]): boolean => {
     const place = { view: view.id, regency: 1, instance: 1_000, digest: crypto.sha256(EMPTY) };
     const statement = writeStatement(cluster.id, place);
@@ -128,14 +128,14 @@ function statusAt({ machines }: World, id: ReplicaId): { view: number; regency: 
   return { view: state.view, regency: state.regency };
 }
 
-/** Clients go on to have answers. */
+/** Expects five more instances to be decided. */
 async function progresses({ world }: ReturnType<typeof worldOf>, seconds = 5): Promise<void> {
   const before = world.decided;
   await world.run({ untilUs: world.nowUs + seconds * SECOND_US, done: () => world.decided >= before + 5 });
   expect(world.decided).toBeGreaterThanOrEqual(before + 5);
 }
 
-describe("7: the present view decides who may lose a disk", () => {
+describe("7: recovery from a lost disk uses the current view", () => {
   async function grown(options: Sizes & { readonly joining: number }): Promise<ReturnType<typeof worldOf>> {
     const at = worldOf({ n: 1, ...options });
     at.world.start();
@@ -147,12 +147,12 @@ describe("7: the present view decides who may lose a disk", () => {
   }
 
   /** The replica reaches the newest view, and there it abstains in every instance in which it may have voted. */
-  async function losesItsDisk({ world }: ReturnType<typeof worldOf>, id: ReplicaId): Promise<Machine> {
+  async function loseDiskAndRestart({ world }: ReturnType<typeof worldOf>, id: ReplicaId): Promise<Machine> {
     const machine = world.machines[id] as Machine;
     const { decided } = world;
     machine.crash({ keep: "all", linger: false });
     machine.disk.lose();
-    // At first nobody answers, so the replica knows only the founding view.
+    // At first no peer answers, so the replica knows only the founding view.
     const others = world.machines.filter((other) => other !== machine);
     for (const other of others) other.pause();
     machine.start();
@@ -170,22 +170,28 @@ describe("7: the present view decides who may lose a disk", () => {
     [16, 1_000].flatMap((checkpointPeriod) => variants([1], [0]).map((id) => ({ mode, checkpointPeriod, id }))),
   );
 
-  it.each(CASES)("from one to four: %o votes again", async ({ id, ...sizes }) => {
-    const at = await grown({ ...sizes, joining: 3 });
-    const machine = await losesItsDisk(at, id);
-    const votes = (): boolean => machine.replica?.core.state.forgotten === false;
-    await at.world.run({ untilUs: at.world.nowUs + 20 * SECOND_US, done: votes });
-    at.world.machines[2]?.crash({ keep: "all", linger: false });
-    await progresses(at, 30);
-  });
+  it.each(CASES)(
+    "after growth from one member to four, the wiped replica votes again: %o",
+    async ({ id, ...sizes }) => {
+      const at = await grown({ ...sizes, joining: 3 });
+      const machine = await loseDiskAndRestart(at, id);
+      const votes = (): boolean => machine.replica?.core.state.forgotten === false;
+      await at.world.run({ untilUs: at.world.nowUs + 20 * SECOND_US, done: votes });
+      at.world.machines[2]?.crash({ keep: "all", linger: false });
+      await progresses(at, 30);
+    },
+  );
 
-  it.each(CASES)("from one to two: %o takes no bound from the view of one", async ({ id, ...sizes }) => {
-    await losesItsDisk(await grown({ ...sizes, joining: 1 }), id);
-  });
+  it.each(CASES)(
+    "after growth from one member to two, the wiped replica abstains wherever it may have voted: %o",
+    async ({ id, ...sizes }) => {
+      await loseDiskAndRestart(await grown({ ...sizes, joining: 1 }), id);
+    },
+  );
 });
 
-describe("7: views change under load", () => {
-  it("a member's address changes: everybody is in the next view, and it goes on", async () => {
+describe("7: membership changes under load", () => {
+  it("all members install the view with a changed address, and the cluster keeps deciding", async () => {
     const at = worldOf();
     at.world.start();
     await at.world.run({ untilUs: 1_500_000 });
@@ -193,7 +199,7 @@ describe("7: views change under load", () => {
     await progresses(at);
   });
 
-  it("administrators are replaced while a member is down: the old key changes nothing any more, the new one does", async () => {
+  it("after the administrator is replaced while a member is down, only the new key can change the view", async () => {
     const at = worldOf();
     const { world, administrator } = at;
     world.start();
@@ -214,7 +220,7 @@ describe("7: views change under load", () => {
     expect(world.machines[3]?.host?.views.administers(administratorIn(0).signKey)).toBe(false);
   });
 
-  it("crash mode: the view changes and it goes on while a minority is down", async () => {
+  it("in crash mode, the view changes and the cluster keeps deciding while a minority is down", async () => {
     const at = worldOf({ n: 3, mode: "cft", joining: 1 });
     at.world.start();
     await at.world.run({ untilUs: 3_000_000 });
@@ -226,7 +232,7 @@ describe("7: views change under load", () => {
     await progresses(at, 20);
   });
 
-  it("keys change, one member after the other", async () => {
+  it("the cluster keeps deciding while each member in turn rotates its keys", async () => {
     const at = worldOf();
     at.world.start();
     await at.world.run({ untilUs: 2_000_000 });
@@ -236,7 +242,7 @@ describe("7: views change under load", () => {
     }
   });
 
-  it("a replica joins, fetches the state, and counts", async () => {
+  it("a joining replica fetches the state and counts towards the quorum", async () => {
     const at = worldOf({ joining: 1 });
     at.world.start();
     await at.world.run({ untilUs: 4_000_000 });
@@ -249,7 +255,7 @@ describe("7: views change under load", () => {
     expect(machines[4]?.replica?.core.lastDecided).toBeGreaterThan(0);
   });
 
-  it("the leader is removed: it serves until the others are there, and retires", async () => {
+  it("a removed leader retires, and the cluster keeps deciding", async () => {
     const at = worldOf({ joining: 1 });
     at.world.start();
     await at.world.run({ untilUs: 3_000_000 });
@@ -260,7 +266,7 @@ describe("7: views change under load", () => {
     expect(at.retired).toEqual([0]);
   });
 
-  it("every member is replaced, one after the other", async () => {
+  it("the cluster keeps deciding while all members are replaced one by one, and the old ones retire", async () => {
     const at = worldOf({ joining: 4 });
     at.world.start();
     await at.world.run({ untilUs: 3_000_000 });
@@ -273,7 +279,7 @@ describe("7: views change under load", () => {
     expect([...at.retired].sort()).toEqual([0, 1, 2, 3]);
   });
 
-  it("from four to seven with f = 2, and back", async () => {
+  it("the cluster grows from four to seven members and back, and ignores the keys of former members", async () => {
     const at = worldOf({ joining: 3 });
     at.world.start();
     await at.world.run({ untilUs: 3_000_000 });
@@ -287,9 +293,9 @@ describe("7: views change under load", () => {
     await changed(at, at.administrator.rotating(3, 1), 60);
     await progresses(at, 30);
     expect(at.administrator.view.members.map(({ id }) => id)).toEqual([1, 3, 4, 6]);
-    oldVotesNeverCount(at.world);
+    expectOldKeysRejected(at.world);
     const { view, regency } = statusAt(at.world, 4);
-    // More than W, from everybody who has left and from an old key of a member.
+    // More than a weak quorum of STATUS messages: from every former member, and from a member's old key.
     for (const { id, identity } of keysEver(at.world.views)) {
       const member = memberOf(at.world.view, id);
       if (member && identityOfMember(member) === identity) continue;
@@ -299,7 +305,7 @@ describe("7: views change under load", () => {
     expect(statusAt(at.world, 4)).toEqual({ view, regency });
   });
 
-  it("a member that sleeps through two views gets there by links and log", async () => {
+  it("a member that was down for two view changes catches up to the newest view", async () => {
     const at = worldOf({ joining: 1 });
     at.world.start();
     await at.world.run({ untilUs: 3_000_000 });
@@ -316,7 +322,7 @@ describe("7: views change under load", () => {
     expect(there()).toBe(true);
   });
 
-  it("all lose power while the view changes, again and again", async () => {
+  it("the cluster keeps deciding after repeated power losses of all replicas during a view change", async () => {
     const at = worldOf();
     at.world.start();
     await at.world.run({ untilUs: 2_000_000 });
@@ -333,11 +339,11 @@ describe("7: views change under load", () => {
   });
 
   /**
-   * n = 7, f = 2: 0 and 1 might lie and answer in both views. The next view, in which 6 is replaced by 7, gets its quorum with 0, 1,
-   * 2, 3 and 7 and goes on. Left in the old one are 5 and 6, cut off before, and 4, cut off after its ACCEPT. Were 4 to
-   * answer as well, liars and these three would be a quorum, and a read would miss what the next view has written.
+   * n = 7, f = 2: replicas 0 and 1 might lie and answer in both views. The next view, in which 7 replaces 6, has a quorum of 0, 1,
+   * 2, 3 and 7, and makes progress. Replicas 5 and 6 were cut off earlier, and 4 after its ACCEPT, so they remain in the old view.
+   * If 4 also answered reads, these three and the liars would be a quorum, and a read would miss the next view's writes.
    */
-  it("3: who has accepted the end of a view answers no reads in it", async () => {
+  it("3: a replica that has sent ACCEPT for a reconfiguration answers no more reads in the old view", async () => {
     const at = worldOf({ n: 7, joining: 1 });
     const { world, administrator } = at;
     const HOUR_US = 3_600 * SECOND_US;
@@ -379,7 +385,7 @@ describe("7: views change under load", () => {
     expect(left.map((replica) => replica?.answersReads)).toEqual([false, true, true]);
   });
 
-  it("who completes the link itself before it was heard journals the last batch all the same", async () => {
+  it("a restarted replica that completes a view change before it has heard from its peers still enters the next view", async () => {
     // Under load a replica with a held journal falls behind, and never decides the last batch.
     const at = worldOf({ commands: 3 });
     const { world } = at;
@@ -401,7 +407,7 @@ describe("7: views change under load", () => {
     expect(core.state.heard, "the end of the view has released the journal").toBe(true);
   });
 
-  it("whose state is lost abstains in a view again that it may have voted in", async () => {
+  it("a replica that lost its state store replays the view change, and abstains where it may already have voted", async () => {
     const at = worldOf({ commands: 3 });
     const { world } = at;
     world.start();
@@ -424,7 +430,7 @@ describe("7: views change under load", () => {
     expect(last.replica?.core.state.abstainingUntil).toBe(end + 1);
   });
 
-  it("the link alone brings a replica that has decided everything else into the next view", async () => {
+  it("the proof of a view change alone moves an otherwise up-to-date replica into the next view", async () => {
     const at = worldOf({ commands: 3 });
     const { world } = at;
     world.start();
@@ -433,7 +439,7 @@ describe("7: views change under load", () => {
     const paths = others.flatMap((id) => [[3, id] as [number, number], [id, 3] as [number, number]]);
     world.network.block(paths, 3_600 * SECOND_US);
     const last = world.machines[3];
-    // What was on its way has arrived, and is decided everywhere.
+    // Let the messages in flight arrive and be decided everywhere.
     await world.run({ untilUs: world.nowUs + SECOND_US / 2 });
     at.sleeping.add(3);
     const decided = last?.replica?.core.lastDecided ?? 0;

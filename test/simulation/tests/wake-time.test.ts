@@ -1,4 +1,4 @@
-/** Batches that the service wants (protocol section 4), with whole replicas and no client that writes. */
+/** Batches that the service requests by timer (protocol section 4), with whole replicas and no writing client. */
 import { expect, test } from "vitest";
 import { faultsTolerated, type Mode } from "../../../protocol/ordering/view.ts";
 import { Administrator, addressAt } from "../administration.ts";
@@ -32,7 +32,7 @@ function idleWorld({ n, mode, rotation = 0 }: { n: number; mode: Mode; rotation?
   return world;
 }
 
-/** How many batches were decided in so many seconds. */
+/** Runs for `seconds`, and returns the number of batches decided meanwhile. */
 async function pass(world: World, seconds: number): Promise<number> {
   const before = world.decided;
   await world.run({ untilUs: world.nowUs + seconds * SECOND_US });
@@ -43,10 +43,10 @@ const overdue = ({ trace }: World): number => trace.counts.get("suspected: BATCH
 
 for (const [name, sizes] of [
   ["one leader", { n: 4, mode: "bft" }],
-  ["leaders in turn", { n: 4, mode: "bft", rotation: 5 }],
+  ["rotating leaders", { n: 4, mode: "bft", rotation: 5 }],
   ["crash mode", { n: 3, mode: "cft" }],
 ] as const) {
-  test(`${name}: a batch a second, also after restarts, another leader and another view`, async () => {
+  test(`${name}: a service timer triggers a batch each second without clients, also after restarts, view and leader changes`, async () => {
     const world = idleWorld(sizes);
     await pass(world, 3);
     const passed = await pass(world, 20);
@@ -63,7 +63,7 @@ for (const [name, sizes] of [
     await pass(world, 30);
     follower?.resume();
     expect(await pass(world, 10), "after a follower stood still").toBeGreaterThanOrEqual(8);
-    // Where leaders take turns, it led for a while and ordered nothing.
+    // With rotating leaders, the paused follower had turns in which it ordered nothing.
     const before = overdue(world);
     if (!("rotation" in sizes)) expect(before).toBe(0);
 

@@ -40,7 +40,7 @@ async function until(world: World, done: () => boolean): Promise<void> {
   expect(done(), world.machines.map((machine) => world.standing(machine)).join("; ")).toBe(true);
 }
 
-/** What the promise becomes, while the world goes on. */
+/** Runs the world until the promise resolves, and returns its value. */
 async function settled<T>(world: World, promise: Promise<T>): Promise<T> {
   const outcome: { value?: T } = {};
   promise.then(
@@ -67,7 +67,7 @@ function connected(world: World): Promise<Kv<string>> {
   return settled(world, open<string>({ ...ends, clock }));
 }
 
-/** Keeps what a watch tells, as text, and where it began. */
+/** Records a watch's events as text, and its start revision. */
 class Watched {
   readonly prefix: string;
   readonly changes: string[] = [];
@@ -88,7 +88,7 @@ class Watched {
 }
 
 test.each(variants([2], [1]))(
-  "a watch tells every change once and in order, whatever breaks (seed %i)",
+  "a watch delivers every change once and in order while replicas crash and restart (seed %i)",
   async (seed) => {
     const world = worldOf(seed);
     const { machines, scheduler, clients } = world;

@@ -39,7 +39,7 @@ test.for([
     client: { hashes: 2.1, macs: 10.3, frames: 3.1 },
     replicas: { hashes: 6.3, macs: 12.4, frames: 3.1, messages: 0.1 },
   },
-] as const)("a $operation takes no more hashes, MACs and messages than before", async ({ operation, ...limits }) => {
+] as const)("a $operation stays within its budget of hashes, MACs and messages", async ({ operation, ...limits }) => {
   const world = new FaultFreeWorld({ observers: () => [] });
   const counts = {
     client: { hashes: 0, macs: 0, frames: 0 },

@@ -1,4 +1,4 @@
-/** The seams of a world: attackers speak for their replicas, twins share one identity, extra endpoints reach the gateways. */
+/** The simulator's building blocks: attackers that control replicas, twins that share one identity, and machines that crash and pause. */
 import { describe, expect, it } from "vitest";
 import type { ReplicaId } from "../../../protocol/ordering/view.ts";
 import { noteSettled } from "../../../server/replica/settled.ts";
@@ -14,7 +14,7 @@ import { World } from "../world.ts";
 
 const SECOND_US = 1_000_000;
 
-/** Nothing happens but what a test does. */
+/** A plan with no faults except those that the test injects. */
 function faultFreePlan(seed: number): Plan {
   const faultFree = { everyUs: new Map(), profile: RELIABLE, drift: 0, deadAtLast: 0, byzantine: 0, mallory: false };
   return { ...drawOddPlan(seed), n: 4, f: 1, clients: 2, safetyUs: 6 * SECOND_US, ...faultFree };
@@ -29,8 +29,8 @@ function worldOf(options: { twins?: readonly ReplicaId[]; observer?: RunObserver
 
 const MUTE: Attacker = { rewrite: () => [], observe: () => undefined, idle: () => [] };
 
-describe("a Byzantine replica", () => {
-  it("sends what its attacker makes of what it wanted to send, and the others get along", async () => {
+describe("a simulated Byzantine replica", () => {
+  it("that drops all its outgoing messages does not stop the others from completing every call", async () => {
     let made = 0;
     const attackers = [
       () => {
@@ -44,7 +44,7 @@ describe("a Byzantine replica", () => {
     expect(report.counts["calls: unknown"] ?? 0).toBe(0);
   });
 
-  it("that leads and says nothing is replaced", async () => {
+  it("that is a silent leader is replaced", async () => {
     const world = worldOf();
     world.corrupt(0, () => MUTE);
     world.start();
@@ -53,7 +53,7 @@ describe("a Byzantine replica", () => {
     expect(world.decided).toBeGreaterThan(3);
   });
 
-  it("observes what reaches it, is asked every 50 ms, and is reported by no checker", async () => {
+  it("observes incoming messages, is polled regularly, and is hidden from the checkers", async () => {
     const heard = new Set<string>();
     const told = new Set<ReplicaId>();
     let idles = 0;
@@ -76,12 +76,12 @@ describe("a Byzantine replica", () => {
   });
 });
 
-describe("twins", () => {
-  it("are two machines that each speak for one member to whoever reaches them", async () => {
+describe("simulated twins", () => {
+  it("are two machines with one member's identity, each talking to the peers that can reach it", async () => {
     const world = worldOf({ twins: [1] });
     expect(world.machines.map((machine) => machine.self)).toEqual([0, 1, 2, 3, 1]);
     const [, first, , , second] = world.machines;
-    // Replica 3 reaches the second copy only, everybody else the first only.
+    // Replica 3 reaches only the second copy, and all others only the first.
     world.network.block(
       [
         [3, 1],
@@ -103,8 +103,8 @@ describe("twins", () => {
   });
 });
 
-describe("machines", () => {
-  it("lose what was not synced, keep what was, and are back after a crash", async () => {
+describe("a simulated replica", () => {
+  it("restarts after a crash that drops unsynced writes, and catches up", async () => {
     const world = worldOf();
     world.start();
     await world.run({ untilUs: 3 * SECOND_US });
@@ -119,7 +119,7 @@ describe("machines", () => {
     expect(machine?.replica?.core.lastDecided).toBeGreaterThanOrEqual(before);
   });
 
-  it("whose state is not settled yet read nothing, tell no results and sign no root until it is, also after a restart", async () => {
+  it("whose fetched state is not confirmed yet serves no reads and takes no checkpoint until it is, also after a restart", async () => {
     const world = worldOf();
     world.start();
     await world.run({ untilUs: 1_150_000 });
@@ -147,7 +147,7 @@ describe("machines", () => {
     expect(Math.min(...seen.map(({ roots }) => roots))).toBeGreaterThanOrEqual(settled);
   });
 
-  it("whose disk is an older copy raise an alarm when others show them, and it stays while they recover", async () => {
+  it("restarted from an older copy of its disk raises ROLLED_BACK, and keeps the alarm after recovering", async () => {
     const world = worldOf();
     world.start();
     const machine = world.machines[2] as Machine;
@@ -162,7 +162,7 @@ describe("machines", () => {
     expect(machine.host?.alarms.map(({ code }) => code)).toEqual(["ROLLED_BACK"]);
   });
 
-  it("that executed what the others lost with their disks keep it as evidence, and go on with the others", async () => {
+  it("whose peers were rolled back raises OTHER_HISTORY, keeps its own history as evidence, and adopts theirs", async () => {
     const world = worldOf();
     world.start();
     const others = world.machines.slice(0, 3);
@@ -193,7 +193,7 @@ describe("machines", () => {
     expect(codes()).toEqual([]);
   });
 
-  it("that executed more than the others have since their disks went back learn of it before they are passed", async () => {
+  it("that is ahead of its rolled-back peers raises OTHER_HISTORY before they overtake it", async () => {
     const world = worldOf({ commands: 2_000 });
     world.start();
     const others = world.machines.slice(0, 3);
@@ -217,7 +217,7 @@ describe("machines", () => {
     expect(Math.max(...others.map(executed))).toBeLessThan(most);
   });
 
-  it("whose replica ends for a reason of its own while it is stopped are stopped all the same", async () => {
+  it("that retires while it is being stopped still shuts down", async () => {
     const world = worldOf();
     world.start();
     await world.run({ untilUs: 3 * SECOND_US });
@@ -228,7 +228,7 @@ describe("machines", () => {
     expect(machine.state).toBe("down");
   });
 
-  it("that pause do nothing until they go on, and then everything", async () => {
+  it("decides nothing while paused, and catches up after it resumes", async () => {
     const world = worldOf();
     world.start();
     await world.run({ untilUs: 2 * SECOND_US });
