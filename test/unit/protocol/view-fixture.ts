@@ -1,6 +1,6 @@
 /**
- * Clusters whose views change, on real cryptography: identities for ids, administrators, signed changes, READYs, and links
- * that the members of a view really signed.
+ * Fixtures for reconfiguration with real cryptography: identities, administrators, signed changes, READYs, and view
+ * links signed by the members of a view.
  */
 
 import { type Digest, hex } from "../../../protocol/base/bytes.ts";
@@ -29,7 +29,7 @@ import {
 
 export { crypto };
 
-/** What a READY says where a test does not care. */
+/** Defaults for a READY. */
 const READY_INSTANCE = 50;
 const ROOT = crypto.sha256(new Uint8Array([7]));
 
@@ -41,7 +41,7 @@ export function memberFrom(id: ReplicaId, identity: Identity): Member {
   return { id, signKey: identity.signKey, boxKey: identity.boxKey, ...addressOf(id) };
 }
 
-/** How a change is signed and ordered, where it is not as it should be. */
+/** Deviations from a correctly signed and ordered change. */
 export interface Flaws {
   readonly statement?: Partial<Statement>;
   readonly administrators?: readonly Identity[];
@@ -51,7 +51,7 @@ export interface Flaws {
   readonly timestampMs?: number;
 }
 
-/** Who signs what: every replica that ever was, by id, and the administrators. */
+/** Holds the secret keys of all past and present replicas and of the administrators, and signs with them. */
 export class Reconfigured {
   readonly cluster: Digest;
   readonly administrators: readonly Identity[];
@@ -81,7 +81,7 @@ export class Reconfigured {
     return memberFrom(id, identity);
   }
 
-  /** A READY as the replica signs it whose identity this is. */
+  /** A READY for `member`, signed by its own identity unless `options` gives another. */
   ready(view: View, member: Member, options: { instance?: number; identity?: Identity } = {}) {
     const { instance = READY_INSTANCE, identity = this.identities.get(member.id) as Identity } = options;
     const statement = readyStatement(this.cluster, { view: view.digest, member, instance, root: ROOT });
@@ -135,18 +135,18 @@ export class Reconfigured {
     return decodeBatch(crypto, this.batchBytes(view, change, flaws));
   }
 
-  /** Who had the keys of this view's members: identities that changed since are found by their keys. */
+  /** The identities of this view's members, looked up by key so that rotated ones are found too. */
   identitiesOf(view: View): ReadonlyMap<ReplicaId, Identity> {
     return new Map(view.members.map(({ id, signKey }) => [id, this.#byKey.get(hex(signKey)) as Identity]));
   }
 
-  /** Another identity of a replica, such as its next one. */
+  /** Registers a new identity for a replica. */
   know(id: ReplicaId, identity: Identity): void {
     this.identities.set(id, identity);
     this.#byKey.set(hex(identity.signKey), identity);
   }
 
-  /** Signed by a quorum of `view`, or by `voters`. Call it before identities change, or pass those of then. */
+  /** Signed by a quorum of `view`, or by `voters`. After a key rotation, pass the earlier `identities`. */
   link(
     view: View,
     batch: Uint8Array,
@@ -165,7 +165,7 @@ export class Reconfigured {
     return { instance, regency: 2, previous, batch, votes };
   }
 
-  /** Makes `change` of `view` in this instance: the link, and the view that comes out. */
+  /** Applies a change to `view` in this instance, and returns the link and the resulting view. */
   step(view: View, changeOf: (view: View) => Change, instance: number): { link: Link; view: View } {
     const identities = new Map(this.identities);
     const change = changeOf(view);

@@ -130,8 +130,8 @@ function plain(value: unknown): unknown {
   return value;
 }
 
-describe("messages between replicas", () => {
-  it("decode after encode is identity", () => {
+describe("the codec of replica messages", () => {
+  it("decodes every encoded message to the original", () => {
     fc.assert(
       fc.property(messages, (message) => {
         expect(plain(decodeMessage(encodeMessage(message)))).toEqual(plain(message));
@@ -139,7 +139,7 @@ describe("messages between replicas", () => {
     );
   });
 
-  it("accepted bytes re-encode to themselves, one byte changed or not", () => {
+  it("re-encodes every input that it accepts to the same bytes, even with one byte changed", () => {
     fc.assert(
       fc.property(messages, fc.nat(), fc.nat({ max: 255 }), (message, at, byte) => {
         const input = Uint8Array.from(encodeMessage(message));
@@ -151,7 +151,7 @@ describe("messages between replicas", () => {
     );
   });
 
-  it("random bytes are a Rejection, never an exception", () => {
+  it("never throws on random bytes, whether decoded as a message, client frame or gateway frame", () => {
     fc.assert(
       fc.property(bytes(300), (input) => void decodeMessage(input)),
       { numRuns: searched(5_000) },
@@ -167,7 +167,7 @@ describe("messages between replicas", () => {
   });
 });
 
-describe("messages without text", () => {
+describe("the codec's fast path for schemas without text", () => {
   const pair = record({ x: u32, y: list(byteString({ max: 3 }), { max: 30 }) });
   const short = union({
     one: [
@@ -183,7 +183,7 @@ describe("messages without text", () => {
     ],
     none: [2, {}],
   });
-  /** The same shapes without their short way. */
+  /** The same schema without its fast path. */
   const general = { parse: short.parse, wire: short.wire };
   const border = fc.constantFrom(0, 23, 24, 255, 256, 65_535, 65_536, 0xffff_ffff);
   const values = fc.record({
@@ -196,7 +196,7 @@ describe("messages without text", () => {
     f: fc.array(fc.record({ x: small, y: fc.array(bytes(3), { maxLength: 30 }) }), { maxLength: 2 }),
   });
 
-  it("have the bytes and values of the general codec", () => {
+  it("produces the same bytes and values as the general codec", () => {
     expect(plain(encode(short, { type: "none" }))).toEqual(plain(encode(general, { type: "none" })));
     fc.assert(
       fc.property(values, (value) => {
@@ -209,7 +209,7 @@ describe("messages without text", () => {
     );
   });
 
-  it("changed, cut or longer bytes get the verdict of the general codec", () => {
+  it("accepts or rejects changed, truncated and extended input exactly like the general codec", () => {
     const verdict = (schema: typeof general, bytes: Uint8Array): unknown => {
       try {
         return plain(decode(schema, bytes));
@@ -222,7 +222,7 @@ describe("messages without text", () => {
         const encoded = encode(short, value);
         const bytes = new Uint8Array(encoded.length + more);
         bytes.set(encoded.subarray(0, bytes.length));
-        // Mostly the heads: the first bytes, and those behind the long byte string.
+        // Mostly CBOR headers: the first bytes, and those after the long byte string.
         const first = Math.min(bytes.length, 24);
         const place = at % 2 === 0 ? at % first : bytes.length - 1 - (at % Math.min(bytes.length, 100));
         bytes[place] = byte;
@@ -232,7 +232,7 @@ describe("messages without text", () => {
     );
   });
 
-  it("long lists have the bytes and values of the general codec", () => {
+  it("encodes long lists like the general codec, and enforces their maximum length", () => {
     const numbers = list(u32, { max: 20_000 });
     const general = { parse: numbers.parse, wire: numbers.wire };
     for (const length of [0, 23, 24, 255, 256, 8_192, 8_193, 20_000]) {
@@ -245,12 +245,12 @@ describe("messages without text", () => {
   });
 });
 
-describe("CBOR limits", () => {
+describe("the CBOR decoder", () => {
   const refused = (input: readonly number[], code: string): void => {
     expect(() => decode(list(u32, { max: 100 }), new Uint8Array(input))).toThrow(new Malformed(code));
   };
 
-  it("one encoding per value: no long forms, tags, maps, floats or indefinite lengths", () => {
+  it("rejects non-canonical or unsupported input: overlong forms, tags, maps, floats, indefinite lengths", () => {
     refused([0x81, 0x18, 0x05], "CBOR_OVERLONG");
     refused([0x98, 0x01, 0x05], "CBOR_OVERLONG");
     refused([0x81, 0xc2, 0x41, 0x01], "CBOR_TYPE");
@@ -263,7 +263,7 @@ describe("CBOR limits", () => {
     refused([0x81, 0x62, 0xff, 0xff], "CBOR_TEXT");
   });
 
-  it("hostile nesting and counts are refused without work", () => {
+  it("rejects excessive nesting depth and item counts", () => {
     refused(new Array(10_000).fill(0x81), "CBOR_DEPTH");
     refused([0x9a, 0xff, 0xff, 0xff, 0xff], "TRUNCATED");
     refused([0x9f, ...new Array(1_000).fill(0x9f)], "CBOR_LENGTH");
@@ -272,7 +272,7 @@ describe("CBOR limits", () => {
     expect(() => decode(list(u32, { max: 2_000_000 }), million)).toThrow(new Malformed("CBOR_ITEMS"));
   });
 
-  it("whole numbers up to 2^53 - 1 survive; above is refused", () => {
+  it("round-trips integers up to 2^53 - 1 and rejects larger ones", () => {
     const schema = record({ a: u53 });
     fc.assert(
       fc.property(whole, (a) => {
@@ -288,8 +288,8 @@ describe("CBOR limits", () => {
   });
 });
 
-describe("fixed layouts", () => {
-  it("a writer that outgrows its buffer loses nothing", () => {
+describe("fixed binary layouts", () => {
+  it("Writer keeps all data when it outgrows its initial buffer", () => {
     for (let length = 0; length < 40; length++) {
       const writer = new Writer(1);
       for (let index = 0; index < length; index++)
@@ -313,7 +313,7 @@ describe("fixed layouts", () => {
     }
   });
 
-  it("u53 carries the whole range and refuses more", () => {
+  it("u53 round-trips every safe integer and rejects 2^53", () => {
     fc.assert(
       fc.property(whole, (value) => {
         expect(new Reader(new Writer().u53(value).finish()).u53()).toBe(value);
@@ -339,7 +339,7 @@ describe("fixed layouts", () => {
         request.kind === "resolve" || request.kind === "administer" ? request.commands.slice(0, 1) : request.commands,
     }));
 
-  it("requests: decode after encode is identity, accepted bytes re-encode to themselves", () => {
+  it("requests round-trip, and an accepted request with a changed byte re-encodes to the same bytes", () => {
     fc.assert(
       fc.property(requests, fc.nat(), fc.nat({ max: 255 }), (request, at, byte) => {
         const encoded = encodeRequest(request);
@@ -357,7 +357,7 @@ describe("fixed layouts", () => {
     );
   });
 
-  it("a request that acknowledges above its own sequence is malformed", () => {
+  it("rejects a request that acknowledges beyond its own sequence number, or has sequence 0", () => {
     const [request] = fc.sample(requests, { numRuns: 1, seed: 1 });
     if (!request) throw new Error("no sample");
     expect(() => decodeRequest(nodeCrypto, encodeRequest({ ...request, sequence: 4, ackedBelow: 5 }))).toThrow(
@@ -368,7 +368,7 @@ describe("fixed layouts", () => {
     );
   });
 
-  it("envelopes survive both ways, with and without keys, vector or signature", () => {
+  it("envelopes round-trip with or without public keys, and with a MAC vector or a signature", () => {
     const mac = fc.uint8Array({ minLength: 16, maxLength: 16 }).map(latin1);
     const envelopes = fc.record({
       view: small,
@@ -389,7 +389,7 @@ describe("fixed layouts", () => {
     );
   });
 
-  it("batches refuse a (client, session, sequence) twice, unordered requests and trailing bytes", () => {
+  it("rejects a batch with a duplicate (client, session, sequence), an unordered request or trailing bytes", () => {
     const [request] = fc.sample(requests, { numRuns: 1, seed: 2 });
     if (!request) throw new Error("no sample");
     const ordered = encodeRequest({ ...request, kind: "ordered" });
@@ -406,8 +406,8 @@ describe("fixed layouts", () => {
   });
 });
 
-describe("commands and results", () => {
-  it("survive both ways", () => {
+describe("store commands and results", () => {
+  it("round-trip through encode and decode", () => {
     const commands = fc.oneof(
       fc.record({ type: fc.constant("put" as const), key: bytes(20), value: bytes(50), ifRevision: fc.option(whole) }),
       fc.record({ type: fc.constant("get" as const), key: bytes(20) }),

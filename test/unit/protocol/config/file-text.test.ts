@@ -1,4 +1,4 @@
-/** Text files in every form in which people's programs save them give the same text; what is no JSON is told where. */
+/** Text files decode to the same text in every supported encoding; JSON errors name their line. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concat, utf8 } from "../../../../protocol/base/bytes.ts";
@@ -22,16 +22,16 @@ const utf16 = (of: string, order: "le" | "be"): Buffer => {
 
 const forms: Record<string, (of: string) => Uint8Array> = {
   "UTF-8": utf8,
-  "a byte-order mark": (of) => utf8(`\ufeff${of}`),
-  "UTF-16 of Windows": (of) => utf16(`\ufeff${of}`, "le"),
-  "UTF-16, the other order": (of) => utf16(`\ufeff${of}`, "be"),
-  "UTF-16 without a mark": (of) => utf16(of, "le"),
-  "the same, the other order": (of) => utf16(of, "be"),
+  "UTF-8 with a BOM": (of) => utf8(`\ufeff${of}`),
+  "UTF-16LE with a BOM": (of) => utf16(`\ufeff${of}`, "le"),
+  "UTF-16BE with a BOM": (of) => utf16(`\ufeff${of}`, "be"),
+  "UTF-16LE without a BOM": (of) => utf16(of, "le"),
+  "UTF-16BE without a BOM": (of) => utf16(of, "be"),
 };
 const lineEnds = { LF: "\n", CRLF: "\r\n", CR: "\r" };
 
-describe.each(Object.entries(forms))("%s", (_, encode) => {
-  test.each(Object.entries(lineEnds))("with line ends %s", (_, end) => {
+describe.each(Object.entries(forms))("a text file in %s", (_, encode) => {
+  test.each(Object.entries(lineEnds))("decodes to the same text with %s line endings, whole or in chunks", (_, end) => {
     const bytes = encode(text.replaceAll("\n", end));
     expect(fileText(bytes)).toBe(text);
     fc.assert(
@@ -45,13 +45,13 @@ describe.each(Object.entries(forms))("%s", (_, encode) => {
   });
 });
 
-test("short files, and bytes in no known form", () => {
+test("decodes very short files, and replaces invalid bytes with U+FFFD", () => {
   for (const short of ["", "a", "\n", "ab\n"]) expect(fileText(utf8(short))).toBe(short);
   expect(fileText(Uint8Array.of(0x63, 0x61, 0x66, 0xe9, 0x0a))).toBe("caf\ufffd\n");
   expect(fileText(Uint8Array.of(0xff, 0xfe, 0x00, 0xd8, 0x0a, 0x00))).toContain("\ufffd");
 });
 
-test("keys in capital letters are the same keys", () => {
+test("accepts upper-case hex keys in a key file", () => {
   const identity = newIdentity(nodeCrypto);
   const file = keyFileText("client", identity);
   const capital = file.replace(/[0-9a-f]{64}/g, (key) => key.toUpperCase());
@@ -59,7 +59,7 @@ test("keys in capital letters are the same keys", () => {
   expect(keyFileText(read.role, read.identity)).toBe(file);
 });
 
-test("bytes that are no text are named as such", () => {
+test("reports a cluster file or key file that is neither UTF-8 nor UTF-16", () => {
   const damaged = utf16("\ufeff{}", "le").subarray(0, -1);
   expect(() => clusterFileFrom(damaged, "cluster.json")).toThrow(
     "cluster.json is not text in UTF-8 or UTF-16; it must",
@@ -67,14 +67,14 @@ test("bytes that are no text are named as such", () => {
   expect(() => keyFileFrom(damaged, "a.key")).toThrow("a.key is not a key file: it is not text in UTF-8 or UTF-16;");
 });
 
-test("a key file with another role or format is told which ones there are", () => {
+test("lists the valid values when a key file has a wrong role or format", () => {
   const file = keyFileText("client", newIdentity(nodeCrypto));
   const refusal = (from: string, to: string) => () => keyFileFrom(utf8(file.replace(from, to)), "a.key");
   expect(refusal('"client"', '"Client"')).toThrow('"role" must be "replica", "client" or "admin"');
   expect(refusal('"format"', '"Format"')).toThrow('"format" must be 1');
 });
 
-describe("what is no JSON", () => {
+describe("JSON syntax errors", () => {
   test.each([
     ["", "it is empty"],
     [" \n", "it is empty"],
@@ -91,14 +91,14 @@ describe("what is no JSON", () => {
     ['{"a": 1} x', "line 1: expected the end of the text"],
     ['{"a": "secret}', "line 1: unterminated string; was the file truncated or rewrapped?"],
     ['{"a": {\n', 'line 2: expected a name in "…", but the text ends'],
-  ])("%j: %s", (wrong, why) => {
+  ])("rejects %j with the message: %s", (wrong, why) => {
     expect(() => JSON.parse(wrong)).toThrow();
     expect(jsonFaults(wrong).syntax).toBe(why);
     expect(() => clusterFileFrom(utf8(wrong), "cluster.json")).toThrow(`cluster.json is not JSON (${why}); it must be`);
     expect(() => keyFileFrom(utf8(wrong), "a.key")).toThrow(why);
   });
 
-  test("is exactly what JSON.parse refuses", () => {
+  test("are reported for exactly the texts that JSON.parse rejects", () => {
     const isJson = (of: string): boolean => {
       try {
         JSON.parse(of);
@@ -140,7 +140,7 @@ describe("what is no JSON", () => {
   });
 });
 
-test("names that stand twice in one object are found, however they are written", () => {
+test("detects duplicate keys within one JSON object, even if one is written with escapes", () => {
   expect(jsonFaults('{"a":1,"b":{"a":2},"c":[{"a":1},{"a":1}]}').repeated).toBeNull();
   expect(jsonFaults('{"key":"a","value":"b","k\\u0065y":"c"}').repeated).toBe("key");
   expect(jsonFaults('[{"b":{"a":1,"a":1}}]').repeated).toBe("a");

@@ -1,4 +1,4 @@
-/** Keys on Node are those that every other implementation derives, and wrong key files are refused with the same words. */
+/** The Node.js key file reader gives the same keys and the same errors as the portable one. */
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { keyFileFrom } from "../../../../protocol/config/file-text.ts";
@@ -14,8 +14,8 @@ const errorOf = (read: () => unknown): unknown => {
   }
 };
 
-describe("key files on Node", () => {
-  it("give the same keys", () => {
+describe("the Node.js key file reader", () => {
+  it("returns the same keys as the portable reader", () => {
     for (const role of ["client", "admin", "replica"] as const) {
       const identity = newIdentity(nodeCrypto);
       const bytes = utf8(keyFileText(role, identity));
@@ -24,13 +24,13 @@ describe("key files on Node", () => {
     }
   });
 
-  it("are refused with the same words when a public key is another one's", () => {
+  it("rejects a mismatched public key with the same error as the portable reader", () => {
     const [own, other] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
     for (const wrong of [{ signKey: other.signKey }, { boxKey: other.boxKey }]) {
       const bytes = utf8(keyFileText("client", { ...own, ...wrong }));
-      const said = errorOf(() => keysFrom(bytes, "a.key"));
-      expect(said).toContain("public keys do not match its secret keys");
-      expect(said).toBe(errorOf(() => keyFileFrom(bytes, "a.key")));
+      const message = errorOf(() => keysFrom(bytes, "a.key"));
+      expect(message).toContain("public keys do not match its secret keys");
+      expect(message).toBe(errorOf(() => keyFileFrom(bytes, "a.key")));
     }
   });
 });

@@ -22,16 +22,16 @@ import { serverCrypto, serverCryptoWith } from "../../../../server/ports/sodium.
 const data = fc.uint8Array({ maxLength: 300 });
 const seed = fc.uint8Array({ minLength: 32, maxLength: 32 });
 
-/** The file that the package for servers contains (build/pack-server.ts). */
+/** The native module that the server package bundles (build/pack-server.ts). */
 const SODIUM = join(
   dirname(createRequire(import.meta.url).resolve("sodium-native")),
   `prebuilds/${process.platform}-${process.arch}/sodium-native.node`,
 );
 
-/** Every implementation of the contract gives the same bytes as the other. */
+/** Checks `crypto` against a second implementation of the contract, the oracle. */
 function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
-  describe(name, () => {
-    it("hashes and MACs like the oracle, for short and long messages and keys", () => {
+  describe(`crypto implementation: ${name}`, () => {
+    it("computes the same hashes and MACs as the reference, for short and long messages and keys", () => {
       fc.assert(
         fc.property(data, (input) => {
           expect(hex(crypto.sha256(input))).toBe(hex(oracle.sha256(input)));
@@ -50,7 +50,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       }
     });
 
-    it("MAC keys do not disturb each other", () => {
+    it("computes the same MAC again after another MAC key was used", () => {
       const one = crypto.macKey(new Uint8Array(32).fill(1));
       const two = crypto.macKey(new Uint8Array(32).fill(2));
       const first = crypto.mac(one, new Uint8Array(5));
@@ -58,7 +58,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       expect(crypto.mac(one, new Uint8Array(5))).toBe(first);
     });
 
-    it("signs like the oracle, and verifies only what was signed", () => {
+    it("signs like the reference, and rejects a changed signature or message", () => {
       fc.assert(
         fc.property(seed, data, fc.nat({ max: 63 }), (secret, input, at) => {
           const { signKey } = identityFrom(secret, secret);
@@ -76,7 +76,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       expect(crypto.verify(new Uint8Array(32), new Uint8Array(1), new Uint8Array(63))).toBe(false);
     });
 
-    it("agrees on one secret from both sides, and refuses keys of small order", () => {
+    it("derives the same X25519 secret on both sides, and rejects small-order or wrong-length keys", () => {
       const a = newIdentity(crypto);
       const b = newIdentity(oracle);
       expect(hex(crypto.agree(a.boxSecret, b.boxKey))).toBe(hex(oracle.agree(b.boxSecret, a.boxKey)));
@@ -85,7 +85,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       expect(() => crypto.agree(new Uint8Array(31), b.boxKey)).toThrow();
     });
 
-    it("computes the same X25519 keys and secrets as the oracle, for public keys in every encoding", () => {
+    it("computes the same X25519 keys and secrets as the reference, even for non-canonical public keys", () => {
       fc.assert(
         fc.property(seed, seed, fc.boolean(), (secret, other, highBit) => {
           const theirs = oracle.boxKeyOf(other);
@@ -107,7 +107,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
     });
 
     it.each([PIECE_BYTES, PIECE_BYTES + 1, 3 * PIECE_BYTES])(
-      "encrypts and decrypts %i bytes in pieces like the oracle",
+      "encrypts and decrypts %i bytes in pieces like the reference",
       (length) => {
         const used = { key: new Uint8Array(32).fill(1), nonce: new Uint8Array(12), covers: new Uint8Array(0) };
         const input = Uint8Array.from({ length }, (_, index) => index % 251);
@@ -124,7 +124,7 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       },
     );
 
-    it("encrypts with AES-GCM like the oracle, and decrypts only what was not changed", () => {
+    it("encrypts with AES-GCM like the reference, and rejects tampered ciphertext or associated data", () => {
       fc.assert(
         fc.property(seed, data, data, fc.nat(), (key, covers, input, at) => {
           const used = { key, nonce: key.subarray(0, 12), covers };
@@ -148,12 +148,12 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
       );
     });
 
-    it("computes the public key of an identity", () => {
+    it("derives the X25519 public key from a secret key", () => {
       const { boxSecret, boxKey } = newIdentity(oracle);
       expect(hex(crypto.boxKeyOf(boxSecret))).toBe(hex(boxKey));
     });
 
-    it("derives with HKDF like the oracle", () => {
+    it("derives the same HKDF output as the reference", () => {
       fc.assert(
         fc.property(data, data, data, (secret, salt, info) => {
           expect(hex(crypto.hkdf(secret, salt, info, 48))).toBe(hex(oracle.hkdf(secret, salt, info, 48)));
@@ -165,14 +165,14 @@ function cryptoContract(name: string, crypto: Crypto, oracle: Crypto): void {
 }
 
 cryptoContract("node", nodeCrypto, portableCrypto);
-cryptoContract("servers", serverCrypto, portableCrypto);
-cryptoContract("the package for servers", serverCryptoWith(SODIUM), portableCrypto);
+cryptoContract("server", serverCrypto, portableCrypto);
+cryptoContract("server package", serverCryptoWith(SODIUM), portableCrypto);
 cryptoContract("portable", portableCrypto, nodeCrypto);
 
 it.each([
   ["sodium-native", serverCrypto],
-  ["the package for servers", serverCryptoWith(SODIUM)],
-])("libsodium from %s verifies signatures itself", (_, crypto) => {
+  ["the server package", serverCryptoWith(SODIUM)],
+])("libsodium from %s verifies signatures without falling back to node:crypto", (_, crypto) => {
   const { signSeed, signKey } = newIdentity(nodeCrypto);
   const slower = vi.spyOn(nodeCrypto, "verify");
   onTestFinished(() => slower.mockRestore());
@@ -181,7 +181,7 @@ it.each([
   expect(slower).not.toHaveBeenCalled();
 });
 
-it("makes secret keys with Node.js 26, which refuses a JWK without the right public key", async () => {
+it("imports secret keys on Node.js 26, which rejects a JWK without the matching public key", async () => {
   vi.stubGlobal("process", { ...process, versions: { ...process.versions, node: "26.0.0" } });
   vi.doMock("node:crypto", async (load) => {
     const real = await load<typeof import("node:crypto")>();
@@ -206,8 +206,8 @@ it("makes secret keys with Node.js 26, which refuses a JWK without the right pub
   expect(hex(newer.agree(boxSecret, boxKey))).toBe(hex(portableCrypto.agree(boxSecret, boxKey)));
 });
 
-describe("the verifier consensus depends on", () => {
-  it("rejects a malleated signature (S + L), which tweetnacl takes: signature bytes are no identifier", () => {
+describe("Ed25519 verification", () => {
+  it("rejects a malleated signature (S + L) that tweetnacl accepts", () => {
     const identity = newIdentity(nodeCrypto);
     const input = new Uint8Array([1, 2, 3]);
     const signature = nodeCrypto.signer(identity.signSeed)(input);
@@ -222,7 +222,7 @@ describe("the verifier consensus depends on", () => {
     }
     expect(nacl.sign.detached.verify(input, malleated, identity.signKey)).toBe(true);
     expect(nodeCrypto.verify(identity.signKey, input, malleated)).toBe(false);
-    // A browser that took it would follow views that no server knows.
+    // A browser that accepted it would follow views that the servers reject.
     expect(portableCrypto.verify(identity.signKey, input, malleated)).toBe(false);
     const order32 = malleated.map((byte, at) => (at < 32 ? byte : Number((order >> BigInt(8 * (at - 32))) % 256n)));
     expect(portableCrypto.verify(identity.signKey, input, order32)).toBe(false);
@@ -230,7 +230,7 @@ describe("the verifier consensus depends on", () => {
 });
 
 describe("identities", () => {
-  it("a shared key depends on purpose and cluster, and both sides derive the same", () => {
+  it("both sides derive the same shared MAC key, which depends on purpose and cluster", () => {
     const mine = newIdentity(nodeCrypto);
     const theirs = newIdentity(nodeCrypto);
     const cluster = nodeCrypto.sha256(new Uint8Array(1));
@@ -246,7 +246,7 @@ describe("identities", () => {
     expect(mac({ ...base, cluster: nodeCrypto.sha256(new Uint8Array(2)) })).not.toBe(mac(base));
   });
 
-  it("key files round-trip; damaged ones are refused by name", () => {
+  it("parses a generated key file, and rejects a damaged one with an error that names the file", () => {
     const identity = newIdentity(nodeCrypto);
     const text = keyFileText("client", identity);
     expect(parseKeyFile(text, "x")).toMatchObject({ role: "client" });
@@ -264,7 +264,7 @@ describe("identities", () => {
 });
 
 describe("byte strings", () => {
-  it("latin1, hex and their inverses", () => {
+  it("latin1 and hex encodings round-trip, and invalid hex is rejected", () => {
     fc.assert(
       fc.property(data, (input) => {
         expect([...bytesOf(latin1(input))]).toEqual([...input]);
@@ -279,7 +279,7 @@ describe("byte strings", () => {
     expect(() => fromHex("zz")).toThrow(RangeError);
   });
 
-  it("the end of a prefix is the smallest string above all that start with it", () => {
+  it("the range from a prefix to prefixEnd contains exactly the keys with that prefix", () => {
     const word = fc.string({ unit: fc.nat({ max: 255 }).map((code) => String.fromCharCode(code)), maxLength: 4 });
     fc.assert(
       fc.property(word, word, (prefix, key) => {
@@ -291,7 +291,7 @@ describe("byte strings", () => {
     );
   });
 
-  it("MACs compare equal only when they are", () => {
+  it("equalMacs is true only for identical MACs", () => {
     expect(equalMacs("abc", "abc")).toBe(true);
     expect(equalMacs("abc", "abd")).toBe(false);
     expect(equalMacs("abc", "ab")).toBe(false);

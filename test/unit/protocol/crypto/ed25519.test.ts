@@ -1,4 +1,4 @@
-/** One verdict on signatures, whichever version of Node.js runs this (decision 045). */
+/** Signature verification gives the same result on every version of Node.js (decision 045). */
 import { describe, expect, it } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../../protocol/crypto/contract.ts";
@@ -18,15 +18,15 @@ import { neutralSignature, SMALL_ORDER_ENCODINGS, signatureVectors } from "./sig
 const vectors = signatureVectors();
 const IMPLEMENTATIONS: readonly (readonly [string, Crypto])[] = [
   ["node:crypto", nodeCrypto],
-  ["servers", serverCrypto],
-  ["browsers", portableCrypto],
+  ["server crypto", serverCrypto],
+  ["browser crypto", portableCrypto],
 ];
 
 const onThreadPool = (checks: readonly SignatureCheck[]): Promise<readonly boolean[]> =>
   new Promise((resolve) => threadPoolVerifier(checks, resolve));
 
-describe("points of small order", () => {
-  it("are known in all their encodings, and no other point is taken for one", () => {
+describe("isSmallOrder", () => {
+  it("recognises all 14 encodings of small-order points, and none of them with a flipped bit", () => {
     expect(SMALL_ORDER_ENCODINGS).toHaveLength(14);
     for (const encoding of SMALL_ORDER_ENCODINGS) {
       expect(isSmallOrder(encoding)).toBe(true);
@@ -38,38 +38,38 @@ describe("points of small order", () => {
   });
 });
 
-describe("a signature that comes from its signer", () => {
+describe("an Ed25519 signature received directly from its signer", () => {
   const wanted = vectors.map(({ holds, small }) => holds && !small);
 
-  it("the vectors hold every kind", () => {
+  it("the test vectors cover valid and invalid signatures, with and without small-order points", () => {
     const kinds = new Set(vectors.map(({ holds, small }) => `${holds} ${small}`));
     expect(kinds.size).toBe(4);
   });
 
   for (const [name, crypto] of IMPLEMENTATIONS) {
-    it(`${name}: counts when the equation holds and no point is of small order`, () => {
+    it(`${name}: is accepted only if the equation holds and no point has small order`, () => {
       const verdicts = vectors.map(({ publicKey, message, signature }) => crypto.verify(publicKey, message, signature));
       expect(verdicts).toEqual(wanted);
     });
   }
 
-  it("thread pool: the same", async () => {
+  it("thread pool verifier: is accepted only if the equation holds and no point has small order", async () => {
     const checks = vectors.map(({ publicKey, message, signature }) => ({ publicKey, statement: message, signature }));
     expect(await onThreadPool(checks)).toEqual(wanted);
   });
 });
 
-describe("a signature that another replica took", () => {
+describe("an Ed25519 signature relayed by another replica", () => {
   const wanted = vectors.map(({ holds }) => holds);
 
   for (const [name, crypto] of IMPLEMENTATIONS) {
-    it(`${name}: counts when the equation holds`, () => {
+    it(`${name}: is accepted if the equation holds, even with small-order points`, () => {
       const verdicts = vectors.map((one) => crypto.verifyRelayed(one.publicKey, one.message, one.signature));
       expect(verdicts).toEqual(wanted);
     });
   }
 
-  it("thread pool: the same", async () => {
+  it("thread pool verifier: is accepted if the equation holds, even with small-order points", async () => {
     const checks = vectors.map(({ publicKey, message, signature }) => {
       const check: SignatureCheck = { publicKey, statement: message, signature, relayed: true };
       return check;
@@ -78,10 +78,10 @@ describe("a signature that another replica took", () => {
   });
 });
 
-describe("what releases before this rule have accepted stays valid", () => {
+describe("signatures with small-order points that older releases accepted", () => {
   const world = new Reconfigured({ n: 4 });
   const { genesis } = world;
-  /** Replica 3 signs with the neutral point as R, the others as they should. */
+  /** Replica 3 signs with the neutral point as R; the others sign normally. */
   const votesOn = (statement: Uint8Array) =>
     [0, 1, 3].map((replica) => {
       const { signSeed, signKey } = world.identities.get(replica) as { signSeed: Uint8Array; signKey: Uint8Array };
@@ -92,7 +92,7 @@ describe("what releases before this rule have accepted stays valid", () => {
       };
     });
 
-  it("a write certificate: a replica that restarts with this release still knows its own ACCEPT", async () => {
+  it("stay valid in a WRITE certificate", async () => {
     const place = { view: 0, regency: 1, instance: 5, digest: nodeCrypto.sha256(utf8("a batch")) };
     const certificate = { ...place, votes: votesOn(writeStatement(genesis.cluster, place)) };
     const checks = certificateChecks(genesis, certificate) as SignatureCheck[];
@@ -100,7 +100,7 @@ describe("what releases before this rule have accepted stays valid", () => {
     expect(await onThreadPool(checks)).toEqual([true, true, true]);
   });
 
-  it("a link, and a joining member's READY: all replicas and clients come to the same view", () => {
+  it("stay valid in a joining member's READY inside a decided view link, but not in a new change", () => {
     const change = world.adding(genesis, 4) as Extract<Change, { type: "add" }>;
     const made = changedView(nodeCrypto, genesis, { change, instance: 100 });
     if ("refused" in made) throw new Error(made.refused);
@@ -117,7 +117,7 @@ describe("what releases before this rule have accepted stays valid", () => {
     const batch = world.batchBytes(genesis, crafted, { resulting: made.view.digest });
     const link = world.link(genesis, batch);
     for (const [, crypto] of IMPLEMENTATIONS) {
-      // Administrators are told before they sign it; what was signed and decided all the same is executed as ever.
+      // The change is refused before administrators sign it, but one that was already decided is still executed.
       expect(changedView(crypto, genesis, { change: crafted, instance: 100 })).toEqual({ refused: "READY_SIGNATURE" });
       const chain = followLinks(crypto, ViewChain.of(genesis), [encodeLink(link)]);
       expect(chain).toMatchObject({ newest: { digest: made.view.digest } });
@@ -125,7 +125,7 @@ describe("what releases before this rule have accepted stays valid", () => {
   });
 });
 
-it("servers sign with libsodium, and the signatures are those of node:crypto", () => {
+it("server crypto has its own signer, which produces the same signatures as node:crypto", () => {
   expect(serverCrypto.signer).not.toBe(nodeCrypto.signer);
   const seed = new Uint8Array(32).fill(7);
   for (const data of [new Uint8Array(0), utf8("a statement"), new Uint8Array(100_000)]) {

@@ -32,7 +32,7 @@ function passed(from: FrameCipher, to: FrameCipher, frames: readonly Uint8Array[
 test.each([
   ["Node", nodeCrypto],
   ["a browser", portableCrypto],
-])("long frames use AES-GCM only after the other end has shown that it can open them: %s", (_name, crypto) => {
+])("long frames use AES-GCM only after the other end has shown that it supports it: %s", (_name, crypto) => {
   const { client, gateway } = ends(crypto);
   expect(passed(client, gateway, [LONG, SHORT])).toEqual([false, false]);
   expect(passed(gateway, client, [LONG, SHORT])).toEqual([false, false]);
@@ -45,7 +45,7 @@ test.each([
 test.each([
   [false, "2f2c6774499382d6018b9798ec589df8"],
   [true, "fec93ff6f327be72b5128ed0ec46d551"],
-])("the bytes are those of the released clients and gateways; with AES-GCM: %s", (gcm, digest) => {
+])("encrypts frames to the same bytes as released clients and gateways (AES-GCM: %s)", (gcm, digest) => {
   for (const crypto of [nodeCrypto, portableCrypto]) {
     const { client } = ends(crypto);
     if (gcm) client.acceptGcm();
@@ -54,21 +54,21 @@ test.each([
   }
 });
 
-test("a frame of several pieces arrives whole", () => {
+test("a frame larger than the encryption piece size decrypts intact", () => {
   const { client, gateway } = ends();
   gateway.acceptGcm();
   const frame = Uint8Array.from({ length: 2 * PIECE_BYTES + 1 }, (_, index) => index % 251);
   expect(passed(gateway, client, [frame, LONG])).toEqual([true, true]);
 });
 
-test("no two frames with AES-GCM use the same nonce", () => {
+test("no two AES-GCM frames use the same nonce", () => {
   const { gateway } = ends();
   gateway.acceptGcm();
   const encrypted = Array.from({ length: 300 }, () => hex(gateway.seal(LONG).subarray(-16)));
   expect(new Set(encrypted).size).toBe(300);
 });
 
-test("a frame is not opened if one of its bytes or its mark was changed", () => {
+test("rejects an encrypted frame with a changed MAC, cipher marker, counter or payload", () => {
   for (const frame of [SHORT, LONG]) {
     for (const at of [0, 15, MARK_AT, 17, 23, 24, 1_000]) {
       const { client, gateway } = ends();

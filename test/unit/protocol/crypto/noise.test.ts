@@ -21,7 +21,7 @@ import { portableCrypto } from "../../../../protocol/crypto/portable.ts";
 const VECTORS = fileURLToPath(new URL("../../../../../shared/data/noise/vectors.json", import.meta.url));
 const MISSING = existsSync(VECTORS) ? "" : ` (skipped: ${VECTORS} is not there)`;
 
-/** Patterns that Quorate does not use. They check more ways through the same code. */
+/** Patterns that Quorate does not use. They cover more paths through the same code. */
 const NN: NoisePattern = {
   name: "NN",
   knownBefore: { initiator: false, responder: false },
@@ -53,42 +53,45 @@ function vectorOf(name: string): Vector {
 describe.each<[string, Crypto]>([
   ["node", nodeCrypto],
   ["portable", portableCrypto],
-])("Noise with the cryptography of %s", (_name, crypto) => {
+])("Noise with the %s crypto implementation", (_name, crypto) => {
   const keysOf = (secret?: string) => {
     const boxSecret = secret ? fromHex(secret) : new Uint8Array(32).fill(1);
     return { boxSecret, boxKey: crypto.boxKeyOf(boxSecret) };
   };
 
-  test.skipIf(MISSING !== "").each([NOISE_KK, NOISE_NK, NN, KN])(`published vector $name${MISSING}`, (pattern) => {
-    const vector = vectorOf(pattern.name);
-    const prologue = fromHex(vector.init_prologue);
-    const [one, other] = [keysOf(vector.init_static), keysOf(vector.resp_static)];
-    const { initiator: oneKnown, responder: otherKnown } = pattern.knownBefore;
-    const [ephemeral, theirEphemeral] = [fromHex(vector.init_ephemeral), fromHex(vector.resp_ephemeral)];
-    const ends = [
-      { initiator: true, own: one, ephemeral, ...(otherKnown ? { theirs: other.boxKey } : {}) },
-      { initiator: false, own: other, ephemeral: theirEphemeral, ...(oneKnown ? { theirs: one.boxKey } : {}) },
-    ].map((end) => new NoiseHandshake(crypto, { pattern, prologue, ...end }));
-    const [initiator, responder] = ends as [NoiseHandshake, NoiseHandshake];
+  test.skipIf(MISSING !== "").each([NOISE_KK, NOISE_NK, NN, KN])(
+    `matches the published test vector for $name${MISSING}`,
+    (pattern) => {
+      const vector = vectorOf(pattern.name);
+      const prologue = fromHex(vector.init_prologue);
+      const [one, other] = [keysOf(vector.init_static), keysOf(vector.resp_static)];
+      const { initiator: oneKnown, responder: otherKnown } = pattern.knownBefore;
+      const [ephemeral, theirEphemeral] = [fromHex(vector.init_ephemeral), fromHex(vector.resp_ephemeral)];
+      const ends = [
+        { initiator: true, own: one, ephemeral, ...(otherKnown ? { theirs: other.boxKey } : {}) },
+        { initiator: false, own: other, ephemeral: theirEphemeral, ...(oneKnown ? { theirs: one.boxKey } : {}) },
+      ].map((end) => new NoiseHandshake(crypto, { pattern, prologue, ...end }));
+      const [initiator, responder] = ends as [NoiseHandshake, NoiseHandshake];
 
-    const shaken = pattern.messages.length;
-    vector.messages.slice(0, shaken).forEach(({ payload, ciphertext }, at) => {
-      const [from, to] = at % 2 === 0 ? [initiator, responder] : [responder, initiator];
-      expect(hex(from.write(fromHex(payload)))).toBe(ciphertext);
-      expect(hex(to.read(fromHex(ciphertext)) ?? EMPTY)).toBe(payload);
-    });
-    const [mine, theirs] = [initiator.keys(), responder.keys()];
-    expect([mine.send, mine.receive]).toEqual([theirs.receive, theirs.send]);
-    // The vectors go on with messages of both ends, in turn, which Noise encrypts with these keys.
-    vector.messages.slice(shaken).forEach(({ payload, ciphertext }, at) => {
-      const key = (at + shaken) % 2 === 0 ? mine.send : mine.receive;
-      const used = { key, nonce: noiseNonce(Math.floor(at / 2)), covers: EMPTY };
-      expect(hex(crypto.seal(used, fromHex(payload)))).toBe(ciphertext);
-    });
-  });
+      const handshakeLength = pattern.messages.length;
+      vector.messages.slice(0, handshakeLength).forEach(({ payload, ciphertext }, at) => {
+        const [from, to] = at % 2 === 0 ? [initiator, responder] : [responder, initiator];
+        expect(hex(from.write(fromHex(payload)))).toBe(ciphertext);
+        expect(hex(to.read(fromHex(ciphertext)) ?? EMPTY)).toBe(payload);
+      });
+      const [mine, theirs] = [initiator.keys(), responder.keys()];
+      expect([mine.send, mine.receive]).toEqual([theirs.receive, theirs.send]);
+      // The remaining messages alternate between the two ends and are encrypted with the transport keys.
+      vector.messages.slice(handshakeLength).forEach(({ payload, ciphertext }, at) => {
+        const key = (at + handshakeLength) % 2 === 0 ? mine.send : mine.receive;
+        const used = { key, nonce: noiseNonce(Math.floor(at / 2)), covers: EMPTY };
+        expect(hex(crypto.seal(used, fromHex(payload)))).toBe(ciphertext);
+      });
+    },
+  );
 });
 
-describe.each([NOISE_KK, NOISE_NK])("handshake $name", (pattern) => {
+describe.each([NOISE_KK, NOISE_NK])("Noise handshake $name", (pattern) => {
   const [alice, bob, eve] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
   const { initiator: known } = pattern.knownBefore;
   const start = (prologue = utf8("same"), theirs = bob, own = alice) =>
@@ -102,7 +105,7 @@ describe.each([NOISE_KK, NOISE_NK])("handshake $name", (pattern) => {
       ...(known ? { theirs: alice.boxKey } : {}),
     });
 
-  test("both ends get the same keys, other ones each time", () => {
+  test("gives both ends matching keys, which differ in every handshake", () => {
     const keys = [1, 2].map(() => {
       const [one, other] = [start(), answer()];
       expect(other.read(one.write(utf8("hello")))).toEqual(Buffer.from("hello"));
@@ -114,7 +117,7 @@ describe.each([NOISE_KK, NOISE_NK])("handshake $name", (pattern) => {
     expect(keys[0]).not.toBe(keys[1]);
   });
 
-  test("forward secrecy: the secrets that a static key can compute are not enough to read the answer", () => {
+  test("has forward secrecy: the static keys alone cannot decrypt the response", () => {
     const isStatic = (key: Uint8Array): boolean =>
       [alice, bob].some(({ boxSecret, boxKey }) => sameBytes(key, boxSecret) || sameBytes(key, boxKey));
     const withStaticKeys: Crypto = {
@@ -128,7 +131,7 @@ describe.each([NOISE_KK, NOISE_NK])("handshake $name", (pattern) => {
     expect(one.read(other.write(EMPTY))).toBeNull();
   });
 
-  test("another prologue, another responder or a repeated message is refused", () => {
+  test("fails with a different prologue, the wrong responder key or a replayed response", () => {
     const first = start().write(EMPTY);
     expect(answer(utf8("other")).read(first)).toBeNull();
     expect(answer().read(start(utf8("same"), eve).write(EMPTY))).toBeNull();
@@ -138,12 +141,12 @@ describe.each([NOISE_KK, NOISE_NK])("handshake $name", (pattern) => {
     expect(one.read(earlier.write(EMPTY))).toBeNull(); // the answer to an earlier handshake
   });
 
-  test("an initiator with another key is refused, if the pattern has one", () => {
+  test("rejects an initiator with the wrong static key only if the pattern authenticates the initiator", () => {
     const payload = answer().read(start(utf8("same"), bob, eve).write(EMPTY));
     expect(payload === null).toBe(known);
   });
 
-  test("changed, cut and extended messages, and random bytes, are refused and throw nothing", () => {
+  test("rejects changed, truncated, extended and random messages without throwing", () => {
     fc.assert(
       fc.property(
         fc.nat(),
@@ -168,7 +171,7 @@ describe.each([NOISE_KK, NOISE_NK])("handshake $name", (pattern) => {
   });
 });
 
-test("both implementations give the same key stream, whatever the lengths of the frames are", () => {
+test("the Node.js and portable implementations produce the same key stream for any frame lengths", () => {
   const length = fc.oneof({ arbitrary: fc.nat(600), weight: 9 }, { arbitrary: fc.nat(5_000), weight: 1 });
   fc.assert(
     fc.property(fc.array(length, { minLength: 40, maxLength: 80 }), (lengths) => {

@@ -1,6 +1,6 @@
 /**
- * Ed25519 signatures at the edges of the rules, made by arithmetic on the curve: every key and every R that can be had by adding a
- * point of small order, all encodings of these points, and S at and above L. Everything follows from `SEED`.
+ * Ed25519 edge-case signatures, computed by curve arithmetic: every key and R obtained by adding a point of small order,
+ * all encodings of these points, and S at and above L. Derived deterministically from `SEED`.
  */
 import { createHash } from "node:crypto";
 
@@ -75,12 +75,12 @@ const SMALL: readonly Point[] = (() => {
   }
 })();
 
-/** All 32 bytes that a decoder may take for a point of small order: also with y not reduced, and with a sign where x is 0. */
+/** Every 32-byte encoding that may decode to a point of small order, including unreduced y and a sign bit with x = 0. */
 export const SMALL_ORDER_ENCODINGS: readonly Uint8Array[] = [...new Set(SMALL.map(({ y }) => y))].flatMap((y) =>
   [y, y + P].filter((encoded) => encoded < SIGN).flatMap((encoded) => [encoded, encoded + SIGN].map(littleEndian)),
 );
 
-/** Keys whose y is not reduced and which are of large order: nobody knows a secret for them. */
+/** Keys of large order with an unreduced y. Their secret keys are unknown. */
 const UNREDUCED_KEYS = Array.from({ length: 17 }, (_, index) => BigInt(index + 2))
   .filter((y) => withY(y) !== null)
   .map((y) => littleEndian(y + P));
@@ -142,7 +142,7 @@ function signed(parts: Parts, message: Uint8Array, as: { key?: Uint8Array; r?: U
 
 const messageOf = (attempt: number): Uint8Array => new TextEncoder().encode(`message ${attempt}`);
 
-/** For these parts, where it can be had: one signature for which the equation holds, and one for which it does not. */
+/** One valid and one invalid signature for these parts, where they exist. */
 function either(parts: Parts, as?: { key?: Uint8Array; r?: Uint8Array }): Vector[] {
   const vectors = Array.from({ length: 32 }, (_, attempt) => signed(parts, messageOf(attempt), as));
   return [true, false].flatMap((holds) => vectors.find((vector) => vector.holds === holds) ?? []);
@@ -155,7 +155,7 @@ const PAIRS = SMALL.flatMap((_, at) => [
   { key: at, r: at },
 ]);
 
-/** Which of `SMALL` a decoder takes these bytes for. */
+/** The index in `SMALL` of the point that these bytes decode to. */
 function indexOf(encoding: Uint8Array): number {
   const y = mod(numberFrom(encoding) & (SIGN - 1n));
   const sign = BigInt((encoding[31] as number) >> 7);
@@ -163,7 +163,7 @@ function indexOf(encoding: Uint8Array): number {
   return exact === -1 ? SMALL.findIndex((point) => point.y === y) : exact;
 }
 
-/** A signature with the neutral point as R, by whoever has the seed: the equation holds. */
+/** A signature with the neutral point as R that satisfies the equation. */
 export function neutralSignature(seed: Uint8Array, publicKey: Uint8Array, message: Uint8Array): Uint8Array {
   const clamped = Uint8Array.from(createHash("sha512").update(seed).digest().subarray(0, 32));
   clamped[0] = (clamped[0] as number) & 248;

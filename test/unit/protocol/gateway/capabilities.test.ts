@@ -1,4 +1,4 @@
-/** The frames that travel as FETCH_LINKS and LINKS (protocol section 2). Released clients and gateways know these bytes. */
+/** The frames that are encoded as FETCH_LINKS and LINKS (protocol section 2). Released clients and gateways rely on these bytes. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
@@ -29,11 +29,14 @@ test.each([
     "ffffffef",
     { type: "CAPABILITIES", sealedRequests: false, largeRequests: false, uploadGrants: false },
   ],
-] as const)("%s has the number %s, and an older gateway's empty answer says nothing", (type, number, answer) => {
-  expect(hex(encodeSignal(type))).toBe(`13${number}`);
-  expect(decodeClientFrame(encodeSignal(type))).toEqual({ type });
-  expect(decodeGatewayFrame(Buffer.from(`04${number}00`, "hex"))).toEqual(answer);
-});
+] as const)(
+  "signal %s is encoded as %s, and an older gateway's empty reply decodes to the default",
+  (type, number, answer) => {
+    expect(hex(encodeSignal(type))).toBe(`13${number}`);
+    expect(decodeClientFrame(encodeSignal(type))).toEqual({ type });
+    expect(decodeGatewayFrame(Buffer.from(`04${number}00`, "hex"))).toEqual(answer);
+  },
+);
 
 const HINT = { view: 1, regency: 2, collects: true, direct: false, full: false };
 
@@ -49,17 +52,17 @@ test.each<[string, Uint8Array, SignalAnswer]>([
   ],
   ["04fffffff8010000000400004001", encodeNotice(0x4001), { type: "NOTICE", frameBytes: 0x4001 }],
   ["04fffffff80100000004ffffffff", encodeNotice(0xffff_ffff), { type: "NOTICE", frameBytes: FRAME_BYTES_MAX }],
-])("a gateway's frame %s", (bytes, frame, answer) => {
+])("encodes and decodes the gateway reply frame %s", (bytes, frame, answer) => {
   expect(hex(frame)).toBe(bytes);
   expect(decodeGatewayFrame(frame)).toEqual(answer);
 });
 
-test.each([0, 0xffff_fffd])("%i is the number of a view", (fromView) => {
+test.each([0, 0xffff_fffd])("treats %i as a view number, not a signal, in FETCH_LINKS and LINKS", (fromView) => {
   expect(decodeClientFrame(encodeFetchLinks(fromView))).toEqual({ type: "FETCH_LINKS", fromView });
   expect(decodeGatewayFrame(encodeLinks(fromView, []))).toEqual({ type: "LINKS", fromView, links: [] });
 });
 
-test("a hint about the leader decodes to itself, and to nothing if it has another length", () => {
+test("a leader hint round-trips, and decodes to null if its length is wrong", () => {
   const hints = fc.record({
     view: fc.nat(),
     regency: fc.nat(),

@@ -1,4 +1,4 @@
-/** The frame in which the leader answers for a quorum, and what gateways tell about the leader (protocol section 3). */
+/** The frame in which the leader replies on behalf of a quorum (protocol section 3). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EMPTY, latin1 } from "../../../../protocol/base/bytes.ts";
@@ -44,8 +44,8 @@ function collectedIn(bytes: Uint8Array): CollectedReply {
   return frame;
 }
 
-describe("a reply for a quorum", () => {
-  test("becomes one reply for each replica, of which the leader's alone has a body", () => {
+describe("a reply that the leader collects for a quorum", () => {
+  test("decodes to one reply per replica, of which only the leader's has a body", () => {
     fc.assert(
       fc.property(sent, ({ fields, body, result, mac, others }) => {
         const { own, others: theirs } = collectedIn(
@@ -62,7 +62,7 @@ describe("a reply for a quorum", () => {
     );
   });
 
-  test("has the headers that the replicas would send themselves, in a Buffer as in a Uint8Array", () => {
+  test("verifies against each replica's own MAC, whether read from a Buffer or a Uint8Array", () => {
     const key = nodeCrypto.macKey(new Uint8Array(32).fill(1));
     fc.assert(
       fc.property(fields, small, digest, digest, (fields, replica, cluster, client) => {
@@ -84,7 +84,7 @@ describe("a reply for a quorum", () => {
     );
   });
 
-  test("that is cut is refused, or it is one with a shorter result", () => {
+  test("is rejected when truncated, unless only its trailing result is shortened", () => {
     fc.assert(
       fc.property(sent, fc.nat(), ({ fields, body, result, mac, others }, length) => {
         const frame = encodeCollectedReply({ ...fields, body, result }, latin1(mac), others);

@@ -1,4 +1,4 @@
-/** Lists of addresses (protocol section 7, "Addresses without a quorum"): who signs, which one counts, what it changes. */
+/** Address lists (protocol section 7, "Addresses without a quorum"): required signatures, precedence and effect. */
 import { expect, test } from "vitest";
 import { isRejection } from "../../../../protocol/base/errors.ts";
 import { type Identity, newIdentity } from "../../../../protocol/crypto/identity.ts";
@@ -23,13 +23,13 @@ import { addressOf, crypto, Reconfigured } from "../view-fixture.ts";
 const world = new Reconfigured({ administrators: 3, threshold: 2 });
 const { genesis } = world;
 const start = ViewChain.of(genesis);
-/** Everybody moved to the ports of replicas 10 and up. */
+/** Every member moved to the ports of replicas 10 and up. */
 const moved = genesis.members.map(({ id }) => ({ id, ...addressOf(id + 10) }));
 
 function signed(parts: Partial<AddressList> = {}, signers: readonly Identity[] = world.administrators.slice(0, 2)) {
   const whole = { view: 0, viewDigest: genesis.digest, number: 5, addresses: moved, ...parts };
   const signing = signers.map(({ signKey, signSeed }) => ({ signKey, sign: crypto.signer(signSeed) }));
-  // As a reader has it: equal lists have equal bytes.
+  // Round-trip the list, so that it compares equal to a decoded one.
   const list = decodeAddressList(encodeAddressList(signAddressList(genesis.cluster, whole, signing)));
   if (isRejection(list)) throw new Error(list.code);
   return list;
@@ -52,13 +52,13 @@ const taken = (list: SignedAddressList, known: { chain?: ViewChain; list?: Signe
 const ports = (members: readonly Member[]) => members.map(({ clientPort }) => clientPort);
 const setAddress = (id: number, port: number) => (): Change => ({ type: "setAddress", id, address: addressOf(port) });
 
-test("a list that enough administrators signed is taken", () => {
+test("accepts an address list that enough administrators signed", () => {
   const list = signed();
   expect(taken(list)).toEqual(list);
   expect(ports(reachedMembers({ chain: start, list }))).toEqual([7100, 7110, 7120, 7130]);
 });
 
-test("too few signatures, a stranger's, another cluster's view, altered bytes: none of these is a list", () => {
+test("rejects an address list with too few signatures, an unknown signer, an unknown view or altered bytes", () => {
   const [first] = world.administrators as [Identity];
   expect(taken(signed({}, [first]))).toBe(null);
   expect(taken(signed({}, [first, newIdentity(crypto)]))).toBe(null);
@@ -68,7 +68,7 @@ test("too few signatures, a stranger's, another cluster's view, altered bytes: n
   expect(newestValidList(crypto, { chain: start, list: null }, Buffer.from("no list"))).toBe(null);
 });
 
-test("an older list never replaces a newer one, also when it is handed out again", () => {
+test("never replaces an address list with an older one", () => {
   const [older, newer] = [signed({ number: 5 }), signed({ number: 6, addresses: [] })];
   expect(taken(newer, { list: older })).toEqual(newer);
   expect(taken(older, { list: newer })).toBe(newer);
@@ -78,7 +78,7 @@ test("an older list never replaces a newer one, also when it is handed out again
   expect(taken(signed({ number: 7 }), { chain, list: later })).toBe(later);
 });
 
-test("a replaced administrator moves nobody, but the list that was in use before stays in use", () => {
+test("rejects an address list signed by replaced administrators, but still loads one that was saved earlier", () => {
   const { signKey } = newIdentity(crypto);
   const chain = chainWith(() => ({ type: "administrators", keys: [signKey], threshold: 1 }));
   const list = signed();
@@ -86,7 +86,7 @@ test("a replaced administrator moves nobody, but the list that was in use before
   expect(decodeAddressFile(crypto, genesis, encodeAddressFile(chain, list))).toMatchObject({ list });
 });
 
-test("the list changes addresses and nothing else, and a later change of the view counts more", () => {
+test("an address list changes only addresses, and a later setAddress reconfiguration overrides it", () => {
   const list = signed();
   for (const member of genesis.members) {
     const { signKey, boxKey, id } = member;
@@ -97,14 +97,14 @@ test("the list changes addresses and nothing else, and a later change of the vie
   const chain = chainWith(setAddress(1, 20), setAddress(2, 30), setAddress(1, 1));
   const at = (id: number, view = chain.newest) =>
     reachedAt({ chain, list }, view, memberOf(view, id) as Member).clientPort;
-  // Replica 1 moved away and back: its address is that of the list's view again, and the view has the say all the same.
+  // Replica 1 moved away and back to its original address: the view still overrides the list.
   expect([0, 1, 2, 3].map((id) => at(id))).toEqual([7100, 7010, 7300, 7130]);
   expect(at(1, genesis)).toBe(7110);
   expect(overruled({ chain, list }, chain.newest)).toEqual([1, 2]);
   expect(overruled({ chain, list }, genesis)).toEqual([]);
 });
 
-test("a file brings the views that lead to its list; one that proves nothing is rejected", () => {
+test("an address file carries the view links that prove its list; a truncated or unproven file is rejected", () => {
   const chain = chainWith((view) => world.replacing(view, 0, 4));
   const list = signed({ view: 1, viewDigest: chain.newest.digest });
   const file = encodeAddressFile(chain, list);

@@ -19,7 +19,7 @@ import { Membership } from "../../../../server/service/membership.ts";
 import { crypto, Reconfigured } from "../view-fixture.ts";
 
 const INSTANCE = 100;
-const unready = (change: Change): Change => ("ready" in change ? { ...change, ready: null } : change);
+const withoutReady = (change: Change): Change => ("ready" in change ? { ...change, ready: null } : change);
 
 function commandOf(world: Reconfigured, change: Change, ready: Ready | null): Uint8Array {
   const command = world.command(world.genesis, change);
@@ -40,19 +40,19 @@ describe("a join with an attached READY", () => {
     ["add", (world: Reconfigured) => world.adding(world.genesis, 4)],
     ["replace", (world: Reconfigured) => world.replacing(world.genesis, 1, 4)],
     ["rotateKey", (world: Reconfigured) => world.rotating(world.genesis, 1)],
-  ])("%s gives the view that was approved, and a view link that a client follows", (_, changeOf) => {
+  ])("%s produces the approved view, and a view link that a client can follow", (_, changeOf) => {
     const world = new Reconfigured({ administrators: 4, threshold: 3 });
     const identities = new Map(world.identities);
     const change = changeOf(world);
-    const approved = changedView(crypto, world.genesis, { change: unready(change), instance: 0 });
-    const link = world.link(world.genesis, batchOf(world, commandOf(world, unready(change), readyOf(change))), {
+    const approved = changedView(crypto, world.genesis, { change: withoutReady(change), instance: 0 });
+    const link = world.link(world.genesis, batchOf(world, commandOf(world, withoutReady(change), readyOf(change))), {
       identities,
     });
     const chain = followLinks(crypto, ViewChain.of(world.genesis), [encodeLink(link)]);
     expect(chain instanceof ViewChain && chain.newest.digest).toBe("view" in approved ? approved.view.digest : null);
   });
 
-  it("nobody can end the wait for the state: the READY must be the joining replica's, and recent", () => {
+  it("is refused unless the READY is recent and signed by the joining replica for its own address", () => {
     const world = new Reconfigured();
     const member = world.newMember(4);
     const change: Change = { type: "add", member, ready: null };
@@ -67,14 +67,14 @@ describe("a join with an attached READY", () => {
     expect(outcome(world, batchOf(world, commandOf(world, change, null), { attaches: false }))).toBe("FORM");
   });
 
-  it("is refused in a batch without the mark, as by releases that do not know it", () => {
+  it("is refused in a batch that is not marked as having attachments, as older releases do", () => {
     const world = new Reconfigured();
     const change = world.adding(world.genesis, 4);
-    const command = commandOf(world, unready(change), readyOf(change));
+    const command = commandOf(world, withoutReady(change), readyOf(change));
     expect(outcome(world, batchOf(world, command, { attaches: false }))).toBe("FORM");
   });
 
-  it("a READY after a change that awaits none is refused, also when the change was made", () => {
+  it("is refused if the change already contains a READY, even after that change was applied", () => {
     const world = new Reconfigured();
     const change = world.adding(world.genesis, 4);
     const twice = commandOf(world, change, readyOf(change));
@@ -89,7 +89,7 @@ describe("a join with an attached READY", () => {
     expect(longer).toContain("FORM");
   });
 
-  it("has one encoding", () => {
+  it("fails to decode with an attachment marker on a removal, or with a truncated attachment", () => {
     const world = new Reconfigured();
     const { digest } = world.genesis;
     const removal = encodeReconfiguration({ expected: digest, resulting: digest, change: { type: "remove", id: 1 } });

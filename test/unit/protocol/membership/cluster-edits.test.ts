@@ -43,11 +43,11 @@ test.each<[Partial<ClusterFile>, string]>([
   [{ clients: "open" }, 'clients is "open" instead of a list (changing this requires a new cluster'],
   [{ mode: "cft" }, "mode is cft instead of bft (changing this requires a new cluster"],
   [{ signedRequests: true }, "signedRequests is true instead of false"],
-])("%j is named", (edit, text) => {
+])("describes the cluster file edit %j", (edit, text) => {
   expect(editsOf(FILE, { ...FILE, ...edit })).toContain(text);
 });
 
-test("another order, and a default that is written out, are no edits", () => {
+test("reordering lists or spelling out a default does not count as an edit of the cluster file", () => {
   const same: ClusterFile = {
     ...FILE,
     members: [member(1), member(0)],

@@ -19,7 +19,7 @@ import { decodeRequest } from "../../../../protocol/ordering/request.ts";
 import { type Member, memberOf, type View, viewOf } from "../../../../protocol/ordering/view.ts";
 import { addressOf, crypto, type Flaws, memberFrom, Reconfigured } from "../view-fixture.ts";
 
-/** The view that `change` makes of `view`. Throws its refusal. */
+/** The view that results from applying `change` to `view`. Throws if it is refused. */
 function made(world: Reconfigured, view: View, change: Change, flaws: Flaws = {}): View {
   const next = nextView(crypto, view, world.batch(view, change, flaws));
   if ("refused" in next) throw new Error(next.refused);
@@ -39,8 +39,8 @@ function shown(member: Member | undefined) {
   return member && { ...member, signKey: hex(member.signKey), boxKey: hex(member.boxKey) };
 }
 
-describe("what comes out of a change (section 7)", () => {
-  it("grows from four replicas to seven, f in a step of its own, and shrinks back", () => {
+describe("applying a reconfiguration (section 7)", () => {
+  it("grows from four replicas to seven, raises f in a separate step, and shrinks back", () => {
     const world = new Reconfigured();
     let view = world.genesis;
     for (const id of [4, 5, 6]) view = made(world, view, world.adding(view, id));
@@ -56,7 +56,7 @@ describe("what comes out of a change (section 7)", () => {
     expect(refusal(world, view, { type: "remove", id: 6 })).toBe("SIZES");
   });
 
-  it("replaces every member, one by one, the leader among them; no id comes back", () => {
+  it("replaces every member one by one, and never reuses a replica id", () => {
     const world = new Reconfigured();
     let view = world.genesis;
     for (const id of [0, 1, 2, 3]) view = made(world, view, world.replacing(view, id, id + 4));
@@ -68,7 +68,7 @@ describe("what comes out of a change (section 7)", () => {
     expect(refusal(world, view, world.adding(view, 7))).toBe("ID_USED");
   });
 
-  it("changes keys and addresses of one member, and nothing else of it", () => {
+  it("rotateKey and setAddress change only the keys or the address of the named member", () => {
     const world = new Reconfigured();
     const { genesis } = world;
     const before = memberOf(genesis, 2) as Member;
@@ -84,7 +84,7 @@ describe("what comes out of a change (section 7)", () => {
     expect(new Set([genesis.digest, rotated.digest, moved.digest]).size).toBe(3);
   });
 
-  it("keeps rotation and administrators, and changes the latter only when told", () => {
+  it("preserves leader rotation and the administrator threshold, and replaces administrators on request", () => {
     const world = new Reconfigured({ administrators: 3, threshold: 2 });
     const view = viewOf(crypto, { ...world.genesis, rotation: 64 });
     expect(made(world, view, { type: "setF", f: 0 })).toMatchObject({ rotation: 64, administratorThreshold: 2 });
@@ -112,8 +112,8 @@ function adding(world: Reconfigured, view: View, changed: Partial<Member>): Chan
   return { type: "add", member, ready: world.ready(view, member, { identity }) };
 }
 
-/** An `add` whose READY is a lie. */
-function unready(
+/** An `add` with an invalid READY. */
+function withBadReady(
   world: Reconfigured,
   view: View,
   lie: { member?: Partial<Member>; view?: View; instance?: number; claimed?: number; foreign?: true },
@@ -129,50 +129,74 @@ const lowOrder = new Uint8Array(32);
 const setF: Change = { type: "setF", f: 0 };
 
 const CASES: readonly Case[] = [
-  ["as it should be", "accepted", () => [setF]],
+  ["a valid change", "accepted", () => [setF]],
   ["ordered at its not-after time", "accepted", () => [setF, { timestampMs: 2_000 }]],
-  ["ordered a millisecond later", "EXPIRED", () => [setF, { timestampMs: 2_001 }]],
-  ["made for another view", "OTHER_VIEW", () => [setF, { expected: crypto.sha256(new Uint8Array(1)) }]],
-  ["another view comes out", "OTHER_RESULT", () => [setF, { resulting: crypto.sha256(new Uint8Array(2)) }]],
-  ["signed by a stranger", "ADMINISTRATORS", () => [setF, { administrators: [newIdentity(crypto)] }]],
+  ["ordered 1 ms after its not-after time", "EXPIRED", () => [setF, { timestampMs: 2_001 }]],
+  ["signed for a different view", "OTHER_VIEW", () => [setF, { expected: crypto.sha256(new Uint8Array(1)) }]],
+  [
+    "the resulting view is not the signed one",
+    "OTHER_RESULT",
+    () => [setF, { resulting: crypto.sha256(new Uint8Array(2)) }],
+  ],
+  ["signed by a non-administrator", "ADMINISTRATORS", () => [setF, { administrators: [newIdentity(crypto)] }]],
   ["a statement of another type", "FORM", () => [setF, { statement: { type: "grant" } }]],
-  ["a body that is none", "FORM", () => [setF, { statement: { body: new Uint8Array(70) } }]],
-  ["add: an id that was used", "ID_USED", (world, view) => [adding(world, view, { id: 3 })]],
-  ["add: the highest id there is", "accepted", (world, view) => [adding(world, view, { id: REPLICA_ID_MAX })]],
-  ["add: a member's sign key", "KEY_USED", (w, v) => [adding(w, v, { signKey: (v.members[1] as Member).signKey })]],
-  ["add: a member's box key", "KEY_USED", (w, v) => [adding(w, v, { boxKey: (v.members[1] as Member).boxKey })]],
+  ["a malformed body", "FORM", () => [setF, { statement: { body: new Uint8Array(70) } }]],
+  ["add: a previously used id", "ID_USED", (world, view) => [adding(world, view, { id: 3 })]],
+  ["add: the highest allowed id", "accepted", (world, view) => [adding(world, view, { id: REPLICA_ID_MAX })]],
+  [
+    "add: an existing member's signing key",
+    "KEY_USED",
+    (w, v) => [adding(w, v, { signKey: (v.members[1] as Member).signKey })],
+  ],
+  [
+    "add: an existing member's box key",
+    "KEY_USED",
+    (w, v) => [adding(w, v, { boxKey: (v.members[1] as Member).boxKey })],
+  ],
   ["add: a box key of small order", "KEY_WEAK", (world, view) => [adding(world, view, { boxKey: lowOrder })]],
-  ["add: where another listens", "ADDRESS_USED", (w, v) => [adding(w, v, { peerPort: addressOf(2).adminPort })]],
-  ["add: one port twice", "ADDRESS_USED", (w, v) => [adding(w, v, { clientPort: 99, peerPort: 99 })]],
+  [
+    "add: a port that another member uses",
+    "ADDRESS_USED",
+    (w, v) => [adding(w, v, { peerPort: addressOf(2).adminPort })],
+  ],
+  ["add: the same client and peer port", "ADDRESS_USED", (w, v) => [adding(w, v, { clientPort: 99, peerPort: 99 })]],
   ["add: the same ports on another host", "accepted", (w, v) => [adding(w, v, address(2, { host: "other", id: 4 }))]],
-  ["add: READY by another key", "READY_SIGNATURE", (world, view) => [unready(world, view, { foreign: true })]],
-  ["add: READY for another id", "READY_SIGNATURE", (world, view) => [unready(world, view, { member: { id: 5 } })]],
-  ["add: READY for another port", "READY_SIGNATURE", (w, v) => [unready(w, v, { member: { adminPort: 9 } })]],
-  ["add: READY for another host", "READY_SIGNATURE", (w, v) => [unready(w, v, { member: { host: "x" } })]],
-  ["add: READY with another box key", "READY_SIGNATURE", (w, v) => [unready(w, v, { member: { boxKey: lowOrder } })]],
   [
-    "add: READY of an earlier view",
+    "add: READY signed by another key",
     "READY_SIGNATURE",
-    (world, view) => [unready(world, view, { view: viewOf(crypto, { ...view, f: 0 }) })],
+    (world, view) => [withBadReady(world, view, { foreign: true })],
   ],
-  ["add: READY for another instance", "READY_SIGNATURE", (world, view) => [unready(world, view, { claimed: 51 })]],
-  ["add: READY from the future", "READY_AGE", (world, view) => [unready(world, view, { instance: 101 })]],
+  ["add: READY for another id", "READY_SIGNATURE", (world, view) => [withBadReady(world, view, { member: { id: 5 } })]],
+  ["add: READY for another port", "READY_SIGNATURE", (w, v) => [withBadReady(w, v, { member: { adminPort: 9 } })]],
+  ["add: READY for another host", "READY_SIGNATURE", (w, v) => [withBadReady(w, v, { member: { host: "x" } })]],
   [
-    "add: READY as old as it may be",
+    "add: READY with another box key",
+    "READY_SIGNATURE",
+    (w, v) => [withBadReady(w, v, { member: { boxKey: lowOrder } })],
+  ],
+  [
+    "add: READY for a different view",
+    "READY_SIGNATURE",
+    (world, view) => [withBadReady(world, view, { view: viewOf(crypto, { ...view, f: 0 }) })],
+  ],
+  ["add: READY for another instance", "READY_SIGNATURE", (world, view) => [withBadReady(world, view, { claimed: 51 })]],
+  ["add: READY for a future instance", "READY_AGE", (world, view) => [withBadReady(world, view, { instance: 101 })]],
+  [
+    "add: READY at the maximum age",
     "accepted",
-    (world, view) => [unready(world, view, { instance: 7 }), { instance: READY_AGE_INSTANCES_MAX + 7 }],
+    (world, view) => [withBadReady(world, view, { instance: 7 }), { instance: READY_AGE_INSTANCES_MAX + 7 }],
   ],
   [
-    "add: READY one instance older",
+    "add: READY one instance over the maximum age",
     "READY_AGE",
-    (world, view) => [unready(world, view, { instance: 7 }), { instance: READY_AGE_INSTANCES_MAX + 8 }],
+    (world, view) => [withBadReady(world, view, { instance: 7 }), { instance: READY_AGE_INSTANCES_MAX + 8 }],
   ],
-  ["remove: a stranger", "NOT_A_MEMBER", () => [{ type: "remove", id: 9 }]],
-  ["remove: fewer than 3f+1 would stay", "SIZES", () => [{ type: "remove", id: 0 }]],
-  ["replace: a stranger", "NOT_A_MEMBER", (world, view) => [world.replacing(view, 9, 4)]],
-  ["replace: by an id that was used", "ID_USED", (world, view) => [world.replacing(view, 0, 0)]],
+  ["remove: a non-member", "NOT_A_MEMBER", () => [{ type: "remove", id: 9 }]],
+  ["remove: fewer than 3f+1 members would remain", "SIZES", () => [{ type: "remove", id: 0 }]],
+  ["replace: a non-member", "NOT_A_MEMBER", (world, view) => [world.replacing(view, 9, 4)]],
+  ["replace: with a previously used id", "ID_USED", (world, view) => [world.replacing(view, 0, 0)]],
   [
-    "replace: at the address of the one that goes",
+    "replace: at the address of the replaced member",
     "accepted",
     (world, view) => {
       const member = { ...world.newMember(4), ...addressOf(1) };
@@ -180,7 +204,7 @@ const CASES: readonly Case[] = [
     },
   ],
   [
-    "replace: with the keys of the one that goes",
+    "replace: with the keys of the replaced member",
     "KEY_USED",
     (world, view) => {
       const member = { ...(memberOf(view, 1) as Member), ...addressOf(4), id: 4 };
@@ -188,33 +212,37 @@ const CASES: readonly Case[] = [
       return [{ type: "replace", id: 1, member, ready }];
     },
   ],
-  ["set f: as it is", "NO_CHANGE", () => [{ type: "setF", f: 1 }]],
-  ["set f: more than n stands", "SIZES", () => [{ type: "setF", f: 2 }]],
-  ["set address: a stranger", "NOT_A_MEMBER", () => [{ type: "setAddress", id: 9, address: address(9) }]],
-  ["set address: as it is", "NO_CHANGE", () => [{ type: "setAddress", id: 1, address: address(1) }]],
+  ["set f: to its current value", "NO_CHANGE", () => [{ type: "setF", f: 1 }]],
+  ["set f: too large for the cluster size", "SIZES", () => [{ type: "setF", f: 2 }]],
+  ["set address: a non-member", "NOT_A_MEMBER", () => [{ type: "setAddress", id: 9, address: address(9) }]],
+  ["set address: to the current address", "NO_CHANGE", () => [{ type: "setAddress", id: 1, address: address(1) }]],
   [
-    "set address: where another listens",
+    "set address: a port that another member uses",
     "ADDRESS_USED",
     () => [{ type: "setAddress", id: 1, address: address(1, { clientPort: addressOf(0).clientPort }) }],
   ],
-  ["rotate keys: a stranger", "NOT_A_MEMBER", (w, v) => [{ ...rotation(w, v), id: 9 } as Change]],
-  ["rotate keys: the old sign key", "KEY_USED", (w, v) => [{ ...rotation(w, v), signKey: keysOf(v, 2).signKey }]],
-  ["rotate keys: another's box key", "KEY_USED", (w, v) => [{ ...rotation(w, v), boxKey: keysOf(v, 3).boxKey }]],
+  ["rotate keys: a non-member", "NOT_A_MEMBER", (w, v) => [{ ...rotation(w, v), id: 9 } as Change]],
+  [
+    "rotate keys: reusing the old signing key",
+    "KEY_USED",
+    (w, v) => [{ ...rotation(w, v), signKey: keysOf(v, 2).signKey }],
+  ],
+  ["rotate keys: another member's box key", "KEY_USED", (w, v) => [{ ...rotation(w, v), boxKey: keysOf(v, 3).boxKey }]],
   ["rotate keys: a box key of small order", "KEY_WEAK", (w, v) => [{ ...rotation(w, v), boxKey: lowOrder }]],
   ["rotate keys: READY for other keys", "READY_SIGNATURE", (w, v) => [{ ...rotation(w, v), ...freshKeys() }]],
-  ["rotate keys: another's READY", "READY_SIGNATURE", (w, v) => [{ ...rotation(w, v), id: 1 }]],
+  ["rotate keys: another member's READY", "READY_SIGNATURE", (w, v) => [{ ...rotation(w, v), id: 1 }]],
   [
-    "administrators: as they are",
+    "administrators: the same keys and threshold",
     "NO_CHANGE",
     (_, view) => [{ type: "administrators", keys: view.administrators, threshold: 1 }],
   ],
   [
-    "administrators: nobody needs to sign",
+    "administrators: a threshold of 0",
     "THRESHOLD",
     (_, view) => [{ type: "administrators", keys: view.administrators, threshold: 0 }],
   ],
   [
-    "administrators: more signatures than keys",
+    "administrators: a threshold above the number of keys",
     "THRESHOLD",
     (_, view) => [{ type: "administrators", keys: view.administrators, threshold: 2 }],
   ],
@@ -233,14 +261,14 @@ function rotation(world: Reconfigured, view: View): Extract<Change, { type: "rot
   return world.rotating(view, 2) as Extract<Change, { type: "rotateKey" }>;
 }
 
-describe("what is refused (section 7)", () => {
+describe("validation of a reconfiguration (section 7)", () => {
   it.each(CASES)("%s: %s", (_, expected, of) => {
     const world = new Reconfigured();
     const [change, flaws] = of(world, world.genesis);
     expect(refusal(world, world.genesis, change, flaws)).toBe(expected);
   });
 
-  it("fewer signatures than the threshold, one that is false, one of an administrator that was", () => {
+  it("refuses too few administrator signatures, an unknown signer or an invalid signature", () => {
     const world = new Reconfigured({ administrators: 3, threshold: 2 });
     const [a, b, c] = world.administrators as [never, never, never];
     const { genesis } = world;
@@ -255,21 +283,21 @@ describe("what is refused (section 7)", () => {
     expect(nextView(crypto, genesis, decodeBatch(crypto, bytes))).toEqual({ refused: "ADMINISTRATORS" });
   });
 
-  it("the same change again: it was made for the view before", () => {
+  it("refuses a replayed change, because it was signed for the previous view", () => {
     const world = new Reconfigured();
     const batch = world.batch(world.genesis, setF);
     const next = nextView(crypto, world.genesis, batch) as { view: View };
     expect(nextView(crypto, next.view, batch)).toEqual({ refused: "OTHER_VIEW" });
   });
 
-  it("a statement for another cluster with the same administrator", () => {
+  it("refuses a statement signed for another cluster with the same administrator", () => {
     const world = new Reconfigured();
     const other = viewOf(crypto, { ...world.genesis, cluster: crypto.sha256(new Uint8Array(8)) });
     const batch = world.batch(world.genesis, setF, { expected: other.digest });
     expect(nextView(crypto, other, batch)).toEqual({ refused: "ADMINISTRATORS" });
   });
 
-  it("a batch that is not the RECONFIGURE alone, an ordered request, an empty batch", () => {
+  it("refuses a batch that is empty, has more than one request, or is not an administer request", () => {
     const world = new Reconfigured();
     const { genesis } = world;
     const command = world.command(genesis, setF);
@@ -287,7 +315,7 @@ describe("what is refused (section 7)", () => {
     }
   });
 
-  it("a request too large for a link, whatever it says", () => {
+  it("refuses a batch too large for a view link, regardless of its content", () => {
     const world = new Reconfigured();
     const fits = (bytes: number) => {
       const command = new Uint8Array(bytes);
@@ -301,7 +329,7 @@ describe("what is refused (section 7)", () => {
     expect(fits(501 + LINK_BATCH_BYTES_MAX - bytes)).toEqual([LINK_BATCH_BYTES_MAX + 1, "SIZE"]);
   });
 
-  it("a member more than a view can hold, an id beyond the last", () => {
+  it("refuses to exceed the maximum number of members or the maximum replica id", () => {
     const world = new Reconfigured({ n: REPLICAS_MAX });
     expect(refusal(world, world.genesis, world.adding(world.genesis, REPLICAS_MAX))).toBe("SIZES");
     const small = new Reconfigured();
@@ -310,14 +338,14 @@ describe("what is refused (section 7)", () => {
     expect(refusal(small, small.genesis, adding(small, small.genesis, { id: REPLICA_ID_MAX + 1 }))).toBe("FORM");
   });
 
-  it("the only member cannot go", () => {
+  it("refuses to remove the only member", () => {
     const world = new Reconfigured({ n: 1 });
     expect(refusal(world, world.genesis, { type: "remove", id: 0 })).toBe("SIZES");
   });
 });
 
-describe("what else goes with it", () => {
-  it("a batch with a RECONFIGURE and anything else is malformed, alike for everybody", () => {
+describe("reconfiguration batches, results and view digests", () => {
+  it("rejects a batch that contains a RECONFIGURE and any other request", () => {
     const world = new Reconfigured();
     const reconfigure = world.request(world.command(world.genesis, setF));
     const put = world.request(new Uint8Array([1]), "ordered");
@@ -333,21 +361,21 @@ describe("what else goes with it", () => {
     expect(decodeBatch(crypto, encodeBatch({ ...place, requests: [put] })).requests).toHaveLength(1);
   });
 
-  it("9.9: a batch with a RECONFIGURE is malformed if it begins with QBT3, which earlier clients cannot read", () => {
+  it("9.9: rejects a RECONFIGURE batch in format QBT3, which older clients cannot read", () => {
     const world = new Reconfigured();
     const requests = [world.request(world.command(world.genesis, setF))];
     const batch = encodeBatch({ instance: 100, timestampMs: 1_000, requests, outlined: true });
     expect(() => decodeBatch(crypto, batch)).toThrow("BATCH_RECONFIGURE");
   });
 
-  it("who asked for it is told what became of it", () => {
+  it("reports a reconfiguration to its sender as executed, or as refused with a code", () => {
     expect(reconfigurationResult({ view: new Reconfigured().genesis })).toEqual({ type: "executed" });
     const refused = reconfigurationResult({ refused: "SIZES" });
     expect(refused).toEqual({ type: "refused", code: "REFUSED", message: `SIZES: ${REFUSALS.SIZES}` });
     expect(reconfigurationResult({ refused: "ADMINISTRATORS" })).toMatchObject({ code: "NOT_ADMINISTRATOR" });
   });
 
-  it("the digest of a view covers which ids were used", () => {
+  it("the view digest covers which replica ids have been used", () => {
     const { genesis } = new Reconfigured();
     expect(genesis.idsBelow).toBe(4);
     expect(viewOf(crypto, { ...genesis, idsBelow: 5 }).digest).not.toBe(genesis.digest);

@@ -44,7 +44,7 @@ const change: fc.Arbitrary<Change> = fc.oneof(
 );
 const reconfiguration: fc.Arbitrary<Reconfiguration> = fc.record({ expected: digest, resulting: digest, change });
 
-/** Buffers and arrays of the same bytes alike. */
+/** Converts bytes to hex, so that Buffers and Uint8Arrays compare equal. */
 function plain(value: unknown): unknown {
   if (value instanceof Uint8Array) return Buffer.from(value).toString("hex");
   if (Array.isArray(value)) return value.map(plain);
@@ -52,8 +52,8 @@ function plain(value: unknown): unknown {
   return Object.fromEntries(Object.entries(value).map(([name, inner]) => [name, plain(inner)]));
 }
 
-describe("the layout of a change (section 7)", () => {
-  it("decoding after encoding is the identity", () => {
+describe("the encoding of a reconfiguration (section 7)", () => {
+  it("round-trips every change and invitation", () => {
     fc.assert(
       fc.property(reconfiguration, (value) => {
         expect(plain(decodeReconfiguration(encodeReconfiguration(value)))).toEqual(plain(value));
@@ -66,7 +66,7 @@ describe("the layout of a change (section 7)", () => {
     );
   });
 
-  it("altered bytes are malformed, or encode to themselves: never two encodings of one change", () => {
+  it("is canonical: altered bytes are rejected or re-encode to themselves", () => {
     fc.assert(
       fc.property(reconfiguration, fc.nat(), fc.integer({ min: 1, max: 255 }), (value, at, by) => {
         const bytes = encodeReconfiguration(value);
@@ -84,7 +84,7 @@ describe("the layout of a change (section 7)", () => {
     );
   });
 
-  it("cut, lengthened or random bytes never throw anything but Malformed", () => {
+  it("throws Malformed for truncated, extended or random bytes", () => {
     const malformed = (bytes: Uint8Array) => expect(() => decodeReconfiguration(bytes)).toThrow(Malformed);
     fc.assert(
       fc.property(reconfiguration, fc.nat(), (value, at) => {
@@ -100,7 +100,7 @@ describe("the layout of a change (section 7)", () => {
     );
   });
 
-  it("keys of administrators are in order, each once, one at least", () => {
+  it("requires 1 to ADMINISTRATORS_MAX administrator keys, sorted and without duplicates", () => {
     const [a, b] = [new Uint8Array(32).fill(1), new Uint8Array(32).fill(2)] as const;
     const digests = { expected: latin1(a) as Digest, resulting: latin1(b) as Digest };
     const decoded = (list: Uint8Array[]) =>
@@ -116,27 +116,27 @@ describe("the layout of a change (section 7)", () => {
   });
 });
 
-describe("addresses", () => {
+describe("member address validation", () => {
   const good = { host: "10.0.0.1", clientPort: 1, peerPort: 65_535, adminPort: 3 };
 
   it.each([
-    ["an IPv4 address", good, true],
-    ["an IPv6 address", { ...good, host: "fe80::1" }, true],
-    ["a name", { ...good, host: "replica-4.example_2.org" }, true],
-    ["no host", { ...good, host: "" }, false],
-    ["a host with a slash", { ...good, host: "a/b" }, false],
-    ["a host with a space", { ...good, host: "a b" }, false],
-    ["a host with a line", { ...good, host: "a\n" }, false],
-    ["the longest host", { ...good, host: "a".repeat(HOST_BYTES_MAX) }, true],
-    ["a longer host", { ...good, host: "a".repeat(HOST_BYTES_MAX + 1) }, false],
-    ["port 0", { ...good, clientPort: 0 }, false],
-    ["port 65536", { ...good, peerPort: 65_536 }, false],
-    ["half a port", { ...good, adminPort: 1.5 }, false],
+    ["accepts an IPv4 address", good, true],
+    ["accepts an IPv6 address", { ...good, host: "fe80::1" }, true],
+    ["accepts a host name", { ...good, host: "replica-4.example_2.org" }, true],
+    ["rejects an empty host", { ...good, host: "" }, false],
+    ["rejects a host with a slash", { ...good, host: "a/b" }, false],
+    ["rejects a host with a space", { ...good, host: "a b" }, false],
+    ["rejects a host with a newline", { ...good, host: "a\n" }, false],
+    ["accepts a host of the maximum length", { ...good, host: "a".repeat(HOST_BYTES_MAX) }, true],
+    ["rejects a host over the maximum length", { ...good, host: "a".repeat(HOST_BYTES_MAX + 1) }, false],
+    ["rejects port 0", { ...good, clientPort: 0 }, false],
+    ["rejects port 65536", { ...good, peerPort: 65_536 }, false],
+    ["rejects a fractional port", { ...good, adminPort: 1.5 }, false],
   ])("%s", (_, where, expected) => {
     expect(isAddress(where)).toBe(expected);
   });
 
-  it("another one does not decode", () => {
+  it("rejects an invitation with an invalid host, port or replica id", () => {
     const keyed = { id: 4, signKey: new Uint8Array(32), boxKey: new Uint8Array(32) };
     expect(decodeInvitation(encodeInvitation({ ...keyed, ...good })).member).toMatchObject(good);
     expect(() => decodeInvitation(encodeInvitation({ ...keyed, ...good, host: "a/b" }))).toThrow("MEMBER_ADDRESS");
@@ -145,7 +145,7 @@ describe("addresses", () => {
   });
 });
 
-it("a READY is about everything in it: no other view, member, instance or root has the same statement", () => {
+it("the signed READY statement covers the cluster, view, member, instance and root", () => {
   const claims = fc.record({ view: digest, member, instance: fc.maxSafeNat(), root: digest });
   const cluster = latin1(new Uint8Array(32)) as Digest;
   fc.assert(

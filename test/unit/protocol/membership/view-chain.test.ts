@@ -21,7 +21,7 @@ import { crypto, Reconfigured } from "../view-fixture.ts";
 
 const setF: Change = { type: "setF", f: 0 };
 
-/** True when the link proves what it says to somebody who knows `view`. */
+/** True if the link's votes verify against `view`. */
 function proves(view: View, link: Link): boolean {
   const checks = verifyLink(crypto, view, link);
   return checks?.every((check) => crypto.verify(check.publicKey, check.statement, check.signature)) ?? false;
@@ -38,7 +38,7 @@ function reachedView(chain: ViewChain, links: readonly Link[]): number | "reject
   return reached === "rejected" ? reached : reached.newest.id;
 }
 
-/** Seven views: four replicas become five others, keys and addresses change, the leader goes. */
+/** Seven changes that add members, replace the leader, and change keys, f and an address. */
 function longChain() {
   const world = new Reconfigured();
   const changes: ((view: View) => Change)[] = [
@@ -64,8 +64,8 @@ function longChain() {
   return { world, links, views };
 }
 
-describe("links (section 7)", () => {
-  it("a quorum's signatures on the batch prove the next view; every forgery does not", () => {
+describe("view links (section 7)", () => {
+  it("accepts a link signed by a quorum, and rejects missing, duplicate or forged votes and altered fields", () => {
     const world = new Reconfigured();
     const { genesis } = world;
     const batch = world.batchBytes(genesis, setF);
@@ -88,7 +88,7 @@ describe("links (section 7)", () => {
       expect([what, proves(genesis, forgery)]).toEqual([what, false]);
   });
 
-  it("all members' votes prove it, too; with a false one among them they do not", () => {
+  it("accepts a link signed by all members, unless one of the signatures is invalid", () => {
     const world = new Reconfigured();
     const batch = world.batchBytes(world.genesis, setF);
     const link = world.link(world.genesis, batch, { voters: [0, 1, 2, 3] });
@@ -97,14 +97,14 @@ describe("links (section 7)", () => {
     expect(proves(world.genesis, { ...link, votes })).toBe(false);
   });
 
-  it("a quorum is Q, not 2f+1: six replicas with f=1 need four", () => {
+  it("requires a full quorum, not just 2f+1: four votes for six replicas with f=1", () => {
     const world = new Reconfigured({ n: 6, f: 1 });
     const batch = world.batchBytes(world.genesis, setF);
     expect(proves(world.genesis, world.link(world.genesis, batch, { voters: [0, 1, 2] }))).toBe(false);
     expect(proves(world.genesis, world.link(world.genesis, batch, { voters: [0, 1, 2, 3] }))).toBe(true);
   });
 
-  it("WRITEs of the same batch are no ACCEPTs: the statements differ", () => {
+  it("the signed ACCEPT statement differs from the WRITE, and covers view, regency, instance and digest", () => {
     const vote = { view: 0, regency: 1, instance: 2, digest: crypto.sha256(new Uint8Array(1)) };
     const cluster = crypto.sha256(new Uint8Array(2));
     expect(latin1(acceptStatement(cluster, vote))).not.toBe(latin1(writeStatement(cluster, vote)));
@@ -113,7 +113,7 @@ describe("links (section 7)", () => {
     }
   });
 
-  it("another view's members prove nothing, and neither does another cluster's link", () => {
+  it("rejects a link signed for another view or another cluster", () => {
     const world = new Reconfigured();
     const other = new Reconfigured();
     expect(proves(world.genesis, other.link(other.genesis, other.batchBytes(other.genesis, setF)))).toBe(false);
@@ -125,7 +125,7 @@ describe("links (section 7)", () => {
     expect(proves(world.genesis, world.link(world.genesis, stale))).toBe(false);
   });
 
-  it("a batch that a quorum accepted and that is refused leads nowhere", () => {
+  it("does not advance the view when a quorum signed a change that is refused as expired", () => {
     const world = new Reconfigured();
     const batch = world.batchBytes(world.genesis, setF, { timestampMs: 2_001 });
     const link = world.link(world.genesis, batch);
@@ -134,7 +134,7 @@ describe("links (section 7)", () => {
     expect(reachedView(ViewChain.of(world.genesis), [link])).toBe("rejected");
   });
 
-  it("a batch of ordinary requests is no link", () => {
+  it("rejects a link whose batch contains no RECONFIGURE", () => {
     const world = new Reconfigured();
     const requests = [world.request(new Uint8Array([1]), "ordered")];
     const batch = encodeBatch({ instance: 100, timestampMs: 1_000, requests });
@@ -143,7 +143,7 @@ describe("links (section 7)", () => {
 });
 
 describe("the chain of views (section 7)", () => {
-  it("who knows the first view follows it to the newest, whatever changed on the way", () => {
+  it("follows links from the genesis view to the newest across member, key, f and address changes", () => {
     const { links, views } = longChain();
     const chain = follow(ViewChain.of(views[0] as View), links) as ViewChain;
     expect(chain.newest.digest).toBe(views[7]?.digest);
@@ -156,7 +156,7 @@ describe("the chain of views (section 7)", () => {
     expect(chain.linksFrom(7)).toEqual([]);
   });
 
-  it("knows the view in force at every instance: the next one begins behind its RECONFIGURE", () => {
+  it("finds the view in force at each instance: a view starts right after its RECONFIGURE", () => {
     const { links, views } = longChain();
     const chain = follow(ViewChain.of(views[0] as View), links) as ViewChain;
     const inForce = (instance: number) => chain.at(instance).id;
@@ -164,7 +164,7 @@ describe("the chain of views (section 7)", () => {
     expect([0, 1, 7].map((view) => chain.firstInstanceOf(view))).toEqual([1, 101, 701]);
   });
 
-  it("in pieces as in one; what was reached does not change under those who hold it", () => {
+  it("can be extended in several steps without modifying the earlier chain objects", () => {
     const { links, views } = longChain();
     const start = ViewChain.of(views[0] as View);
     const half = follow(start, links.slice(0, 3)) as ViewChain;
@@ -173,19 +173,19 @@ describe("the chain of views (section 7)", () => {
     expect(half.of(4)).toBeUndefined();
   });
 
-  it("skips no view, repeats none, and takes no fork", () => {
+  it("rejects skipped links, repeated links and forks", () => {
     const { world, links, views } = longChain();
     const start = ViewChain.of(views[0] as View);
     const [one, two] = links as [Link, Link];
     expect(reachedView(start, [two])).toBe("rejected");
     expect(reachedView(start, [one, one])).toBe("rejected");
     expect(reachedView(start, [one, ...links.slice(2)])).toBe("rejected");
-    // Members that left sign another successor of the view they were in: nobody beyond it follows.
+    // The members of an old view sign a different successor: a chain that is past that view rejects it.
     const fork = world.link(views[0] as View, world.batchBytes(views[0] as View, setF));
     expect(reachedView(follow(start, [one]) as ViewChain, [fork])).toBe("rejected");
   });
 
-  it("a removed member's signature counts no more", () => {
+  it("does not count a removed member's signature", () => {
     const world = new Reconfigured();
     const { link, view } = world.step(world.genesis, (now) => world.replacing(now, 0, 4), 100);
     const chain = follow(ViewChain.of(world.genesis), [link]) as ViewChain;
@@ -195,7 +195,7 @@ describe("the chain of views (section 7)", () => {
     expect(by([1, 2, 3])).toBe(2);
   });
 
-  it("old keys count no more after they were changed", () => {
+  it("does not count a signature made with a key that was rotated out", () => {
     const world = new Reconfigured();
     const old = new Map(world.identities);
     const { link, view } = world.step(world.genesis, (now) => world.rotating(now, 1), 100);
@@ -206,7 +206,7 @@ describe("the chain of views (section 7)", () => {
     expect(reachedView(chain, [world.link(view, batch, { instance: 200 })])).toBe(2);
   });
 
-  it("instances of links rise", () => {
+  it("requires each link to have a higher instance than the previous one", () => {
     const world = new Reconfigured();
     const { link, view } = world.step(world.genesis, (now) => world.adding(now, 4), 100);
     const chain = follow(ViewChain.of(world.genesis), [link]) as ViewChain;
@@ -216,7 +216,7 @@ describe("the chain of views (section 7)", () => {
   });
 });
 
-describe("the layout of a link", () => {
+describe("the encoding of a view link", () => {
   const digest = fc.uint8Array({ minLength: 32, maxLength: 32 }).map((bytes) => latin1(bytes) as Digest);
   const votes = fc
     .uniqueArray(fc.nat({ max: 0xffff_ffff }), { minLength: 1, maxLength: REPLICAS_MAX })
@@ -234,7 +234,7 @@ describe("the layout of a link", () => {
   });
   const bytesOfLink = (value: Link) => Buffer.from(encodeLink(value)).toString("hex");
 
-  it("decoding after encoding is the identity, accepted bytes encode to themselves, nothing throws", () => {
+  it("round-trips, is canonical, and rejects truncated, extended or random bytes without throwing", () => {
     fc.assert(
       fc.property(link, fc.nat(), fc.integer({ min: 1, max: 255 }), (value, at, by) => {
         const bytes = encodeLink(value);
@@ -254,7 +254,7 @@ describe("the layout of a link", () => {
     fc.assert(fc.property(fc.uint8Array({ maxLength: 200 }), (bytes) => isRejection(decodeLink(bytes))));
   });
 
-  it("voters ascend, the batch and the whole are bounded, the largest link fits", () => {
+  it("requires voters in ascending order, and enforces the limits on votes, batch size and link size", () => {
     const vote = (replica: number) => ({ replica, signature: new Uint8Array(64) });
     const base = { instance: 1, regency: 0, previous: crypto.sha256(new Uint8Array(1)) };
     const codeOf = (batch: Uint8Array, ...replicas: number[]) => {
@@ -274,8 +274,8 @@ describe("the layout of a link", () => {
   });
 });
 
-describe("an encoded chain", () => {
-  it("is refused before its links are listed, if it has more than its bytes can hold", () => {
+describe("an encoded view chain", () => {
+  it("is rejected if it declares more links than its length can hold", () => {
     const empty = new Writer(8_192).rawLatin1("QVC1").u32(1_000).raw(new Uint8Array(4_000)).finish();
     expect(isRejection(linksOfChain(empty))).toBe(true);
   });

@@ -1,4 +1,4 @@
-/** Statements of administrators: layouts, who must sign, what is recognised without parsing (protocol sections 2, 7). */
+/** Administrator statements: encoding, required signatures and type detection (protocol sections 2, 7). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concat, type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";
@@ -30,7 +30,7 @@ const [ANN, BEN, STRANGER] = [administrator(), administrator(), administrator()]
 
 const statement: Statement = { type: "grant", number: 7, notAfterMs: 1000, body: utf8("body") };
 
-/** Every check that must hold does. */
+/** True if the signers meet the threshold and all signatures verify. */
 function holds(signed: SignedStatement, threshold = 1, cluster: Digest = CLUSTER): boolean {
   const checks = statementChecks(cluster, signed, { keys: [ANN.signKey, BEN.signKey], threshold });
   if (isRejection(checks)) return false;
@@ -54,8 +54,8 @@ const anySigned = fc
     return { ...value, signatures: signers.map((key) => ({ key, signature: new Uint8Array(64).fill(key[0] ?? 0) })) };
   });
 
-describe("the layout", () => {
-  test("decode after encode is identity, and the first byte tells the type", () => {
+describe("the encoding of a signed administrator statement", () => {
+  test("round-trips, and its first byte identifies the statement type", () => {
     fc.assert(
       fc.property(anySigned, (signed) => {
         const bytes = encodeSignedStatement(signed);
@@ -73,7 +73,7 @@ describe("the layout", () => {
     );
   });
 
-  test("random bytes are Malformed or re-encode to themselves", () => {
+  test("throws Malformed for random bytes unless they re-encode to themselves", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
         try {
@@ -85,12 +85,12 @@ describe("the layout", () => {
     );
   });
 
-  test("the types keep their bytes for ever", () => {
+  test("keeps the order of statement types, which determines their type bytes", () => {
     const first = ["reconfigure", "grant", "revoke", "list", "invite", "upgrade", "limit", "history", "encryption"];
     expect(STATEMENT_TYPES).toEqual([...first, "name", "move", "apply"]);
   });
 
-  test("a signer twice, signers out of order, none: malformed", () => {
+  test("rejects duplicate signers, unsorted signers, no signers and trailing bytes", () => {
     const { signatures } = signStatement(CLUSTER, statement, [ANN, BEN]);
     const [first, second] = signatures as [SignedStatement["signatures"][0], SignedStatement["signatures"][0]];
     for (const wrong of [[first, first], [second, first], []]) {
@@ -104,7 +104,7 @@ describe("the layout", () => {
 });
 
 describe("statementChecks", () => {
-  test("one administrator's signature holds for exactly this statement in exactly this cluster", () => {
+  test("accepts an administrator's signature only for the exact statement and cluster that were signed", () => {
     const signed = signStatement(CLUSTER, statement, [ANN]);
     expect(holds(signed)).toBe(true);
     expect(holds(signed, 1, OTHER)).toBe(false);
@@ -113,7 +113,7 @@ describe("statementChecks", () => {
     }
   });
 
-  test("the threshold counts different administrators; strangers and bad signatures spoil it", () => {
+  test("counts distinct administrators towards the threshold, and rejects unknown signers and bad signatures", () => {
     expect(holds(signStatement(CLUSTER, statement, [ANN]), 2)).toBe(false);
     expect(holds(signStatement(CLUSTER, statement, [ANN, ANN]), 2)).toBe(false);
     expect(holds(signStatement(CLUSTER, statement, [BEN, ANN]), 2)).toBe(true);
@@ -131,7 +131,7 @@ function administer(sequence: number): Request {
   return decodeRequest(nodeCrypto, encodeRequest({ ...base, sequence, kind: "administer", commands }));
 }
 
-test("a batch carries at most BATCH_STATEMENTS_MAX statements: whoever executes it verifies signatures", () => {
+test("rejects a batch with more than BATCH_STATEMENTS_MAX administrator statements", () => {
   const batch = (count: number) =>
     encodeBatch({
       instance: 1,
@@ -142,7 +142,7 @@ test("a batch carries at most BATCH_STATEMENTS_MAX statements: whoever executes 
   expect(() => decodeBatch(nodeCrypto, batch(BATCH_STATEMENTS_MAX + 1))).toThrow("BATCH_STATEMENTS");
 });
 
-test("an administer request has exactly one command", () => {
+test("rejects an administer request with more than one command", () => {
   const base = { cluster: CLUSTER, client: CLUSTER, session: 1, sequence: 1, ackedBelow: 0, deadlineMs: 0 };
   const bytes = encodeRequest({ ...base, kind: "administer", commands: [utf8("a"), utf8("b")] });
   expect(() => decodeRequest(nodeCrypto, bytes)).toThrow("REQUEST_COMMANDS");

@@ -34,13 +34,13 @@ describe("1: the digest of a batch", () => {
     }
   });
 
-  test("is the hash of its outline in the format QBT3", () => {
+  test("in format QBT3 is the hash of the batch with each large request replaced by its digest", () => {
     expect(digestOf(BATCH)).toBe(sha256(OUTLINE));
     expect(digestOf(outlined([SMALL]))).toBe(sha256(outlined([SMALL])));
     expect(hashBatch(nodeCrypto, BATCH)).toEqual({ batch: sha256(OUTLINE), requests: new Map([[1, sha256(LARGE)]]) });
   });
 
-  test("changes with every byte, and when bytes are missing or added", () => {
+  test("changes when any byte is changed, or the batch is truncated or extended", () => {
     const others = [BATCH, concat([BATCH, Uint8Array.of(0)])];
     for (let at = 0; at < BATCH.length; at++) {
       others.push(
@@ -51,12 +51,12 @@ describe("1: the digest of a batch", () => {
     expect(new Set(others.map(digestOf)).size).toBe(others.length);
   });
 
-  test("is not that of its outline, or of a batch with the digest in the place of the request", () => {
+  test("does not collide with a batch that contains a large request's digest instead of the request", () => {
     expect(digestOf(OUTLINE)).not.toBe(digestOf(BATCH));
     expect(digestOf(outlined([SMALL, bytesOf(sha256(LARGE)), SMALL]))).not.toBe(digestOf(BATCH));
   });
 
-  test("exists for all bytes", () => {
+  test("can be computed for malformed batches without throwing", () => {
     fc.assert(
       fc.property(fc.nat(40), fc.uint8Array({ maxLength: 100 }), (kept, rest) => {
         expect(digestOf(concat([BATCH.subarray(0, kept), rest]))).toHaveLength(32);

@@ -23,10 +23,10 @@ function firstOf(count: number): number[] {
   return Array.from({ length: count }, (_, id) => id);
 }
 
-describe("a write certificate is Q distinct members' signatures on one statement", () => {
+describe("WRITE certificate validation", () => {
   for (const n of [4, 5, 6, 7, 10]) {
     const view = coreView(n);
-    it(`n = ${n}: it takes ${view.quorum}`, () => {
+    it(`requires ${view.quorum} signatures in a cluster of ${n}`, () => {
       for (let count = 0; count <= n; count++) {
         expect(isValid(view, certificate(view, firstOf(count))), `${count} voters`).toBe(count >= view.quorum);
       }
@@ -35,13 +35,13 @@ describe("a write certificate is Q distinct members' signatures on one statement
 
   const view = coreView(4);
   const voters: readonly (readonly [string, readonly number[]])[] = [
-    ["the same voter again", [0, 1, 1]],
-    ["the same voter again beside Q others", [0, 1, 2, 2]],
-    ["a stranger among them", [0, 1, 9]],
-    ["a stranger beside Q members", [0, 1, 2, 9]],
+    ["a duplicate voter", [0, 1, 1]],
+    ["a duplicate voter in addition to a quorum", [0, 1, 2, 2]],
+    ["a non-member's vote", [0, 1, 9]],
+    ["a non-member's vote in addition to a quorum", [0, 1, 2, 9]],
   ];
   for (const [what, ids] of voters) {
-    it(`${what}: none`, () => {
+    it(`rejects a certificate with ${what}`, () => {
       expect(certificateChecks(view, certificate(view, ids))).toBeNull();
     });
   }
@@ -54,13 +54,13 @@ describe("a write certificate is Q distinct members' signatures on one statement
     ["view", { ...good, view: 1 }],
   ];
   for (const [what, offered] of borrowed) {
-    it(`presented for another ${what}: none`, () => {
+    it(`rejects a certificate presented for another ${what}`, () => {
       expect(isValid(view, good)).toBe(true);
       expect(isValid(view, offered)).toBe(false);
     });
   }
 
-  it("of another view, truly signed for it: none in this one", () => {
+  it("rejects a certificate that was validly signed for another view", () => {
     const place = { ...PLACE, view: 1 };
     const votes = [0, 2, 3].map((id) => ({
       replica: id,
@@ -70,11 +70,11 @@ describe("a write certificate is Q distinct members' signatures on one statement
     expect(isValid(view, { ...place, votes })).toBe(false);
   });
 
-  it("presented to another cluster: none", () => {
+  it("rejects a certificate from another cluster", () => {
     expect(isValid({ ...view, cluster: fastCrypto.sha256(utf8("another cluster")) }, good)).toBe(false);
   });
 
-  it("each signature is its voter's own", () => {
+  it("rejects a certificate in which two voters' signatures are swapped", () => {
     const [first, second, third] = good.votes as [Vote, Vote, Vote];
     const swapped = [{ ...first, signature: second.signature }, { ...second, signature: first.signature }, third];
     expect(isValid(view, { ...good, votes: swapped })).toBe(false);

@@ -1,4 +1,4 @@
-/** Rights per key prefix: which ranges prefixes cover, and the layouts of grants (protocol section 2, "Rights"). */
+/** Rights per key prefix: which ranges prefixes cover, and the encoding of grants (protocol section 2, "Rights"). */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { hex, latin1 } from "../../../../protocol/base/bytes.ts";
@@ -21,7 +21,7 @@ import {
   rangeOfKey,
 } from "../../../../protocol/store/key-ranges.ts";
 
-/** Few bytes, the greatest and least among them, so that prefixes touch and nest. */
+/** A small alphabet with the lowest and highest byte, so that prefixes are often adjacent or nested. */
 const key = fc.array(fc.constantFrom("\0", "a", "b", "\xfe", "\xff"), { maxLength: 4 }).map((bytes) => bytes.join(""));
 const prefixes = fc.array(key, { maxLength: 6 });
 
@@ -36,8 +36,8 @@ function keysUpTo(length: number): string[] {
 }
 const KEYS = keysUpTo(4);
 
-describe("covers", () => {
-  test("a key is covered exactly if one of the prefixes starts it", () => {
+describe("coverage of key ranges by granted prefixes", () => {
+  test("a key is covered if and only if it starts with one of the prefixes", () => {
     fc.assert(
       fc.property(prefixes, key, (list, one) => {
         expect(covers(canonicalPrefixes(list), rangeOfKey(one))).toBe(list.some((prefix) => one.startsWith(prefix)));
@@ -45,7 +45,7 @@ describe("covers", () => {
     );
   });
 
-  test("a range is never covered while a key in it is not: no bytes between two prefixes are forgotten", () => {
+  test("every key in a covered range starts with one of the prefixes", () => {
     fc.assert(
       fc.property(prefixes, key, fc.option(key), (list, from, to) => {
         const canonical = canonicalPrefixes(list);
@@ -54,14 +54,14 @@ describe("covers", () => {
           if (one >= from && (to === null || one < to))
             expect(canonical.some((prefix) => one.startsWith(prefix))).toBe(true);
         }
-        // And whatever follows the last byte of the range's first key.
+        // The range's first key may not be in KEYS, so check it too.
         if (to === null || from < to) expect(canonical.some((prefix) => from.startsWith(prefix))).toBe(true);
       }),
       { numRuns: 100 },
     );
   });
 
-  test("what is not covered has a key, perhaps a longer one, that no prefix starts", () => {
+  test("a range that is not covered contains a key that starts with none of the prefixes", () => {
     const bytes = Array.from({ length: 256 }, (_, byte) => String.fromCharCode(byte));
     fc.assert(
       fc.property(prefixes, key, fc.option(key), (list, from, to) => {
@@ -77,7 +77,7 @@ describe("covers", () => {
     );
   });
 
-  test("examples", () => {
+  test("handles adjacent prefixes, gaps, open-ended ranges and empty ranges", () => {
     expect(covers(["a"], { from: "a", to: "b" })).toBe(true);
     expect(covers(["a"], { from: "a", to: "b\0" })).toBe(false);
     expect(covers(["a"], { from: "a", to: null })).toBe(false);
@@ -94,7 +94,7 @@ describe("covers", () => {
   });
 });
 
-test("canonical prefixes cover the same keys, and writing them again changes nothing", () => {
+test("canonicalPrefixes is idempotent and covers the same keys as its input", () => {
   fc.assert(
     fc.property(prefixes, key, (list, one) => {
       const canonical = canonicalPrefixes(list);
@@ -108,7 +108,7 @@ test("canonical prefixes cover the same keys, and writing them again changes not
   expect(areCanonical(["a", "ab"])).toBe(false);
 });
 
-describe("layouts", () => {
+describe("the encoding of grants", () => {
   const anyGrant = fc
     .record({
       keys: fc.uint8Array({ minLength: 64, maxLength: 64 }),
@@ -119,7 +119,7 @@ describe("layouts", () => {
     .filter(({ read, write }) => read.length + write.length > 0)
     .map((grant): Grant => ({ ...grant, read: canonicalPrefixes(grant.read), write: canonicalPrefixes(grant.write) }));
 
-  test("a grant: decode after encode is identity", () => {
+  test("round-trips every grant", () => {
     fc.assert(
       fc.property(anyGrant, (grant) => {
         const decoded = decodeGrant(encodeGrant(grant));
@@ -128,7 +128,7 @@ describe("layouts", () => {
     );
   });
 
-  test("random bytes are Malformed or re-encode to themselves", () => {
+  test("throws Malformed for random or altered bytes unless they re-encode to themselves", () => {
     const near = fc.tuple(anyGrant, fc.nat(), fc.nat({ max: 255 })).map(([grant, at, byte]) => {
       const bytes = encodeGrant(grant);
       bytes[at % bytes.length] = byte;
@@ -145,7 +145,7 @@ describe("layouts", () => {
     );
   });
 
-  test("a grant has one encoding, a bound, and grants something", () => {
+  test("rejects a grant with non-canonical prefixes, no prefixes or too many prefixes", () => {
     const base = { keys: new Uint8Array(64), expiresMs: 0, write: [] };
     for (const read of [["b", "a"], ["a", "ab"], ["a", "a"], []]) {
       expect(() => decodeGrant(encodeGrant({ ...base, read }))).toThrow(Malformed);
@@ -155,7 +155,7 @@ describe("layouts", () => {
     expect(decodeGrant(encodeGrant({ ...base, read: many.slice(1) })).read.length).toBe(GRANT_PREFIXES_MAX);
   });
 
-  test("revocations and listings", () => {
+  test("round-trips revocations and listing requests, and rejects wrong lengths", () => {
     const id = latin1(new Uint8Array(32).fill(7));
     expect(decodeRevocation(encodeRevocation(id))).toBe(id);
     expect(decodeListing(encodeListing(id))).toBe(id);

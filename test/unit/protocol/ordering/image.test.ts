@@ -40,7 +40,7 @@ function chunksOf(entries: Iterable<readonly [string, Uint8Array]>): Uint8Array[
 const summaries = (chunks: readonly Uint8Array[]): ChunkSummary[] =>
   chunks.map((chunk) => ({ digest: nodeCrypto.sha256(chunk), bytes: chunk.length }));
 
-/** Nothing else may come out of bytes of a peer. */
+/** Bytes from a peer must decode or throw Malformed; any other error fails the test. */
 function malformedOr<T>(decode: () => T): T | "malformed" {
   try {
     return decode();
@@ -55,8 +55,8 @@ const sortedEntries = fc
   .uniqueArray(fc.tuple(bytes.map(latin1), bytes), { selector: ([key]) => key, minLength: 1, maxLength: 30 })
   .map((entries) => entries.sort(([a], [b]) => (a < b ? -1 : 1)));
 
-describe("chunks", () => {
-  it("decode to what was put in", () => {
+describe("checkpoint chunks", () => {
+  it("decode to the entries that were added", () => {
     fc.assert(
       fc.property(sortedEntries, (entries) => {
         const [chunk, ...others] = chunksOf(entries);
@@ -67,7 +67,7 @@ describe("chunks", () => {
     );
   });
 
-  it("random bytes are malformed or decode to a chunk with that one encoding", () => {
+  it("are rejected as Malformed if made of random bytes, unless they re-encode to themselves", () => {
     fc.assert(
       fc.property(fc.uint8Array({ maxLength: 80 }), (input) => {
         const entries = malformedOr(() => decodeChunk(input));
@@ -77,7 +77,7 @@ describe("chunks", () => {
     );
   });
 
-  it("damage to a good one never throws anything but Malformed", () => {
+  it("never throw anything but Malformed when decoded after corruption or truncation", () => {
     fc.assert(
       fc.property(sortedEntries, fc.nat(), fc.nat(255), fc.nat(8), (entries, at, byte, cut) => {
         const chunk = chunksOf(entries)[0] as Uint8Array;
@@ -89,7 +89,7 @@ describe("chunks", () => {
     );
   });
 
-  it("must hold entries, and their keys must rise", () => {
+  it("are rejected if empty, or if their keys are not strictly ascending", () => {
     expect(() => decodeChunk(new Uint8Array(0))).toThrow("CHUNK_EMPTY");
     for (const keys of [
       ["b", "a"],
@@ -100,7 +100,7 @@ describe("chunks", () => {
     }
   });
 
-  it("are neither too small nor too large", () => {
+  it("stay within the minimum and maximum chunk size", () => {
     const chunks = chunksOf(someEntries(20_000, 400));
     expect(chunks.length).toBeGreaterThan(5);
     for (const chunk of chunks.slice(0, -1)) expect(chunk.length).toBeGreaterThanOrEqual(CHUNK_BYTES_MIN);
@@ -114,7 +114,7 @@ describe("chunks", () => {
     expect(decodeChunk(largest)).toHaveLength(3);
   });
 
-  it("a change of one key changes only chunks near it", () => {
+  it("are mostly unchanged when one key is updated, inserted or deleted: at most three differ", () => {
     const entries = someEntries(30_000, 300);
     const before = summaries(chunksOf(entries)).map(({ digest }) => digest);
     const middle = [...entries.keys()][15_000] as string;
@@ -129,12 +129,12 @@ describe("chunks", () => {
   });
 });
 
-describe("manifest and root", () => {
+describe("checkpoint manifest and root", () => {
   const chunks = chunksOf(someEntries(5_000, 300));
   const header = imageHeader(nodeCrypto, place, summaries(chunks));
   const root = rootOf(nodeCrypto, view, header);
 
-  it("the manifest decodes to what was put in, and random bytes never throw anything but Malformed", () => {
+  it("the manifest round-trips, and random bytes or invalid chunk sizes throw only Malformed", () => {
     expect(decodeManifest(encodeManifest(summaries(chunks)))).toEqual(summaries(chunks));
     expect(decodeManifest(encodeManifest([]))).toEqual([]);
     fc.assert(
@@ -148,7 +148,7 @@ describe("manifest and root", () => {
     for (const manifest of [bytesZero, tooLarge]) expect(() => decodeManifest(manifest)).toThrow("MANIFEST");
   });
 
-  it("a change of any chunk, of their order, or of the manifest gives another root", () => {
+  it("the root changes if a chunk is modified, reordered, removed or added", () => {
     const tampered = chunks.map((chunk) => Uint8Array.from(chunk));
     const [first] = tampered;
     if (first) first[first.length - 1] = (first[first.length - 1] ?? 0) ^ 1;
@@ -161,7 +161,7 @@ describe("manifest and root", () => {
     expect(nodeCrypto.sha256(manifest)).not.toBe(header.manifest);
   });
 
-  it("the root binds every field of the header, the view and the cluster", () => {
+  it("the root covers every header field, the view and the cluster", () => {
     const other = nodeCrypto.sha256(utf8("other"));
     const roots = [
       root,

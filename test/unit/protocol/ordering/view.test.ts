@@ -37,8 +37,8 @@ function file(n: number, f: number, mode: "bft" | "cft" = "bft") {
   };
 }
 
-describe("quorums (section 1)", () => {
-  it("follow the formula for every n and f, not 2f+1", () => {
+describe("quorums and leaders (section 1)", () => {
+  it("a quorum is more than (n+f)/2 replicas in BFT mode, not always 2f+1, and a majority in crash mode", () => {
     const table = [
       [1, 0, 1],
       [2, 0, 2],
@@ -63,7 +63,7 @@ describe("quorums (section 1)", () => {
       expect(quorumOf({ n, f: 1, mode: "cft" })).toBe(q);
   });
 
-  it("two quorums share more than f replicas, and n-f replicas are always one", () => {
+  it("any two quorums share more than f replicas, and n-f replicas always form a quorum", () => {
     for (let n = 1; n <= 64; n++) {
       for (let f = 0; f <= faultsTolerated({ n, mode: "bft" }); f++) {
         const q = quorumOf({ n, f, mode: "bft" });
@@ -73,7 +73,7 @@ describe("quorums (section 1)", () => {
     }
   });
 
-  it("too many faults for n are refused", () => {
+  it("a cluster file with fewer than 3f+1 members is rejected in BFT mode", () => {
     expect(() => clusterOf(nodeCrypto, file(3, 1))).toThrow(/at least 4/);
     expect(() => clusterOf(nodeCrypto, file(6, 2))).toThrow(/at least 7/);
     expect(clusterOf(nodeCrypto, file(3, 1, "cft")).view.weakQuorum).toBe(1);
@@ -84,11 +84,11 @@ describe("quorums (section 1)", () => {
     expect([0, 1, 2, 3, 4, 5].map((regency) => leaderOf(view, regency, 9))).toEqual([0, 1, 2, 3, 0, 1]);
     const rotating: View = { ...view, rotation: 10 };
     expect([0, 9, 10, 19, 20, 40].map((instance) => leaderOf(rotating, 0, instance))).toEqual([0, 0, 1, 1, 2, 0]);
-    // The next regency moves every turn on by one: whoever failed does not lead the rest of its turn.
+    // The next regency shifts every turn by one, so a failed leader loses the rest of its turn.
     expect([0, 9, 10, 19, 20, 40].map((instance) => leaderOf(rotating, 3, instance))).toEqual([3, 3, 0, 0, 1, 3]);
   });
 
-  it("leaders take turns exactly in the malicious fault model, K instances each", () => {
+  it("leaders rotate only in the malicious fault model, after the configured number of instances", () => {
     const signed = { ...file(4, 1), signedRequests: true };
     expect(clusterOf(nodeCrypto, signed).view).toMatchObject({ faultModel: "plain", rotation: 0 });
     expect(clusterOf(nodeCrypto, { ...signed, faultModel: "plain" }).view.rotation).toBe(0);
@@ -99,7 +99,7 @@ describe("quorums (section 1)", () => {
     expect(clusterOf(nodeCrypto, { ...signed, faultModel: "malicious" }).view.rotation).toBe(ROTATION_DEFAULT);
   });
 
-  it("the malicious fault model takes signed requests and mode bft, and turns take the malicious fault model", () => {
+  it("the malicious fault model requires signed requests and BFT mode; rotation requires that model", () => {
     const malicious = { ...file(4, 1), faultModel: "malicious" as const };
     expect(() => clusterOf(nodeCrypto, malicious)).toThrow(/signedRequests: must be true/);
     expect(() => clusterOf(nodeCrypto, { ...file(4, 1), rotation: 5 })).toThrow(/rotation: leaders rotate only/);
@@ -112,7 +112,7 @@ describe("quorums (section 1)", () => {
 });
 
 describe("cluster file", () => {
-  it("the genesis digest covers members, clients and rules", () => {
+  it("the genesis digest covers the cluster id, members, clients and settings, but not member order", () => {
     const base = file(4, 1);
     const genesis = clusterOf(nodeCrypto, base).genesis;
     expect(clusterOf(nodeCrypto, { ...base, members: [...base.members].reverse() }).genesis).toBe(genesis);
@@ -136,7 +136,7 @@ describe("cluster file", () => {
     expect(clusterOf(nodeCrypto, { ...base, faultModel: "plain" }).genesis).toBe(genesis);
   });
 
-  it("names the first thing wrong", () => {
+  it("names the problem for invalid JSON, an invalid port, an unknown field or a duplicate id", () => {
     const base = file(4, 1);
     expect(() => parseClusterFile("{", "c.json")).toThrow(/c\.json is not JSON/);
     expect(() =>

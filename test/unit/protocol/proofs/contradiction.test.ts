@@ -1,4 +1,4 @@
-/** Notes that contradict each other, and whom they name (protocol section 12, "Evidence from notes"). */
+/** Contradictory notes, and the replicas that they incriminate (protocol section 12, "Evidence from notes"). */
 import { describe, expect, it } from "vitest";
 import { contradiction, culprits } from "../../../../protocol/proofs/contradiction.ts";
 import type { ChangesNote, Note, NoteEntry, TreeNote } from "../../../../protocol/proofs/note.ts";
@@ -19,24 +19,28 @@ function named(a: SignedNote, b: SignedNote, trust = notary.trust()) {
   return found && { culprits: found.culprits.map(({ id }) => id), dissenters: found.dissenters.map(({ id }) => id) };
 }
 
-describe("two notes", () => {
+describe("two notes about the store", () => {
   it.each<[string, Note, Note]>([
-    ["another value", red, blue],
-    ["another writer", red, notary.keys({ entries: [put("color", "red", { writer: null })] })],
-    ["a key that one lacks", red, notary.keys({ entries: [] })],
-    ["a key in the overlap of other ranges", red, notary.keys({ ranges: [EVERY_KEY], entries: [put("a", "v")] })],
-    ["a change that one lacks", changes(), changes({ after: 1, revision: 9, entries: [] })],
-    ["another root", head(), head({ root: notary.genesis })],
+    ["different values for a key", red, blue],
+    ["different writers for a key", red, notary.keys({ entries: [put("color", "red", { writer: null })] })],
+    ["a key missing from one of them", red, notary.keys({ entries: [] })],
     [
-      "an earlier time of the higher revision",
+      "a key missing from one of two overlapping ranges",
+      red,
+      notary.keys({ ranges: [EVERY_KEY], entries: [put("a", "v")] }),
+    ],
+    ["a change missing from one of them", changes(), changes({ after: 1, revision: 9, entries: [] })],
+    ["different tree roots", head(), head({ root: notary.genesis })],
+    [
+      "a higher revision with an earlier time",
       red,
       head({ revision: 6, timeMs: TIME_MS - 1, ranges: [rangeOfKey("z")] }),
     ],
-  ])("contradict each other by %s", (_, a, b) => {
+  ])("contradict each other if they show %s", (_, a, b) => {
     expect([contradiction(a, b), contradiction(b, a)]).toEqual([expect.any(String), expect.any(String)]);
   });
 
-  it("differ in any field of an entry", () => {
+  it("contradict each other if any field of an entry differs", () => {
     for (const field of [{ modRevision: 4 }, { timeMs: 1 }, { createRevision: 1 }, { version: 9 }]) {
       expect(contradiction(red, notary.keys({ entries: [put("color", "red", field)] }))).not.toBeNull();
     }
@@ -44,7 +48,7 @@ describe("two notes", () => {
     expect(contradiction(changes(), changes({ entries: [gone] }))).not.toBeNull();
   });
 
-  it("are told apart by the key that one of them lacks", () => {
+  it("yield a contradiction message that names the key missing from one of them", () => {
     const of = (keys: string): Note =>
       notary.keys({ ranges: [EVERY_KEY], entries: [...keys].map((key) => put(key, "")) });
     for (const key of "abc") {
@@ -53,7 +57,7 @@ describe("two notes", () => {
     }
   });
 
-  it("of one true history never contradict each other", () => {
+  it("never contradict each other if both describe the same history", () => {
     const timeOf = (revision: number): number => [0, 10, 10, 20, 30, 40][revision] as number;
     const change = (key: string, modRevision: number) => ({ key, modRevision, timeMs: timeOf(modRevision) });
     const written = (key: string, at: number): NoteEntry =>
@@ -81,24 +85,24 @@ describe("two notes", () => {
   });
 });
 
-describe("culprits", () => {
-  it("of two quorums are the W members that signed both, and nobody else", () => {
+describe("identifying the replicas behind contradictory notes", () => {
+  it("blames exactly the members that signed both quorum-signed notes", () => {
     const found = named(notary.sign(red, [0, 1, 2]), notary.sign(blue, [1, 2, 3]));
     expect(found).toEqual({ culprits: [1, 2], dissenters: [] });
   });
 
-  it("include who signed against a quorum, but nobody of two small groups", () => {
+  it("blames a member that contradicts a quorum, but not members of two groups smaller than a quorum", () => {
     expect(named(notary.sign(blue, [2, 3]), notary.sign(red))).toEqual({ culprits: [2], dissenters: [3] });
     expect(named(notary.sign(red, [0, 1]), notary.sign(blue, [3]))).toEqual({ culprits: [], dissenters: [] });
   });
 
-  it("are never named by a signature that they did not make", () => {
+  it("never blames a member for a signature that it did not make", () => {
     const moved = { ...notary.sign(red, [3]), text: notary.sign(blue).text };
     expect(outcomeOf(() => named(notary.sign(red), moved))).toMatch(/^SIGNATURE/);
     expect(named(notary.sign(red), notary.sign(blue, []))).toBeNull();
   });
 
-  it("are named by key: who has a member's old keys cannot blame its new one", () => {
+  it("does not blame a member's new key for a note signed with its old key", () => {
     const rotated = new Notary();
     rotated.change((view) => rotated.world.rotating(view, 0));
     const forged = rotated.sign(rotated.keys({ view: 0, entries: [], timeMs: TIME_MS + 1 }), [0, 2, 3]);
@@ -106,7 +110,7 @@ describe("culprits", () => {
     expect(named(forged, own, rotated.trust(1))).toEqual({ culprits: [], dissenters: [] });
   });
 
-  it("all operators, with older disks: cannot sign a lower revision with a later time without giving evidence", () => {
+  it("detects a rollback: a quorum signs a lower revision with a later time", () => {
     const before = notary.sign(notary.keys({ revision: 9 }), [0, 1, 2]);
     const other = { ranges: [rangeOfKey("size")], entries: [] };
     const after = notary.sign(notary.keys({ ...other, revision: 4, timeMs: TIME_MS + 1 }), [1, 2, 3]);
@@ -118,8 +122,8 @@ describe("culprits", () => {
   });
 });
 
-describe("a file of evidence", () => {
-  it("names every liar from the cluster file alone, and leaves out notes that prove nothing", () => {
+describe("an evidence file made of notes", () => {
+  it("identifies every lying replica using only the cluster file, and omits notes that prove nothing", () => {
     const large = new Notary({ n: 7 });
     large.change((view) => large.world.rotating(view, 6));
     const lie = (value: string, id: number) => large.sign(large.keys({ entries: [put("color", value)] }), [id]);
@@ -132,7 +136,7 @@ describe("a file of evidence", () => {
     expect(noteEvidence(large.trust(1), large.sign(large.keys()), useless)).toBeNull();
   });
 
-  it("is refused without a contradiction, with one note, and with too many", () => {
+  it("is rejected if it has no contradiction, only one note, or too many notes", () => {
     const of = (count: number): string => evidenceText({ links: [], notes: Array(count).fill(notary.sign(red)) });
     expect(outcomeOf(() => checkEvidence(notary.trust(), of(2)))).toMatch(/^NO_CONTRADICTION/);
     expect(outcomeOf(() => parseEvidence(of(1)))).toMatch(/^FORM/);

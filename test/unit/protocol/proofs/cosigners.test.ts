@@ -30,7 +30,7 @@ it.each([
   ["a signature of one byte", cosigner("a", 1)],
   ["a timestamped signature", cosigner("witness.example", 72)],
   ["the largest SLH-DSA signature", cosigner("witness.example", 49_856)],
-])("a cosigner with %s is ignored", (_, other) => {
+])("receipt verification ignores a cosigner with %s", (_, other) => {
   const both = cosigned(signed, other);
   expect(receiptText(parseReceipt(receiptText(both)))).toBe(receiptText(both));
   expect(outcome(both)).toBe("accepted");
@@ -40,7 +40,7 @@ it.each([
 });
 
 it.each(["", "a+b", "a b", "a\tb", "a\x01b", "a\u0085b", "a\u2003b", "a\ud800b"])(
-  "the name %j is malformed",
+  "rejects a receipt with the cosigner name %j as malformed",
   (name) => {
     expect(outcome(cosigned(signed, cosigner(name)))).toMatch(/^FORM/);
   },

@@ -1,4 +1,4 @@
-/** A file that was mailed or saved otherwise verifies, or the message names the cause. */
+/** A file that email or an editor has altered still verifies, or the error names the cause. */
 import { describe, expect, it } from "vitest";
 import { judgeFiles } from "../../../../client/proofs/judge-files.ts";
 import { verifyReceipt } from "../../../../client/proofs/verify-receipt-node.ts";
@@ -20,8 +20,8 @@ const evidence =
 const crlf = (text: string): string => text.replaceAll("\n", "\r\n");
 const quote = (text: string): string => text.replace(/^(?=.)/gms, "> ");
 const dash = (by: string) => (text: string) => text.replaceAll("\u2014", by);
-const atBlanks = (text: string): string => text.replace(/(?=.{73})(.{1,72}) /g, "$1\n");
-const anywhere = (text: string): string => text.replace(/.{76}(?=.)/g, "$&\n");
+const wrapAtSpaces = (text: string): string => text.replace(/(?=.{73})(.{1,72}) /g, "$1\n");
+const wrapAnywhere = (text: string): string => text.replace(/.{76}(?=.)/g, "$&\n");
 
 function printable(text: string): string {
   const escaped = Buffer.from(text)
@@ -31,42 +31,45 @@ function printable(text: string): string {
 }
 
 const DAMAGES: [string, (text: string) => string | Uint8Array][] = [
-  ["CRLF", crlf],
-  ["CR", (text) => text.replaceAll("\n", "\r")],
-  ["CRLF, converted twice", (text) => Buffer.from(crlf(crlf(text)))],
-  ["a byte-order mark in a string", (text) => `\ufeff${text}`],
-  ["a byte-order mark in bytes", (text) => Buffer.from(`\ufeff${text}`)],
-  ["UTF-16", (text) => Buffer.from(`\ufeff${crlf(text)}`, "utf16le")],
-  ["UTF-16, big-endian without a mark", (text) => Buffer.from(text, "utf16le").swap16()],
-  ["no last newline", (text) => text.trimEnd()],
-  ["empty lines around it", (text) => `\n\n${text}\n\n`],
-  ["no empty lines", (text) => text.replaceAll("\n\n", "\n")],
-  ["trailing blanks", (text) => text.replaceAll("\n", " \t\n")],
+  ["conversion to CRLF", crlf],
+  ["conversion to CR", (text) => text.replaceAll("\n", "\r")],
+  ["double conversion to CRLF", (text) => Buffer.from(crlf(crlf(text)))],
+  ["adding a BOM to the string", (text) => `\ufeff${text}`],
+  ["adding a BOM to the bytes", (text) => Buffer.from(`\ufeff${text}`)],
+  ["conversion to UTF-16", (text) => Buffer.from(`\ufeff${crlf(text)}`, "utf16le")],
+  ["conversion to UTF-16BE without a BOM", (text) => Buffer.from(text, "utf16le").swap16()],
+  ["removing the final newline", (text) => text.trimEnd()],
+  ["adding empty lines around it", (text) => `\n\n${text}\n\n`],
+  ["removing its empty lines", (text) => text.replaceAll("\n\n", "\n")],
+  ["adding trailing whitespace", (text) => text.replaceAll("\n", " \t\n")],
   ["indentation", (text) => text.replace(/^/gm, "    ")],
-  ["no-break spaces and curly quotes", (text) => text.replaceAll(" ", "\u00a0").replace(/"(.*?)"/g, "\u201c$1\u201d")],
-  ["Windows-1252", (text) => Buffer.from(dash("\x97")(text), "latin1")],
-  ["UTF-8 read as Latin-1", (text) => Buffer.from(text).toString("latin1")],
+  [
+    "conversion to no-break spaces and curly quotes",
+    (text) => text.replaceAll(" ", "\u00a0").replace(/"(.*?)"/g, "\u201c$1\u201d"),
+  ],
+  ["conversion to Windows-1252", (text) => Buffer.from(dash("\x97")(text), "latin1")],
+  ["misreading UTF-8 as Latin-1", (text) => Buffer.from(text).toString("latin1")],
   ...["-", "--", "\u2013", "???", "\u00e2\u20ac\u201d", "&mdash;", ""].map((by): [string, (text: string) => string] => [
-    `"${by}" for the dash`,
+    `replacing the em dash with "${by}"`,
     dash(by),
   ]),
-  ["quoted-printable", printable],
-  ["quoted-printable with a byte-order mark", (text) => printable(`\ufeff${text}`)],
-  ["quotation marks of a reply", quote],
-  ["those of two replies", (text) => quote(quote(text)).replaceAll("> >", ">>")],
-  ["lines wrapped at blanks", atBlanks],
-  ["base64 wrapped anywhere", (text) => text.replace(/^(?:link|value|\u2014) .*/gm, anywhere)],
-  ["all that a mail can do", (text) => printable(quote(atBlanks(text)))],
+  ["quoted-printable encoding", printable],
+  ["quoted-printable encoding with a BOM", (text) => printable(`\ufeff${text}`)],
+  ["quoting in an email reply", quote],
+  ["quoting in two email replies", (text) => quote(quote(text)).replaceAll("> >", ">>")],
+  ["wrapping lines at spaces", wrapAtSpaces],
+  ["wrapping base64 at a fixed column", (text) => text.replace(/^(?:link|value|\u2014) .*/gm, wrapAnywhere)],
+  ["wrapping, quoting and quoted-printable encoding together", (text) => printable(quote(wrapAtSpaces(text)))],
 ];
 
-describe("a saved file", () => {
-  it.each(DAMAGES)("is restored after: %s", (_, damaged) => {
+describe("a receipt or evidence file altered by email or an editor", () => {
+  it.each(DAMAGES)("is repaired and verifies after %s", (_, damaged) => {
     for (const text of [receipt, evidence]) expect(withRepaired(damaged(text), (found) => found)).toBe(text);
     expect(verifyReceipt(damaged(receipt), { cluster: notary.file }).entries).toHaveLength(2);
     expect(judgeFiles(notary.trust(1), [damaged(evidence)]).verdicts).toMatchObject([{ type: "contradiction" }]);
   });
 
-  it.each(DAMAGES)("with cosigners verifies after: %s", (_, damaged) => {
+  it.each(DAMAGES)("with cosigners still verifies after %s", (_, damaged) => {
     const { signatures, ...parts } = parseReceipt(receipt);
     const cosigner = (name: string) => ({ name, keyId: "abcd", signature: new Uint8Array(32).fill(200) });
     const cosigned = receiptText({
@@ -77,7 +80,7 @@ describe("a saved file", () => {
   });
 
   it.each<[string, string | Uint8Array]>([
-    ["lines seem to have been wrapped", anywhere(receipt)],
+    ["lines seem to have been wrapped", wrapAnywhere(receipt)],
     ["other text precedes the first line", `Hello,\nhere it is:\n\n${receipt}`],
     ["other text follows the last signature", `${receipt}\n-- \nAlice\n`],
     ["other text follows the last signature", `${receipt}\nbest regards\n`],
@@ -90,7 +93,7 @@ describe("a saved file", () => {
     ["exceeds the maximum size of a receipt", new Uint8Array(21 * 2 ** 20)],
     ["too many lines or escape sequences to be a receipt", receipt + "\n".repeat(400_000)],
     ["too many lines or escape sequences to be a receipt", receipt + "\u00a0".repeat(400_000)],
-  ])("is refused with the cause: %s", (cause, saved) => {
+  ])("is rejected with the message: %s", (cause, saved) => {
     expect(outcomeOf(() => verifyReceipt(saved, { cluster: notary.file }))).toContain(cause);
   });
 });

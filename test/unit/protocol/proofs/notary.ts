@@ -52,7 +52,7 @@ export class Notary {
     this.chain = ViewChain.of(view);
   }
 
-  /** Of a verifier that knows the views up to this one. */
+  /** The trust state of a verifier that knows the views up to this one. */
   trust(view = 0): Trust {
     return { crypto, genesis: this.genesis, chain: this.chain.upTo(view) };
   }
@@ -85,12 +85,12 @@ export class Notary {
     return { genesis, view: chain.newest.id, revision: 5, timeMs: TIME_MS, ranges: [rangeOfKey("color")] };
   }
 
-  /** Says that "color" is "red", unless `more` says otherwise. */
+  /** A note stating that "color" is "red", unless `more` overrides it. */
   keys(more: Partial<KeysNote> = {}): KeysNote {
     return { ...this.header(), kind: "keys", entries: [put("color", "red")], ...more };
   }
 
-  /** By default the first Q members of the note's view sign. */
+  /** By default the first quorum of the note's view signs. */
   sign(note: Note, signers?: readonly number[], text = noteText(note)): SignedNote {
     const view = this.chain.of(note.view) as View;
     const identities = this.world.identitiesOf(view);
@@ -123,7 +123,7 @@ export function charteredNotary(): { notary: Notary; charter: Charter; clients: 
   return { notary: new Notary({ world, file: charteredClusterFile(crypto, charter) }), charter, clients };
 }
 
-/** `REASON: message` of the refusal, or "accepted". Any other error passes. */
+/** `REASON: message` of the refusal, or "accepted". Any other error is rethrown. */
 export function outcomeOf(verify: () => unknown): string {
   try {
     verify();

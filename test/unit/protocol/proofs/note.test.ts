@@ -1,4 +1,4 @@
-/** The text of a note has one spelling, and bounds. */
+/** The text of a note has one canonical form, and size limits. */
 import { describe, expect, it } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { KEY_BYTES_MAX } from "../../../../protocol/base/limits.ts";
@@ -11,8 +11,8 @@ const all = { ranges: [EVERY_KEY] };
 const changes = (more: Partial<ChangesNote>): Note => ({ ...notary.keys(all), kind: "changes", after: 2, ...more });
 const numbered = (count: number): string[] => Array.from({ length: count }, (_, at) => `k${1000 + at}`);
 
-describe("the text of a note", () => {
-  it("has a line for each fact", () => {
+describe("the text format of a note", () => {
+  it("has one line for each header field, range and entry, and round-trips", () => {
     const gone = { type: "delete", key: "b", modRevision: 4, timeMs: 0, writer: null } as const;
     const note = changes({ ranges: [rangeOfKey("a"), { from: "b", to: null }], entries: [put("a", ""), gone] });
     const empty = "e3b0c44298fc1c149afbf4c8996fb92427ae41e4649b934ca495991b7852b855";
@@ -34,7 +34,7 @@ describe("the text of a note", () => {
     }
   });
 
-  it("a key cannot add an entry", () => {
+  it("does not let a crafted key inject another entry", () => {
     const rest = noteText(notary.keys({ ...all, entries: [put("", "v")] })).split('put ""')[1];
     const key = `a"${rest}put "b`;
     expect(parseNote(noteText(notary.keys({ ...all, entries: [put(key, "v")] })))).toMatchObject({
@@ -42,7 +42,7 @@ describe("the text of a note", () => {
     });
   });
 
-  it("may name the longest key, 16 ranges that touch, and 1,000 entries", () => {
+  it("allows the longest key, 16 adjacent ranges, and 1,000 entries", () => {
     const key = "\xff".repeat(KEY_BYTES_MAX);
     const bounds = numbered(17);
     for (const note of [
@@ -57,17 +57,17 @@ describe("the text of a note", () => {
   it.each([
     ["a leading zero", "view 0", "view 00"],
     ["an unsafe number", "revision 5", "revision 9007199254740993"],
-    ["a needless escape", 'put "color"', 'put "%63olor"'],
-    ["a capital escape", "color%00", "color%0A"],
+    ["an unnecessary escape", 'put "color"', 'put "%63olor"'],
+    ["an upper-case escape", "color%00", "color%0A"],
     ["a lone percent sign", "color%00", "color%"],
-    ["a writer of zeros", hex(WRITER), "0".repeat(64)],
-    ["a capital digest", hex(WRITER), hex(WRITER).toUpperCase()],
-    ["two blanks", "view 0", "view  0"],
+    ["an all-zero writer", hex(WRITER), "0".repeat(64)],
+    ["an upper-case digest", hex(WRITER), hex(WRITER).toUpperCase()],
+    ["a double space", "view 0", "view  0"],
     ["an unknown kind", "keys", "leases"],
-    ["a later format", "note/1", "note/2"],
+    ["a newer format version", "note/1", "note/2"],
     ["an unknown line", "keys\n", "keys\nremark\n"],
-    ["no last newline", /\n$/, ""],
-  ])("is refused with %s", (_, from, to) => {
+    ["no final newline", /\n$/, ""],
+  ])("rejects a note with %s", (_, from, to) => {
     expect(outcomeOf(() => parseNote(noteText(notary.keys()).replace(from, to)))).toMatch(/^FORM/);
   });
 
@@ -96,7 +96,7 @@ describe("the text of a note", () => {
       "more than 262144 bytes",
       notary.keys({ ...all, entries: numbered(70).map((key) => put(key.padEnd(4000, "x"), "")) }),
     ],
-  ])("is refused for its content: %s", (cause, note) => {
+  ])("rejects invalid content with the message: %s", (cause, note) => {
     expect(outcomeOf(() => parseNote(noteText(note)))).toContain(cause);
   });
 });

@@ -1,4 +1,4 @@
-/** Whatever a parser of proofs gets, it refuses it, or it accepts exactly what its writer writes. */
+/** Each proof parser rejects its input, or accepts exactly what the matching serializer writes. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { judgeFiles } from "../../../../client/proofs/judge-files.ts";
@@ -63,7 +63,7 @@ function mutated(texts: readonly string[]): fc.Arbitrary<string> {
   );
 }
 
-describe("parsers", () => {
+describe("proof parsers", () => {
   it.each<[string, string[], (text: string) => string]>([
     ["notes", notes.map(noteText), (text) => noteText(parseNote(text))],
     [
@@ -72,7 +72,7 @@ describe("parsers", () => {
       (text) => receiptText(parseReceipt(text)),
     ],
     ["evidence", [evidence], (text) => evidenceText(parseEvidence(text))],
-  ])("of %s write the same bytes again, or refuse", (_, texts, again) => {
+  ])("reject mutated %s or re-serialize them to the same bytes", (_, texts, again) => {
     const seen = new Set<boolean>();
     const property = fc.property(mutated(texts), (text) => {
       seen.add(outcomeOf(() => expect(again(text)).toBe(text)) === "accepted");
@@ -81,7 +81,7 @@ describe("parsers", () => {
     expect(seen.size).toBe(2);
   });
 
-  it("read every note that is written, and the repair leaves its receipt as it is", () => {
+  it("round-trip every generated note, and email repair leaves an intact receipt unchanged", () => {
     const key = fc.oneof(
       fc.uint8Array({ minLength: 1 }).map((bytes) => String.fromCharCode(...bytes)),
       fc.constantFrom("=3D", "end", ">", "quorate/0123456789abcdef/1"),
@@ -97,7 +97,7 @@ describe("parsers", () => {
     fc.assert(property, { numRuns: searched(200) });
   });
 
-  it("let no changed file prove anything else, and no message has a byte of it that is not printable", () => {
+  it("never let a mutated file prove anything new, and give only short, printable error messages", () => {
     const [honest] = judgeFiles(notary.trust(), [receipt]).verdicts;
     const [entry] = honest?.type === "receipt" ? honest.receipt.entries : [];
     const property = fc.property(mutated([receipt, evidence]), fc.nat(1), (text, known) => {
@@ -116,7 +116,7 @@ describe("parsers", () => {
 
   // With quadratic time in any of them, the test would run for hours.
   it.each([" ", ">", "> ", "a", "=", "=3D", "=20", '"', "\u2014 ", `${"A".repeat(63)}\n`])(
-    "end quickly on megabytes of %j",
+    "reject a receipt padded with 2 MiB of %j without quadratic slowdown",
     (unit) => {
       const filler = unit.repeat(2 ** 21 / unit.length);
       const texts = ["quorate/receipt/1", "link ", "color", "\u2014 "].map((at) =>

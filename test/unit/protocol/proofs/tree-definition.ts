@@ -61,7 +61,7 @@ export const items = {
   join: Buffer.of(4),
 };
 
-/** Every proof that leads to the hash of this subtree. */
+/** Every pruning of this subtree, that is, every proof with its root hash. */
 export function pruningsOf(shape: Shape, entries: Entries): Buffer[] {
   const hidden = items.hash(shape.hash);
   if ("key" in shape) {

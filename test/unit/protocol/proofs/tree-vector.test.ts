@@ -1,4 +1,4 @@
-/** The vector of docs/reference/receipts.md, against which others write their own trees. */
+/** The test vector in docs/reference/receipts.md, which third-party implementations rely on. */
 import { readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
@@ -9,7 +9,7 @@ import { leafHash } from "../../../../protocol/proofs/tree-hashes.ts";
 import { rangeOfKey } from "../../../../protocol/store/key-ranges.ts";
 import { entryWith } from "./tree-definition.ts";
 
-test("the tree has the root and the proof that the docs show", () => {
+test("the Merkle tree produces the root and proof of the documented test vector", () => {
   const docs = readFileSync(new URL("../../../../docs/reference/receipts.md", import.meta.url), "utf8");
   const [, root, digits = ""] = /### A vector.*?root \| `(\w+)`.*?```(.*?)```/s.exec(docs) ?? [];
   const keys = ["a", "ab", "b"];

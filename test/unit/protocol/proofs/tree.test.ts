@@ -1,4 +1,4 @@
-/** The tree against its definition, and the checker against every proof that small trees allow. */
+/** Compares the tree with its reference definition, and runs the checker on every possible proof of small trees. */
 import { describe, expect, it } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
 import { Malformed } from "../../../../protocol/base/errors.ts";
@@ -64,8 +64,8 @@ function truePage(entries: Entries, range: KeyRange, limit: number): ProvenPage 
   return { entries: keys.slice(0, limit).map((key) => ({ key, ...entryIn(entries, key) })), next: keys[limit] ?? null };
 }
 
-describe("the tree", () => {
-  it("has the root of its definition after any writes, deletions and partial rehashing", () => {
+describe("the Merkle tree", () => {
+  it("matches the reference root and proves correct pages after random writes, deletes and partial rehashing", () => {
     const random = seeded(1);
     for (let round = 0; round < 6; round++) {
       const tree = new Tree(nodeCrypto);
@@ -92,7 +92,7 @@ describe("the tree", () => {
     }
   });
 
-  it("hashes keys whose length needs two bytes, also in browsers", () => {
+  it("hashes keys whose length takes two varint bytes, and browser crypto verifies their proof", () => {
     const entries = entriesOf([127, 128, 129, 300, KEY_BYTES_MAX].map((length) => "k".repeat(length)));
     const tree = treeOf(entries);
     expect(hex(tree.root())).toBe(hex(rootOf(entries)));
@@ -100,7 +100,7 @@ describe("the tree", () => {
     expect(page).toEqual(truePage(entries, EVERY_KEY, 5));
   });
 
-  it("uses the room of deleted keys again, and needs at most 130 bytes for a key", () => {
+  it("uses at most 130 bytes per key, and reuses the memory of deleted keys", () => {
     const tree = new Tree(nodeCrypto);
     const hash = "h".repeat(32);
     for (const key of numbered(20_000)) {
@@ -117,7 +117,7 @@ describe("the tree", () => {
   });
 });
 
-describe("a page", () => {
+describe("a page of a range proof", () => {
   const pageOf = (entries: Entries): ProvenPage => {
     const tree = treeOf(entries);
     return checkProof(nodeCrypto, proofOf(tree, entries, EVERY_KEY, 5000), tree.root(), EVERY_KEY);
@@ -127,14 +127,14 @@ describe("a page", () => {
     ["1,000 entries", entriesOf(numbered(1200)), 1000],
     ["1 MiB of values", entriesOf(numbered(8), new Uint8Array(300_000)), 3],
     ["1 MiB of keys", entriesOf(numbered(300).map((key) => key.padEnd(KEY_BYTES_MAX - 1))), 256],
-    ["one entry that is larger", entriesOf(numbered(2), new Uint8Array(VALUE_BYTES_MAX)), 1],
+    ["a single entry of the maximum value size", entriesOf(numbered(2), new Uint8Array(VALUE_BYTES_MAX)), 1],
   ])("ends after %s", (_, entries, length) => {
     const page = pageOf(entries);
     expect([page.entries.length, page.next]).toEqual([length, [...entries.keys()][length]]);
   });
 });
 
-describe("the checker", () => {
+describe("the Merkle proof checker", () => {
   it.each([
     [[]],
     [["a"]],
@@ -143,26 +143,29 @@ describe("the checker", () => {
     [["\0", "a", "a\x01", "\xff"]],
     [["a", "b", "c", "q"]],
     [["a", "ab", "b", "b\0", "\x80"]],
-  ])("accepts, of all prunings of %j, exactly the writer's for each page of each range", (keys: string[]) => {
-    const entries = new Map(keys.map((key) => [key, entryWith(`value of ${key}`)]));
-    const [tree, root] = [treeOf(entries), rootOf(entries)];
-    const prunings = [Buffer.alloc(0), ...(keys.length > 0 ? pruningsOf(shapeOf(entries), entries) : [])];
-    const bounds = [...new Set(["", "z", ...keys.flatMap((key) => [key, `${key}\0`, `${key}\0\0`])])].sort();
-    for (const [at, from] of bounds.entries()) {
-      for (const to of [...bounds.slice(at + 1), null]) {
-        const range = { from, to };
-        const accepted = new Map<string, ProvenPage>();
-        for (const proof of prunings) {
-          const page = verdict(proof, root, range);
-          if (typeof page !== "string") accepted.set(hex(proof), page);
+  ])(
+    "for a tree with keys %j, accepts only the generated proof of each page among all possible prunings",
+    (keys: string[]) => {
+      const entries = new Map(keys.map((key) => [key, entryWith(`value of ${key}`)]));
+      const [tree, root] = [treeOf(entries), rootOf(entries)];
+      const prunings = [Buffer.alloc(0), ...(keys.length > 0 ? pruningsOf(shapeOf(entries), entries) : [])];
+      const bounds = [...new Set(["", "z", ...keys.flatMap((key) => [key, `${key}\0`, `${key}\0\0`])])].sort();
+      for (const [at, from] of bounds.entries()) {
+        for (const to of [...bounds.slice(at + 1), null]) {
+          const range = { from, to };
+          const accepted = new Map<string, ProvenPage>();
+          for (const proof of prunings) {
+            const page = verdict(proof, root, range);
+            if (typeof page !== "string") accepted.set(hex(proof), page);
+          }
+          const written = new Map<string, ProvenPage>();
+          for (let limit = 1; limit <= keys.length + 1; limit++)
+            written.set(hex(proofOf(tree, entries, range, limit)), truePage(entries, range, limit));
+          expect(accepted, JSON.stringify(range)).toEqual(written);
         }
-        const written = new Map<string, ProvenPage>();
-        for (let limit = 1; limit <= keys.length + 1; limit++)
-          written.set(hex(proofOf(tree, entries, range, limit)), truePage(entries, range, limit));
-        expect(accepted, JSON.stringify(range)).toEqual(written);
       }
-    }
-  });
+    },
+  );
 
   const [a, b] = [entryWith("1"), entryWith("2")];
   const onlyA = rootOf(new Map([["a", a]]));
@@ -170,18 +173,18 @@ describe("the checker", () => {
 
   it.each([
     ["an invented entry after the root", [items.entry("a", a), items.entry("b", b)], "more than one root"],
-    ["another value", [items.entry("a", { ...a, value: b.value })], "does not match its hash"],
-    ["another key", [items.entry("b", a)], "signed root"],
-    ["no item", [], "signed root"],
-    ["a join of nothing", [items.entry("a", a), items.join], "a missing subtree"],
+    ["a changed value", [items.entry("a", { ...a, value: b.value })], "does not match its hash"],
+    ["a changed key", [items.entry("b", a)], "signed root"],
+    ["no items", [], "signed root"],
+    ["a join that lacks a subtree", [items.entry("a", a), items.join], "a missing subtree"],
     ["an unknown item", [items.entry("a", a), Buffer.of(5)], "unknown item"],
     ["an empty key", [items.entry("", a)], "empty or too long"],
-    ["a long key", [items.entry("k".repeat(KEY_BYTES_MAX + 1), a)], "empty or too long"],
+    ["an over-long key", [items.entry("k".repeat(KEY_BYTES_MAX + 1), a)], "empty or too long"],
     ["a revision of 2^53", [items.entry("a", { ...a, modRevision: 2 ** 53 })], "too large"],
     ["a value of 4 GiB", [items.entry("a", a).subarray(0, -5), Buffer.alloc(4, 255)], "truncated"],
-    ["endless hashes", Array(DEPTH_MAX + 1).fill(hash), "exceeds the maximum tree depth"],
-    ["endless leaves", Array(1003).fill(items.neighbour("a", a)), "too many leaves"],
-  ])("refuses a proof with %s", (_, parts, cause) => {
+    ["more hashes than the maximum depth", Array(DEPTH_MAX + 1).fill(hash), "exceeds the maximum tree depth"],
+    ["more leaves than a page allows", Array(1003).fill(items.neighbour("a", a)), "too many leaves"],
+  ])("rejects a proof with %s", (_, parts, cause) => {
     expect(verdict(Buffer.concat(parts), onlyA, EVERY_KEY)).toContain(cause);
   });
 
@@ -194,7 +197,7 @@ describe("the checker", () => {
     expect(hashes).toBeLessThanOrEqual(DEPTH_MAX + 2);
   });
 
-  it("refuses every changed proof with a cause, unless it is the true proof of a shorter page", () => {
+  it("rejects every mutated proof, unless it is itself the valid proof of a page of the range", () => {
     const random = seeded(2);
     const entries = new Map(Array.from({ length: 40 }, () => [anyKey(random), anyEntry(random)]));
     const [tree, root] = [treeOf(entries), rootOf(entries)];

@@ -1,4 +1,4 @@
-/** The frozen files of docs/reference/receipts.md have the results that its table states. Real replicas signed the true ones. */
+/** The frozen test vectors give the results listed in docs/reference/receipts.md. Real replicas signed the valid ones. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, it } from "vitest";
@@ -27,14 +27,14 @@ function resultOf(verdict: Verdict): string {
   return isVerdictCurrent(verdict) ? "current" : "not current";
 }
 
-describe("test vectors", () => {
-  it("are all on the page, whose example is one of them", () => {
+describe("receipt test vectors", () => {
+  it("are all listed in the docs, whose example is key.receipt", () => {
     const files = readdirSync(folder).filter((name) => /\.(?:receipt|evidence)$/.test(name));
     expect(rows.map(([name]) => name).sort()).toEqual(files.sort());
     expect(page).toContain(textOf("key.receipt"));
   });
 
-  it.each(rows)("%s is %s alone, and %s with the views", (name, ...results) => {
+  it.each(rows)("%s is judged %s with only the cluster file, and %s with the view chain", (name, ...results) => {
     const verdicts = [alone, withViews].flatMap((trust) => judgeFiles(trust, [textOf(name)]).verdicts);
     expect(verdicts.map(resultOf)).toEqual(results);
   });
@@ -46,7 +46,7 @@ describe("test vectors", () => {
     ["changes", "alice/house", { type: "delete", modRevision: 8n }],
     ["head", "pub/bob", { value: "key of bob" }],
     ["view-2", "bob/house", { value: "Elm Street 4", modRevision: 8n }],
-  ])("%s.receipt proves %s in a browser, and is written again byte for byte", (name, key, entry) => {
+  ])("%s.receipt proves %s with browser crypto, and re-serializes to the same bytes", (name, key, entry) => {
     const text = textOf(`${name}.receipt`);
     expect(verifyReceipt(text, { cluster }).get(key)).toEqual(entry && expect.objectContaining(entry));
     const parts = parseReceipt(text);
@@ -65,13 +65,13 @@ describe("test vectors", () => {
     expect(page).toContain(hex(trustOf(nodeCrypto, { cluster }).genesis));
   });
 
-  it("include the leaf of a key whose length needs two bytes", () => {
+  it("the docs show the correct leaf hash for a key whose length takes two bytes", () => {
     const valueHash = nodeCrypto.sha256(utf8("1"));
     const record = { createRevision: 1, modRevision: 1, version: 1, timeMs: 0, writer: null, valueHash };
     expect(page).toContain(hex(leafHash(nodeCrypto, "k".repeat(300), record)));
   });
 
-  it.each([0, 2])("have the verifier keys of view %i", (id) => {
+  it.each([0, 2])("list the correct verifier keys for view %i", (id) => {
     const keys = withViews.chain.of(id)?.members.map((member) => `${verifierKey(nodeCrypto, alone.genesis, member)}\n`);
     expect(keys?.join("")).toBe(textOf(`view-${id}.keys`));
   });

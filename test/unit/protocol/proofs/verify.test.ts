@@ -40,13 +40,13 @@ describe("a receipt", () => {
     expect(outcomeOf(() => verify(text.replace("revision 5", "revision 6"), { cluster }))).toMatch(/^SIGNATURE/);
   });
 
-  it("proves absence only inside its ranges", () => {
+  it("proves that a key is absent only inside its ranges", () => {
     const receipt = verifyReceipt(notary.receipt(notary.keys({ ranges: [{ from: "b", to: "d" }] })), { cluster });
     expect([receipt.get("b"), receipt.get("cz")]).toEqual([null, null]);
     for (const key of ["a", "d"]) expect(() => receipt.get(key)).toThrow("says nothing about this key");
   });
 
-  it("of changes gives the last change of a key", () => {
+  it("for a range of changes returns the last change of a key", () => {
     const gone = { type: "delete", key: "color", modRevision: 4, timeMs: 0, writer: null } as const;
     const note = { ...notary.header(), kind: "changes", after: 2, entries: [put("color", "red"), gone] } as const;
     const receipt = verifyReceipt(notary.receipt(note), { cluster });
@@ -54,25 +54,25 @@ describe("a receipt", () => {
     expect(receipt.get("color")).toMatchObject({ type: "delete", modRevision: 4n, timeMs: null, writer: null });
   });
 
-  it("may leave a value out, but has no other value, and none twice", () => {
+  it("may omit a value, but is rejected with a wrong or duplicated value", () => {
     const without = verifyReceipt(notary.receipt(notary.keys()), { cluster });
     expect(without.get("color")).toMatchObject({ value: null, valueBytes: null });
     expect(outcome(notary, notary.receipt(notary.keys(), { values: [utf8("blue")] }))).toMatch(/^VALUE.*not a value/);
     expect(outcome(notary, notary.receipt(notary.keys(), { values: [...values, ...values] }))).toMatch(/^VALUE.*twice/);
   });
 
-  it("has an empty value as a word without a blank", () => {
+  it("encodes an empty value as a bare value line without a trailing space", () => {
     const empty = notary.receipt(notary.keys({ entries: [put("color", "")] }), { values: [utf8("")] });
     expect(empty).toContain("\nvalue\n");
     expect(verifyReceipt(empty, { cluster }).get("color")).toMatchObject({ value: "" });
   });
 
-  it("has one spelling of base64", () => {
+  it("is rejected if its base64 is not canonical", () => {
     const one = notary.receipt(notary.keys({ entries: [put("color", "r")] }), { values: [utf8("r")] });
     for (const other of ["ch==", "cg", "c g=="]) expect(outcome(notary, one.replace("cg==", other))).toMatch(/^FORM/);
   });
 
-  it("is refused beyond its bounds", () => {
+  it("is rejected with too many links, values or signatures, or an oversized value", () => {
     const signed = notary.sign(notary.keys());
     const many = <T>(count: number, one: T): T[] => Array.from({ length: count }, () => one);
     for (const more of [
@@ -85,7 +85,7 @@ describe("a receipt", () => {
     }
   });
 
-  it("needs a cluster file and undamaged views", () => {
+  it("is not verified if the cluster file, view chain, an option or the argument type is invalid", () => {
     expect(() => verifyReceipt(text, { cluster: ".kv/cluster.json" })).toThrow("not its path");
     expect(() => verifyReceipt(text, { cluster: "{}" })).toThrow("cluster: format");
     expect(() => verifyReceipt(text, { cluster, views: utf8("QVC1") })).toThrow("views: must be");
@@ -94,8 +94,8 @@ describe("a receipt", () => {
   });
 });
 
-describe("signatures", () => {
-  it.each([4, 5, 7])("of Q members are needed among %i: W and Q-1 are too few", (n) => {
+describe("receipt signatures", () => {
+  it.each([4, 5, 7])("requires a quorum of %i members; f+1 signatures or one fewer than a quorum are rejected", (n) => {
     const notary = new Notary({ n });
     const { quorum, weakQuorum } = notary.chain.newest;
     const by = (count: number): string => {
@@ -107,11 +107,11 @@ describe("signatures", () => {
 
   const notary = new Notary();
 
-  it("of one member do not count twice", () => {
+  it("rejects a receipt that one member signed twice", () => {
     expect(outcome(notary, notary.receipt(notary.keys(), { signers: [0, 1, 1] }))).toMatch(/^SIGNATURE.*twice/);
   });
 
-  it("of one key do not count twice, even if the cluster file gives it to two members", () => {
+  it("does not count one key twice, even if the cluster file assigns it to two members", () => {
     const { members } = notary.file;
     const shared = members.map((member) =>
       member.id === 2 ? { ...member, signKey: members[0]?.signKey ?? "" } : member,
@@ -122,7 +122,7 @@ describe("signatures", () => {
     expect(outcome(odd, odd.receipt(odd.keys()))).toMatch(/^SIGNATURE.*twice/);
   });
 
-  it("of others are ignored, and count for nothing", () => {
+  it("ignores signatures of non-members and does not count them towards the quorum", () => {
     const { signKey, signSeed } = newIdentity(crypto);
     const signature = crypto.signer(signSeed)(utf8(noteText(notary.keys())));
     const strangers = [
@@ -137,7 +137,7 @@ describe("signatures", () => {
     expect(by([0, 1])).toMatch(/^QUORUM/);
   });
 
-  it("that anybody can make for a key of small order are refused", () => {
+  it("rejects the universally forgeable signature of a small-order key", () => {
     const point = Uint8Array.of(1, ...new Uint8Array(31));
     const members = notary.file.members.slice(0, 1).map((member) => ({ ...member, signKey: hex(point) }));
     const weak = new Notary({ file: { members, f: 0 } });
@@ -146,17 +146,17 @@ describe("signatures", () => {
     expect(outcome(weak, receiptText({ text: noteText(weak.keys()), signatures }))).toMatch(/^SIGNATURE/);
   });
 
-  it("prove nothing in crash mode", () => {
+  it("rejects every receipt of a cluster in crash mode", () => {
     const crash = new Notary({ mode: "cft" });
     expect(outcome(crash, crash.receipt(crash.keys()))).toMatch(/^CRASH_MODE: .*crash mode.*trust each other/);
   });
 });
 
-describe("changes of the view", () => {
+describe("receipts across membership changes", () => {
   it.each([
     ["kv init", () => new Notary()],
     ["a charter", () => charteredNotary().notary],
-  ])("of every kind are followed from the cluster file of %s alone", (_, notaryOf) => {
+  ])("follows every kind of membership change, given only the cluster file from %s", (_, notaryOf) => {
     const notary = notaryOf();
     const { world } = notary;
     const keys = [...world.administrators, newIdentity(crypto)].map(({ signKey }) => signKey);
@@ -189,35 +189,35 @@ describe("changes of the view", () => {
   notary.change((view) => notary.world.rotating(view, 0));
   const link = notary.chain.linkFrom(0) as Link;
 
-  it("need links or known views", () => {
+  it("rejects a receipt from a later view unless view links are included or already known", () => {
     const bare = notary.receipt(notary.keys(), { links: [] });
     expect(outcome(notary, bare)).toMatch(/^UNKNOWN_VIEW/);
     expect(outcome(notary, bare, notary.views)).toBe("accepted");
   });
 
-  it("need a quorum's votes in each link", () => {
+  it("rejects a view link with fewer votes than a quorum", () => {
     const links = [encodeLink({ ...link, votes: link.votes.slice(1) })];
     expect(outcome(notary, notary.receipt(notary.keys(), { links }))).toMatch(/^LINK/);
   });
 
-  it("leave a replaced key without a vote in the next view", () => {
+  it("does not count a rotated-out key's signature in the next view", () => {
     const signed = notary.sign(notary.keys({ view: 0 }), [0, 1, 2], noteText(notary.keys()));
     expect(outcome(notary, receiptText({ ...signed, links: [encodeLink(link)] }))).toMatch(/^QUORUM/);
   });
 
-  it("leave older receipts current while W of their signers stay", () => {
+  it("treats an older receipt as current while f+1 of its signing keys are still in the view", () => {
     const old = notary.receipt(notary.keys({ view: 0 }));
     const options = { cluster: notary.file, views: notary.views };
     expect(verifyReceipt(old, options)).toMatchObject({ view: 0, newestView: 1, current: true });
   });
 
-  it("do not keep a later view from signing for an earlier time", () => {
+  it("accepts a later view's signatures on a note dated before that view began", () => {
     expect(outcome(notary, notary.receipt(notary.keys({ timeMs: TIME_MS - 100 })))).toBe("accepted");
   });
 });
 
-describe("liars", () => {
-  describe("Q old keys of one view", () => {
+describe("forged receipts", () => {
+  describe("an attacker with a quorum of an old view's keys", () => {
     const real = new Notary();
     const thieves = new Notary({ world: real.world });
     const lie = { entries: [put("color", "blue")] };
@@ -232,7 +232,7 @@ describe("liars", () => {
       for (const forged of [later, ofOwnView]) expect(verifyReceipt(forged, { cluster: real.file }).current).toBe(true);
     });
 
-    it("can forge notes that are dated within that view, but cannot make them current", () => {
+    it("can forge notes dated within that view, but they are not reported as current", () => {
       expect(verifyReceipt(within, known)).toMatchObject({ current: false, view: 0, newestView: 2 });
     });
 
@@ -240,12 +240,12 @@ describe("liars", () => {
       expect(outcome(real, later, real.views)).toMatch(/^VIEW_ENDED/);
     });
 
-    it("cannot replace a known view by a link of their own", () => {
+    it("cannot replace a known view with a forged view link", () => {
       expect(outcome(real, ofOwnView, real.views)).toMatch(/^LINK.*contradicts the known membership change/);
     });
   });
 
-  it("cluster founded from a snapshot: cannot pass for the old one, even with its id and its keys", () => {
+  it("a cluster founded from a snapshot cannot impersonate the original, even with the same id and keys", () => {
     const old = new Notary();
     const { clusterId } = old.file;
     const digests = { root: hex(WRITER), snapshot: hex(WRITER) };
@@ -260,7 +260,7 @@ describe("liars", () => {
   });
 });
 
-describe("a saved answer of a mirror", () => {
+describe("a receipt saved from a mirror's response", () => {
   const notary = new Notary();
   const cluster = notary.file;
   const tree = new Tree(crypto);
@@ -271,7 +271,7 @@ describe("a saved answer of a mirror", () => {
   const proofOf = (range: KeyRange): Uint8Array =>
     writeProof(tree, range, (key) => ({ ...recordOf(key), value: utf8(`of ${key}`) }));
 
-  it("proves what was asked, and never calls a key of the tree absent", () => {
+  it("proves the requested key's value or absence, and omits no key of its range", () => {
     const all = [..."abcdefghi"].map((letter) => `p/${letter}`);
     for (const asked of all) {
       const receipt = verifyReceipt(notary.receipt(head, { proof: proofOf(rangeOfKey(asked)) }), { cluster });
@@ -285,11 +285,11 @@ describe("a saved answer of a mirror", () => {
     }
   });
 
-  it("without a proof says nothing about any key", () => {
+  it("proves nothing about any key if it has no Merkle proof", () => {
     expect(() => verifyReceipt(notary.receipt(head), { cluster }).get("p/a")).toThrow("says nothing");
   });
 
-  it("is refused with a changed proof, with only the root, and under a note that is no head", () => {
+  it("is rejected if the proof is altered, is only the root hash, or is attached to a non-tree note", () => {
     const proof = proofOf(rangeOfKey("p/d"));
     for (const text of [
       notary.receipt(head, { proof: bytesOf(latin1(proof).replace("of p/d", "of p/x")) }),

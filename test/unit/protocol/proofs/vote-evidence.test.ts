@@ -1,4 +1,4 @@
-/** The file with two WRITEs of one ballot: whom it names, and that nothing else names anybody (protocol section 12). */
+/** Evidence of two conflicting WRITEs in one voting round identifies their signer, and never a correct replica (protocol section 12). */
 import { describe, expect, it } from "vitest";
 import { judgeFiles } from "../../../../client/proofs/judge-files.ts";
 import { type Digest, hex, utf8 } from "../../../../protocol/base/bytes.ts";
@@ -13,7 +13,7 @@ import { crypto } from "../view-fixture.ts";
 import { Notary } from "./notary.ts";
 import { votesOf } from "./votes.ts";
 
-/** The reason of the refusal, or the id of the member that is named. */
+/** The reason for the refusal, or the id of the blamed member. */
 function verdict(trust: Trust, text: string): unknown {
   try {
     return checkVoteEvidence(trust, text).member.id;
@@ -29,61 +29,61 @@ const inFirstView = votesOf(notary);
 notary.change((view) => notary.world.rotating(view, 2));
 const inSecondView = votesOf(notary);
 
-describe("two WRITEs of one ballot", () => {
-  it("name their signer to whoever has the cluster file", () => {
+describe("evidence of two conflicting WRITEs in one voting round", () => {
+  it("identifies the signer using only the cluster file", () => {
     expect(checkVoteEvidence(notary.trust(), inFirstView)).toMatchObject({
       ...{ view: { id: 0 }, member: { id: 2 }, regency: 1, instance: 7 },
       ...{ current: true, known: true },
     });
   });
 
-  it("are written in one order", () => {
+  it("has the same text regardless of the order of the WRITEs", () => {
     expect(votesOf(notary, { first: { digest: B }, second: { digest: A } })).toBe(
       votesOf(notary, { first: { digest: A }, second: { digest: B } }),
     );
   });
 
-  it("of a later view bring their view links, and say if only these show the key", () => {
+  it("from a later view includes its view links, and reports whether the verifier already knew the key", () => {
     expect(checkVoteEvidence(notary.trust(0), inSecondView)).toMatchObject({ view: { id: 1 }, known: false });
     expect(checkVoteEvidence(notary.trust(1), inSecondView)).toMatchObject({ current: true, known: true });
     expect(checkVoteEvidence(notary.trust(0), votesOf(notary, { replica: 1 }))).toMatchObject({ known: true });
   });
 
-  it("say that their key was given up", () => {
+  it("reports that the signer's key has since been rotated out", () => {
     expect(checkVoteEvidence(notary.trust(1), inFirstView)).toMatchObject({ current: false, known: true });
   });
 });
 
-describe("a correct replica is not named by", () => {
+describe("equivocation evidence does not blame a correct replica for", () => {
   it.each<[string, Partial<WriteStatement>]>([
     ["another regency", { regency: 2 }],
     ["another instance", { instance: 8 }],
     ["another view with the same key", { view: 0 }],
-  ])("its WRITE of %s", (_, other) => {
+  ])("a WRITE that it signed in %s", (_, other) => {
     expect(verdict(notary.trust(1), votesOf(notary, { replica: 1, first: other }))).toBe("SIGNATURE");
     expect(verdict(notary.trust(1), votesOf(notary, { replica: 1, second: other }))).toBe("SIGNATURE");
   });
 
-  it("its WRITE in another cluster, or its signed ACCEPT", () => {
+  it("a WRITE that it signed in another cluster, or a signed ACCEPT", () => {
     const elsewhere = (_: Digest, fields: WriteStatement) => writeStatement(A, fields);
     for (const statement of [elsewhere, acceptStatement]) {
       expect(verdict(notary.trust(), votesOf(notary, { secondStatement: statement }))).toBe("SIGNATURE");
     }
   });
 
-  it("the same WRITE twice", () => {
+  it("the same WRITE included twice", () => {
     const twice = votesOf(notary, { first: { digest: A }, second: { digest: A } });
     expect(verdict(notary.trust(), twice)).toBe("NO_CONTRADICTION");
   });
 
-  it("the WRITEs of another member, or of its own former key", () => {
+  it("WRITEs signed by another member, or with its own former key", () => {
     expect(verdict(notary.trust(), inFirstView.replace("replica 2", "replica 1"))).toBe("SIGNATURE");
     expect(verdict(notary.trust(), inFirstView.replace("replica 2", "replica 9"))).toBe("SIGNATURE");
     const former = notary.world.identitiesOf(notary.chain.of(0) as View).get(2) as Identity;
     expect(verdict(notary.trust(), votesOf(notary, { identity: former }))).toBe("SIGNATURE");
   });
 
-  it("the WRITE of a member that was given the same key", () => {
+  it("WRITEs whose key the cluster file assigns to two members", () => {
     const identity = notary.world.identitiesOf(notary.world.genesis).get(2) as Identity;
     const signKey = hex(identity.signKey);
     const members = notary.file.members.map((member) => (member.id === 3 ? { ...member, signKey } : member));
@@ -91,20 +91,20 @@ describe("a correct replica is not named by", () => {
     expect(verdict(twins.trust(), votesOf(twins, { identity }))).toBe("NO_CONTRADICTION");
   });
 
-  it("a file for another cluster file, or in crash mode", () => {
+  it("a file checked against another cluster, or against a cluster in crash mode", () => {
     expect(verdict({ ...notary.trust(), genesis: A }, inFirstView)).toBe("OTHER_CLUSTER");
     expect(verdict(new Notary({ mode: "cft" }).trust(), inFirstView)).toBe("CRASH_MODE");
   });
 
-  it("a view that replaces a known one", () => {
+  it("WRITEs from a forked view that contradicts a known one", () => {
     const fork = new Notary({ world: notary.world });
     fork.change((view) => fork.world.rotating(view, 1));
     expect(verdict(notary.trust(1), votesOf(fork, { replica: 1 }))).toBe("LINK");
   });
 });
 
-describe("the checker", () => {
-  it("refuses every cut, and other spellings", () => {
+describe("the equivocation evidence checker", () => {
+  it("rejects every truncation of a file, and non-canonical formatting", () => {
     for (let length = 0; length < inSecondView.length; length++) {
       expect(verdict(notary.trust(), inSecondView.slice(0, length)), `${length}`).toBe("FORM");
     }
@@ -114,14 +114,14 @@ describe("the checker", () => {
     for (const text of others) expect(verdict(notary.trust(), text)).toBe("FORM");
   });
 
-  it("refuses numbers that a statement cannot hold, and large files", () => {
+  it("rejects out-of-range numbers and oversized files", () => {
     expect(verdict(notary.trust(), inFirstView.replace("regency 1", `regency ${2 ** 32 + 1}`))).toBe("FORM");
     expect(verdict(notary.trust(), inFirstView.replace("instance 7", "instance 9999999999999999"))).toBe("FORM");
     expect(verdict(notary.trust(), inFirstView.replace("view 0", "view 4000000000"))).toBe("TOO_LARGE");
     expect(verdict(notary.trust(), inFirstView + "\n".repeat(9_000_000))).toBe("TOO_LARGE");
   });
 
-  it("refuses 2,000 changed files, and throws nothing else", () => {
+  it("rejects 2,000 randomly mutated files without any unexpected error", () => {
     const random = seeded(12);
     const pieces = ["", "\n", " ", "0", "1", "9", "a", "A", "=", "/", "\r", "\0", "\u00e9", "link ", "write "];
     for (let round = 0; round < 2_000; round++) {
@@ -134,17 +134,17 @@ describe("the checker", () => {
   });
 });
 
-describe("a copy names the same member", () => {
+describe("equivocation evidence still identifies the signer when copied", () => {
   const lines = (change: (line: string) => string): string => inSecondView.replace(/^.+$/gm, change);
   const inPieces = (line: string, between: string): string => line.match(/.{1,72}/g)?.join(between) ?? "";
   it.each<[string, string | Uint8Array]>([
     ["with CRLF", inSecondView.replaceAll("\n", "\r\n")],
     ["with a byte-order mark", utf8(`\ufeff${inSecondView}`)],
     ["in UTF-16", Buffer.from(`\ufeff${inSecondView}`, "utf16le")],
-    ["without its last newline", inSecondView.trimEnd()],
-    ["quoted in a mail", lines((line) => `> ${line} `)],
-    ["wrapped at blanks", lines((line) => (line.length > 72 ? line.replace(" ", "\n") : line))],
-    ["wrapped at a column", lines((line) => inPieces(line, "\n"))],
+    ["without its final newline", inSecondView.trimEnd()],
+    ["as a quote in an email", lines((line) => `> ${line} `)],
+    ["with lines wrapped at spaces", lines((line) => (line.length > 72 ? line.replace(" ", "\n") : line))],
+    ["with lines wrapped at a fixed column", lines((line) => inPieces(line, "\n"))],
     ["as quoted-printable", lines((line) => inPieces(line, "\0").replaceAll("=", "=3D").replaceAll("\0", "=\n"))],
   ])("%s", (_, copy) => {
     expect(judgeFiles(notary.trust(), [copy]).verdicts).toMatchObject([{ type: "votes", signer: { replica: 2 } }]);

@@ -1,4 +1,4 @@
-/** Files with two WRITEs, true or not, for the newest view of a cluster that exists only as keys. */
+/** Builds valid or flawed evidence of two WRITEs for the newest view of a `Notary`. */
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import type { Identity } from "../../../../protocol/crypto/identity.ts";
 import { type WriteStatement, writeStatement } from "../../../../protocol/ordering/messages.ts";
@@ -11,7 +11,7 @@ interface Flaws {
   readonly replica?: number;
   /** Default: that of the replica. */
   readonly identity?: Identity;
-  /** What is signed instead of the ballot in the file. */
+  /** Fields that are signed instead of those stated in the file. */
   readonly first?: Partial<WriteStatement>;
   readonly second?: Partial<WriteStatement>;
   readonly secondStatement?: typeof writeStatement;
