@@ -12,7 +12,7 @@ import { folderPerTest, kv, testIo } from "./streams.ts";
 
 const folder = folderPerTest();
 
-describe("usage errors end in 2 with one line and a hint", () => {
+describe("usage errors exit with code 2", () => {
   test.each([
     [["pit", "k", "v"], /unknown command 'pit' \(Did you mean put\?\); see kv --help/],
     [["put"], /missing required argument 'key'; see kv put --help/],
@@ -60,21 +60,21 @@ describe("usage errors end in 2 with one line and a hint", () => {
     [["txn"], /the transaction is empty; see kv txn --help/],
     [["put", "k", "-5x"], /put -- before KEY if the value begins with -/],
     [["client", "grunt"], /unknown command 'grunt'.*; see kv client --help/],
-  ])("kv %j", async (argv, line) => {
+  ])("kv %j prints a one-line error with a hint", async (argv, line) => {
     const { code, out, err } = await kv(argv);
     expect({ code, out }).toEqual({ code: 2, out: "" });
     expect(err).toMatch(line);
     expect(err).toMatch(/^kv: [^\n]+\n$/);
   });
 
-  test("no verb at all shows the help on stderr", async () => {
+  test("kv without a command prints the help on stderr", async () => {
     const { code, out, err } = await kv([]);
     expect({ code, out }).toEqual({ code: 2, out: "" });
     expect(err).toContain("Usage: kv");
   });
 });
 
-describe("help", () => {
+describe("kv help", () => {
   const all = buildProgram(testIo(), () => {});
   const verbs = all.commands.map((command) => command.name());
   const paths = all.commands.flatMap((verb) => [
@@ -82,7 +82,7 @@ describe("help", () => {
     ...verb.commands.map((below) => [verb.name(), below.name()]),
   ]);
 
-  test.each(verbs)("kv %s --help ends with examples of kv", async (verb) => {
+  test.each(verbs)("kv %s --help ends with examples", async (verb) => {
     const { code, out, err } = await kv([verb, "--help"]);
     expect({ code, err }).toEqual({ code: 0, err: "" });
     const [, examples = ""] = out.split("\nExamples:\n");
@@ -118,7 +118,7 @@ describe("help", () => {
     }
   });
 
-  test("all verbs of the interface are shown", () => {
+  test("lists exactly the expected top-level commands", () => {
     const shown = all.createHelp().visibleCommands(all);
     const wanted = [
       "help init dev put get delete cas range count history watch txn lease lock etcd import export compact retention",
@@ -128,7 +128,7 @@ describe("help", () => {
     expect(shown.map((command) => command.name()).sort()).toEqual(wanted.join(" ").split(" ").sort());
   });
 
-  test("every command is in a group, and everyday commands come first", async () => {
+  test("puts every command in a group, with the everyday commands first", async () => {
     const shown = all.createHelp().visibleCommands(all);
     expect(shown.filter((command) => command.helpGroup() === "").map((command) => command.name())).toEqual([]);
     const help = await helpOf([]);
@@ -148,20 +148,20 @@ describe("help", () => {
     ["range", "--revision"],
     ["put", "--lease"],
     ["delete", "--prefix"],
-  ])("kv %s %s is shown with an example", async (verb, flag) => {
+  ])("kv %s documents %s and uses it in an example", async (verb, flag) => {
     expect((await helpOf([verb])).split(flag)).toHaveLength(3);
   });
 
-  test("the version is the package's", async () => {
+  test("kv --version prints the version from package.json", async () => {
     const { version } = JSON.parse(readFileSync(new URL("../../../package.json", import.meta.url), "utf8"));
     expect(await kv(["--version"])).toEqual({ code: 0, out: `${version}\n`, err: "" });
   });
 });
 
-describe("which cluster and which key", () => {
+describe("selecting the cluster file and client key", () => {
   const missing = (path: string): RegExp => new RegExp(`^kv: cluster file ${path} does not exist; [^\\n]+\\n$`);
 
-  test("the flag, before or after the verb, then KV_CLUSTER, then .kv", async () => {
+  test("--cluster, before or after the command, takes precedence over KV_CLUSTER", async () => {
     const env = { KV_CLUSTER: "/nowhere/from-env" };
     expect((await kv(["get", "k", "--cluster", "/nowhere/flag"], { env })).err).toMatch(missing("/nowhere/flag"));
     expect((await kv(["--cluster", "/nowhere/flag", "get", "k"], { env })).err).toMatch(missing("/nowhere/flag"));
@@ -170,13 +170,13 @@ describe("which cluster and which key", () => {
     expect(fromEnv.err).toMatch(missing("/nowhere/from-env"));
   });
 
-  test("every global option has a variable, which the option wins over", async () => {
+  test("global options can be set by environment variables, and flags take precedence", async () => {
     await kv(["init", "--dir", folder.in("c"), "--replicas", "1"]);
     const env = { KV_CLUSTER: folder.in("c/cluster.json"), KV_IDENTITY: folder.in("alice.key"), KV_OUTPUT: "json" };
     expect((await kv(["client-key", folder.in("alice.key")], { env })).out).toMatch(/^\{"file"/);
     expect(JSON.parse((await kv(["id"], { env })).out)).toMatchObject({ file: env.KV_IDENTITY });
     expect((await kv(["id", "-o", "raw"], { env })).out).toMatch(/^[0-9a-f]{64}$/);
-    // A command that has no such form has its own; what is asked for here is an error.
+    // A command ignores a KV_OUTPUT format that it does not support, but the same format in -o is an error.
     const dev = ["dev", "--dir", folder.in("c/cluster.json")];
     expect((await kv(dev, { env })).err).not.toContain("not supported by this command");
     expect((await kv([...dev, "-o", "json"], { env })).err).toContain("not supported by this command");
@@ -187,7 +187,7 @@ describe("which cluster and which key", () => {
     expect((await kv(["id"], { env: { ...env, KV_OUTPUT: "xml" } })).err).toMatch(/KV_OUTPUT=xml: .*simple, json/);
   });
 
-  test("wrong cluster files and missing keys are one line and exit 2", async () => {
+  test("an invalid cluster file or a missing key file exits with code 2 and a message", async () => {
     const path = folder.in("cluster.json");
     const get = () => kv(["get", "k", "--cluster", path]);
     for (const [text, line] of [
@@ -214,7 +214,7 @@ describe("which cluster and which key", () => {
     expect(err).toMatch(/key file .*no\.key does not exist; .*client-key/);
   });
 
-  test("an empty or too long key is refused without a connection", async () => {
+  test("an empty or over-long store key is rejected without connecting", async () => {
     await kv(["init", "--dir", folder.in("c"), "--replicas", "1"]);
     const cluster = ["--cluster", folder.in("c/cluster.json")];
     expect(await kv(["get", "", ...cluster])).toMatchObject({ code: 2, err: expect.stringContaining("empty") });
@@ -222,8 +222,8 @@ describe("which cluster and which key", () => {
   });
 });
 
-describe("VALUE", () => {
-  test("is the argument, a file, or stdin", async () => {
+describe("the VALUE argument", () => {
+  test("is taken literally, from @FILE, or from stdin", async () => {
     expect(await readValue("text", testIo())).toEqual(utf8("text"));
     expect(await readValue("", testIo())).toEqual(utf8(""));
     writeFileSync(folder.in("file"), Uint8Array.of(0, 255));
@@ -233,7 +233,7 @@ describe("VALUE", () => {
     expect(Buffer.from(await readValue(undefined, piped))).toEqual(Buffer.from("piped\n"));
   });
 
-  test("is not read from a shared stdin without -", async () => {
+  test("is read from a stdin shared with the calling script only if - is given", async () => {
     const list = testIo({ stdin: "c 3\nd 4\n", sharesStdin: true });
     await expect(readValue(undefined, list)).rejects.toThrow(/VALUE is missing.* or - to read standard input/);
     expect(Buffer.from(await readValue("-", list)).toString()).toBe("c 3\nd 4\n");
@@ -245,7 +245,7 @@ describe("VALUE", () => {
     }
   });
 
-  test("too large, missing or a directory is refused", async () => {
+  test("is rejected if it is too large, or names a missing file or a directory", async () => {
     const large = "x".repeat(1536 * 1024 + 1);
     await expect(readValue(large, testIo())).rejects.toMatchObject({ code: "VALUE_TOO_LARGE" });
     await expect(readValue("-", testIo({ stdin: large }))).rejects.toMatchObject({ code: "VALUE_TOO_LARGE" });
@@ -272,19 +272,19 @@ describe("exit codes", () => {
     ["DIRECTORY_EXISTS", 2],
     ["KEY_FILE_PERMISSIONS", 2],
     ["CLUSTER_MISMATCH", 2],
-  ] as const)("%s ends in %d", (code: ErrorCode, exitCode) => {
+  ] as const)("%s exits with code %d", (code: ErrorCode, exitCode) => {
     expect(endingOf(new QuorateError(code, "what\n to do"), "get")).toEqual({
       exitCode,
       line: `kv: what to do [${code}]`,
     });
   });
 
-  test("a code that the message names already is not named twice", () => {
+  test("the error code is not appended if the message already contains it", () => {
     const { line } = endingOf(new QuorateError("SESSION_EXPIRED", "the cluster answered SESSION_EXPIRED"), "put");
     expect(line).toBe("kv: the cluster answered SESSION_EXPIRED");
   });
 
-  test("an unknown outcome comes with advice for users of kv", () => {
+  test("UNKNOWN_OUTCOME exits with code 3 and advises reading the key before writing again", () => {
     const error = new UnknownOutcomeError("UNKNOWN_OUTCOME", `timed out; ${ASK_OUTCOME}`, {
       requestId: { session: 1, sequence: 2 },
     });
@@ -294,7 +294,7 @@ describe("exit codes", () => {
     });
   });
 
-  test("system errors are usage errors, all others are defects, and neither prints a stack", () => {
+  test("system errors exit with code 2, unexpected errors with 70, and help with 0", () => {
     const system = Object.assign(new Error("EACCES: permission denied, open 'x'"), { code: "EACCES", syscall: "open" });
     expect(endingOf(system, null)).toEqual({ exitCode: 2, line: "kv: EACCES: permission denied, open 'x'" });
     expect(endingOf(new TypeError("boom"), null)).toMatchObject({
@@ -306,7 +306,7 @@ describe("exit codes", () => {
   });
 });
 
-test("kv client-key creates a private key once, kv id names it", async () => {
+test("kv client-key creates a private key file and never overwrites it; kv id prints its id", async () => {
   const file = folder.in("alice.key");
   const created = await kv(["client-key", file]);
   expect(created.code).toBe(0);

@@ -5,7 +5,7 @@ import { utf8 } from "../../../protocol/base/bytes.ts";
 import { awaitResult, errorOf } from "../client/fixture.ts";
 import { connectedToService } from "../client/real-store.ts";
 
-test("a restore is divided by count and size, with deletions first", () => {
+test("splits a restore into steps by change count and size, with deletions first", () => {
   const change = (value: Uint8Array | null) => ({ type: "change", key: utf8("k"), value, revision: 1n }) as const;
   const large = change(new Uint8Array(1024 * 1024));
   const steps = stepsOf([large, large, ...Array.from({ length: 130 }, () => change(null))]);

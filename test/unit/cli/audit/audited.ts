@@ -22,7 +22,7 @@ export function ordered(history: History, ...commands: StoreCommand[]): History 
   );
 }
 
-/** Six instances. */
+/** Upgrades to level 6, which takes six instances. */
 export function atLevel6(history: History): History {
   return [1, 2, 3, 4, 5, 6].reduce((each, level) => each.administer("upgrade", encodeUpgrade(level)), history);
 }
@@ -31,7 +31,7 @@ export function puts(history: History, count: number, value = "v"): History {
   return Array.from({ length: count }).reduce((each: History) => each.put(`key/${each.last + 1}`, value), history);
 }
 
-/** As a replica sends it: at most three batches, of which the newest of the history is not proven. */
+/** A log segment as a replica sends it: at most three batches. The history's newest batch stays unproven. */
 export function segment(history: History, from: number): MessageOf<"HISTORY"> {
   const to = Math.min(from + 2, history.last);
   const batches = Array.from({ length: to - from + 1 }, (_, at) => history.record(from + at).batch);

@@ -45,7 +45,7 @@ describe("kv audit log", () => {
     return history;
   };
 
-  it("shows a joint write's changes after its statement, and the clients that a party adds and revokes", async () => {
+  it("shows a joint write's changes after its statement, and the clients that a party adds or revokes", async () => {
     const { log, id } = await archived((empty) => {
       const { id: cluster, view } = empty.keys.cluster;
       let history = named(atLevel6(empty).administer("upgrade", encodeUpgrade(7)), "alice");
@@ -70,7 +70,7 @@ describe("kv audit log", () => {
     expect(await log("--writer", "bob")).toEqual([]);
   });
 
-  it("names the writer of every change at every level, with the name of that time, also after compaction", async () => {
+  it("lists each change with its writer's name at the time, even after compaction, and applies filters", async () => {
     const { audited, log, id } = await archived(story);
     const lines = await log();
     expect(lines.filter((line) => line[3] !== "statement").map(([revision, , ...rest]) => [revision, ...rest])).toEqual(
@@ -120,7 +120,7 @@ describe("kv audit log", () => {
     expect((await log("--key", "b", "--keys-only"))[0]).toHaveLength(5);
   });
 
-  it("shows a statement once, in its place, and only if administrators have signed it", async () => {
+  it("shows an administrator statement once, in log order, and omits one with a forged signature", async () => {
     const grant = encodeGrant({
       keys: new Uint8Array([...bob.signKey, ...bob.boxKey]),
       expiresMs: 0,
@@ -152,7 +152,7 @@ describe("kv audit log", () => {
     ]);
   });
 
-  it("executes the members' space reports, and does not show them", async () => {
+  it("applies the members' disk space reports during replay, but does not list them", async () => {
     const { log } = await archived((empty) => {
       const { id: cluster, view } = empty.keys.cluster;
       const reports = (sequence: number, shortage: number): Uint8Array[] =>
@@ -184,7 +184,7 @@ describe("kv audit log", () => {
     ["--until", "2030-01-01T12:00"],
     ["--writer", "Alice Smith"],
     ["--from-revision", "-1"],
-  ])("refuses %s %s", async (option, value) => {
+  ])("rejects %s %s as a usage error", async (option, value) => {
     expect(await kv(["audit", "log", "archive", option, value])).toMatchObject({
       code: 2,
       err: expect.stringContaining(option),

@@ -19,33 +19,33 @@ import { inVirtualTime } from "../virtual-time.ts";
 const turn = (): Promise<void> => new Promise((resolve) => setTimeout(resolve, 1));
 const run: typeof runPhase = (phase) => inVirtualTime(() => runPhase(phase));
 
-describe("a closed loop", () => {
-  test("keeps one operation per client under way, and ends with none", async () => {
-    const underWay = [0, 0, 0];
+describe("the closed-loop benchmark driver", () => {
+  test("keeps one operation in flight per client, and ends with none in flight", async () => {
+    const inFlight = [0, 0, 0];
     let most = 0;
-    const operations = underWay.map((_, client) => async () => {
-      underWay[client] = (underWay[client] ?? 0) + 1;
-      most = Math.max(most, underWay[client] ?? 0);
+    const operations = inFlight.map((_, client) => async () => {
+      inFlight[client] = (inFlight[client] ?? 0) + 1;
+      most = Math.max(most, inFlight[client] ?? 0);
       await turn();
-      underWay[client] = (underWay[client] ?? 0) - 1;
+      inFlight[client] = (inFlight[client] ?? 0) - 1;
     });
     const histogram = latencyHistogram();
     const result = await run({ operations, warmupMs: 5, measureMs: 40, histogram });
     expect(most).toBe(1);
-    expect(underWay).toEqual([0, 0, 0]);
+    expect(inFlight).toEqual([0, 0, 0]);
     expect(result.operations).toBeGreaterThan(0);
     expect(histogram.count).toBe(result.operations);
     expect(result.elapsedMs).toBeGreaterThan(0);
   });
 
-  test("with a rate, clients wait for arrivals, and the phase ends although the next ones are far away", async () => {
+  test("with a fixed rate, waits for arrivals and ends on time even if the next arrival is far off", async () => {
     let begun = 0;
     const operations = Array.from({ length: 1_000 }, () => async () => void begun++);
     await run({ operations, rate: 0.001, warmupMs: 0, measureMs: 20, histogram: latencyHistogram() });
     expect(begun).toBeLessThan(5);
   });
 
-  test("arrivals come at their mean rate with uneven gaps, and one that waited counts from when it was due", async () => {
+  test("schedules Poisson arrivals at the mean rate, and timestamps a late one with its due time", async () => {
     vi.useFakeTimers({ toFake: ["performance"] });
     onTestFinished(() => void vi.useRealTimers());
     const arrivals = new Arrivals(100);
@@ -56,7 +56,7 @@ describe("a closed loop", () => {
     expect(gaps.filter((gap) => gap > 10).length / gaps.length).toBeCloseTo(1 / Math.E, 1);
   });
 
-  test("operations of the warm-up do not count", async () => {
+  test("does not count operations during the warm-up", async () => {
     let measuring = false;
     let during = 0;
     const operation = async (): Promise<void> => {
@@ -81,7 +81,7 @@ describe("a closed loop", () => {
     expect(Math.abs(operations - during)).toBeLessThanOrEqual(1);
   });
 
-  test("errors are counted apart; if nothing ever succeeds the error comes out", async () => {
+  test("counts errors separately, and throws the error if no operation ever succeeds", async () => {
     let calls = 0;
     const flaky = async (): Promise<void> => {
       await turn();
@@ -96,8 +96,8 @@ describe("a closed loop", () => {
   });
 });
 
-describe("the report", () => {
-  test("medians", () => {
+describe("the benchmark report", () => {
+  test("computes the median of odd-length, even-length and empty lists", () => {
     expect([median([3, 1, 2]), median([4, 1, 3, 2]), median([7]), median([])]).toEqual([2, 2.5, 7, 0]);
     fc.assert(
       fc.property(fc.array(fc.integer(), { minLength: 1 }), (values) => {
@@ -108,7 +108,7 @@ describe("the report", () => {
     );
   });
 
-  test("the ratio is the median of the rounds' ratios, not the ratio of medians", () => {
+  test("gives throughput, latency and CPU per operation, and the median of the per-round ratios to the limit", () => {
     const rounds = [
       { opsPerSecond: 100, limitOpsPerSecond: 1_000 },
       { opsPerSecond: 300, limitOpsPerSecond: 1_000 },
@@ -143,7 +143,7 @@ describe("the report", () => {
     expect(unknown).toMatchObject({ replicas: null, byReplica: { "0": 10, "1": null } });
   });
 
-  test("without the limit and without operations", () => {
+  test("handles a run with no measured limit and no operations", () => {
     const round = { opsPerSecond: 12.34, limitOpsPerSecond: null };
     expect(ratioOf(round)).toBeNull();
     expect(roundJson(1, round)).toBe('{"round":1,"opsPerSecond":12.3,"limit":null}\n');
@@ -152,7 +152,7 @@ describe("the report", () => {
     expect(report).toMatchObject({ limit: null, latencyMs: { mean: 0, max: 0 }, cpuMicrosPerOp: { client: 0 } });
   });
 
-  test("CPU time from /proc and from /metrics", () => {
+  test("parses CPU time from /proc and from /metrics", () => {
     expect(cpuUsOfStat("7 (a) b) c) S 1 7 7 0 -1 4194560 100 0 0 0 250 50 0 0 20 0 11 0 9 9 9")).toBe(3_000_000);
     expect(cpuUsOfStat("")).toBeNull();
     const metrics = '# TYPE process_cpu_seconds_total counter\nprocess_cpu_seconds_total{a="b"} 1.5\n';
@@ -162,8 +162,8 @@ describe("the report", () => {
   });
 });
 
-describe("the workload", () => {
-  test("a noop has the given sizes of request and reply", async () => {
+describe("the benchmark workload", () => {
+  test("sends a noop with the configured request and reply sizes", async () => {
     const workload = { type: "noop", requestBytes: 17, replyBytes: 4_096 } as const;
     const command = sampleCommand(workload);
     expect(command).toMatchObject({ type: "noop", replyBytes: 4_096 });
@@ -177,7 +177,7 @@ describe("the workload", () => {
     expect(resultBytesOf(workload)).toBeGreaterThan(4_096);
   });
 
-  test("weights decide between puts and gets", async () => {
+  test("mixes puts and gets according to their weights", async () => {
     const seen = { put: 0, get: 0 };
     const count = (name: "put" | "get") => () => {
       seen[name] += 1;
@@ -194,7 +194,7 @@ describe("the workload", () => {
     expect(seen.get).toBe(0);
   });
 
-  test("reads and writes the given number of keys, all written before", async () => {
+  test("prefills the configured number of keys, and reads only those", async () => {
     const written = new Set<string>();
     const read = new Set<string>();
     const note = (keys: Set<string>) => (key: Uint8Array) => {
@@ -211,7 +211,7 @@ describe("the workload", () => {
   });
 });
 
-describe("echo replies", () => {
+describe("replies of the benchmark's echo server", () => {
   const request = (count: number, sequence: number): Uint8Array =>
     encodeRequest({
       cluster: ECHO_CLUSTER,
@@ -226,7 +226,7 @@ describe("echo replies", () => {
   const envelope = (replier: number): Uint8Array =>
     encodeEnvelope({ view: 0, replier, keys: null, authenticator: { type: "vector", macs: "m".repeat(16) } });
 
-  test("answer exactly the request, with a result of the right size", () => {
+  test("match the request's session and sequence, with one result of the configured size per command", () => {
     const reply = echoReplies(2, 40);
     for (const [count, sequence] of [
       [1, 1],
@@ -241,7 +241,7 @@ describe("echo replies", () => {
     }
   });
 
-  test("above the large-result bound only the named replica sends it in full", () => {
+  test("carry a large result in full only from the designated replier, and otherwise its digest", () => {
     const reply = echoReplies(2, 4_096);
     const bodyFor = (replier: number): unknown => decodeGatewayFrame(reply(envelope(replier), request(1, 1)));
     expect(bodyFor(2)).toMatchObject({ body: "full" });

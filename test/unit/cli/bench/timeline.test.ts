@@ -1,4 +1,4 @@
-/** The timeline of a benchmark: what counts in which interval, the longest time without an answer, and what is told of replicas. */
+/** The benchmark timeline: per-interval counts, the longest gap between responses, and replica events. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { latencyHistogram, runPhase } from "../../../../cli/bench/closed-loop.ts";
@@ -10,23 +10,23 @@ import type { StatusAnswer } from "../../../../client/admin/replica-status.ts";
 import { QuorateError } from "../../../../protocol/base/errors.ts";
 
 /** A timeline on a clock that the test sets. */
-function timelineAt(intervalMs: number): { timeline: Timeline; at: (ms: number) => Timeline; told: Interval[] } {
+function timelineAt(intervalMs: number): { timeline: Timeline; at: (ms: number) => Timeline; reported: Interval[] } {
   let nowMs = 5_000;
-  const told: Interval[] = [];
+  const reported: Interval[] = [];
   const onInterval = (interval: Interval): void => {
-    told.push(interval);
+    reported.push(interval);
   };
   const timeline = new Timeline({ intervalMs, now: () => nowMs, onInterval });
   const at = (ms: number): Timeline => {
     nowMs = 5_000 + ms;
     return timeline;
   };
-  return { timeline, at, told };
+  return { timeline, at, reported };
 }
 
-describe("a timeline", () => {
-  test("an outage shows as intervals without answers, and its length from answer to answer", () => {
-    const { timeline, at, told } = timelineAt(100);
+describe("the benchmark timeline", () => {
+  test("shows an outage as empty intervals, and measures it from one response to the next", () => {
+    const { timeline, at, reported } = timelineAt(100);
     at(0).begin();
     at(10).answered(2_000);
     at(90).answered(80_000);
@@ -49,10 +49,10 @@ describe("a timeline", () => {
       ["TIMEOUT", 1],
       ["OTHER", 1],
     ]);
-    expect(told).toEqual(timeline.intervals);
+    expect(reported).toEqual(timeline.intervals);
   });
 
-  test("what happens before it begins and after it ends is no part of it", () => {
+  test("ignores events before it begins and after it ends", () => {
     const { timeline, at } = timelineAt(100);
     at(0).answered(1_000);
     at(0).mark("before");
@@ -66,7 +66,7 @@ describe("a timeline", () => {
     expect(timeline.intervals[0]).toMatchObject({ fromMs: 0, toMs: 100, operations: 1, errors: 0, marks: [] });
   });
 
-  test("every answer counts once, and intervals follow each other without holes", () => {
+  test("counts every response once, in contiguous intervals", () => {
     const moments = fc.array(fc.record({ afterMs: fc.nat(400), ok: fc.boolean() }), { maxLength: 60 });
     fc.assert(
       fc.property(moments, fc.integer({ min: 10, max: 300 }), (events, intervalMs) => {
@@ -99,7 +99,7 @@ describe("a timeline", () => {
     );
   });
 
-  test("gets exactly the operations that the phase counts", async () => {
+  test("records the same numbers of operations and errors as the benchmark phase", async () => {
     let calls = 0;
     const operation = async (): Promise<void> => {
       await new Promise((resolve) => setImmediate(resolve));
@@ -117,11 +117,11 @@ describe("a timeline", () => {
   });
 });
 
-describe("a timeline's text", () => {
+describe("benchmark timeline output", () => {
   const interval = { fromMs: 0, toMs: 250, operations: 500, errors: 0, p99Ms: 12.34, gapMs: 3, marks: [] };
   const outage = { ...interval, fromMs: 250, toMs: 500, operations: 0, errors: 7, p99Ms: null, gapMs: 240 };
 
-  test("is a row per interval, the bar as long as its rate, the marks beside it", () => {
+  test("prints one row per interval, with a bar proportional to throughput and any event marks", () => {
     const marks = ["replica 0: not running", "regency 1, replica 1 leads"];
     const lines = timelineText([interval, { ...outage, marks }, { ...interval, operations: 1 }]).split("\n");
     expect(lines[1]).toMatch(/^0\.25 +2000 +0 +12\.3 +3 +#{30}$/);
@@ -131,7 +131,7 @@ describe("a timeline's text", () => {
     expect(opsPerSecond({ ...interval, toMs: 0 })).toBe(0);
   });
 
-  test("is a line of JSON each with -o json", () => {
+  test("prints each interval as a line of JSON with -o json", () => {
     const parsed = JSON.parse(intervalJson(2, { ...outage, marks: ["x"] })) as object;
     expect(parsed).toEqual({
       round: 2,
@@ -145,7 +145,7 @@ describe("a timeline's text", () => {
     });
   });
 
-  test("the report names the longest gap of all rounds and adds up errors by code", () => {
+  test("reports the longest gap across all rounds, and sums errors by code", () => {
     const timelines = [1, 2].map((round) => {
       const { timeline, at } = timelineAt(100);
       at(0).begin();
@@ -165,7 +165,7 @@ describe("a timeline's text", () => {
   });
 });
 
-describe("news of the cluster", () => {
+describe("cluster events during a benchmark", () => {
   const answer = (replica: number, regency: number): StatusAnswer => ({
     replica,
     host: "127.0.0.1",
@@ -189,14 +189,14 @@ describe("news of the cluster", () => {
     return { replica, host: "127.0.0.1", adminPort: 1, problem: "not running", status: null };
   };
 
-  test("a replica that stops answering, and answers again, is reported once each", () => {
+  test("reports once that a replica stopped responding, and once that it is back", () => {
     const news = new ClusterNews(2);
-    const told = [answer(0, 0), answer(0, 0), silent(0), silent(0), answer(0, 0)].map((one) => news.changes(one));
-    expect(told).toEqual([[], [], ["replica 0: not running"], [], ["replica 0 is responding again"]]);
+    const reported = [answer(0, 0), answer(0, 0), silent(0), silent(0), answer(0, 0)].map((one) => news.changes(one));
+    expect(reported).toEqual([[], [], ["replica 0: not running"], [], ["replica 0 is responding again"]]);
     expect(new ClusterNews(2).changes(silent(3))).toEqual(["replica 3: not running"]);
   });
 
-  test("a new leader is reported when f+1 replicas name it, not when one liar does", () => {
+  test("reports a new leader once f+1 replicas name it, not on a single replica's claim", () => {
     const news = new ClusterNews(2);
     for (const replica of [0, 1, 2, 3]) news.changes(answer(replica, 0));
     expect(news.changes(answer(3, 1_000_000))).toEqual([]);

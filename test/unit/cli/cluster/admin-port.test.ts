@@ -1,7 +1,7 @@
 import { expect, test } from "vitest";
 import { bodyOf } from "../../../../client/admin/admin-port.ts";
 
-test("reading a body that never ends stops at the limit", async () => {
+test("bodyOf stops reading an endless HTTP response body at the size limit", async () => {
   const endless = new ReadableStream({ pull: (stream) => stream.enqueue(new Uint8Array(1024)) });
   expect(await bodyOf(new Response(endless), 4096)).toBeNull();
   expect(await bodyOf(new Response("four"), 4)).toEqual(Buffer.from("four"));

@@ -11,10 +11,14 @@ const IDS = [0, 1, 2, 3];
 /** Replica 0 is far from the others. */
 const FAR: Distance = (from, to) => (from === 0 || to === 0 ? 100 : 4);
 
-function clusterOf(sizes: Sizes, said: Distance, changed: (id: number) => Partial<ReportedStatus> | null = () => ({})) {
+function clusterOf(
+  sizes: Sizes,
+  reported: Distance,
+  changed: (id: number) => Partial<ReportedStatus> | null = () => ({}),
+) {
   const ids = IDS.slice(0, sizes.n);
   const replicas = ids.map((replica) => {
-    const peers = ids.map((to) => ({ replica: to, connected: true, leastRoundTripMs: said(replica, to) }));
+    const peers = ids.map((to) => ({ replica: to, connected: true, leastRoundTripMs: reported(replica, to) }));
     const at = { view: 0, regency: 0, leader: 0, decided: 1, executed: 1, revision: "0", historyDigest: "", level: 6 };
     const more = changed(replica);
     const status = more && { replica, cluster: "", ...at, peers, ...more };
@@ -23,17 +27,17 @@ function clusterOf(sizes: Sizes, said: Distance, changed: (id: number) => Partia
   return { ...sizes, rotation: 0, reachable: ids.length, replicas };
 }
 
-test("the estimate counts the message delays of each mode; the client beside the leader saves one", () => {
+test("the put latency estimate counts each mode's message delays, one fewer for a client at the leader", () => {
   expect(estimateMs(FOUR, IDS, () => 60, 0)).toBe((120 + 150 + 150) / 3);
   expect(estimateMs(THREE, [0, 1, 2], () => 60, 0)).toBe((60 + 90) / 2);
 });
 
-test.each([FOUR, THREE])("a far leader should hand over to a near member, in mode $mode", (sizes) => {
+test.each([FOUR, THREE])("advises moving leadership from a distant member to a nearby one, in $mode mode", (sizes) => {
   expect(leaderAdvice(clusterOf(sizes, FAR))).toMatchObject({ leader: 0, quickest: 1, moveTo: 1 });
   expect(leaderAdvice(clusterOf(sizes, FAR, () => ({ leader: 2 })))).toMatchObject({ leader: 2, moveTo: null });
 });
 
-test("the text and the JSON name the times and the command", () => {
+test("kv status shows the estimated latencies and the leader move command, as text and JSON", () => {
   const cluster = clusterOf(FOUR, FAR);
   expect(statusTable(cluster).trimEnd().split("\n").slice(-2)).toEqual([
     "quickest leader: replica 1 (network time per put: about 9.3 ms, 105 ms with the current leader, replica 0)",
@@ -46,7 +50,7 @@ test("the text and the JSON name the times and the command", () => {
   expect(JSON.parse(statusJson(cluster)).leaderAdvice).toEqual(leaderAdvice(cluster));
 });
 
-test("a gain that the quickest member could have faked is not called little, and is offered with a warning", () => {
+test("adds a trust warning to a leader move whose gain the fastest member could have faked", () => {
   const places = [0, 150, 90, 160];
   const cluster = clusterOf(FOUR, (from, to) => Math.abs((places[from] as number) - (places[to] as number)));
   expect(leaderAdvice(cluster)).toMatchObject({ leader: 0, moveTo: null });
@@ -56,7 +60,7 @@ test("a gain that the quickest member could have faked is not called little, and
   expect(statusTable(clusterOf(FOUR, (from, to) => FAR(from, to) / 25))).toMatch(/; a move would gain little\n$/);
 });
 
-test("no move is advised for a small gain, during a leader change, or where leaders take turns", () => {
+test("advises no leader move for a small gain, during a leader change, or when leaders rotate", () => {
   expect(leaderAdvice(clusterOf(FOUR, (from, to) => FAR(from, to) / 25))?.moveTo).toBeNull();
   expect(leaderAdvice(clusterOf(FOUR, (from, to) => 100 + FAR(from, to) / 10))?.moveTo).toBeNull();
   expect(leaderAdvice(clusterOf(FOUR, FAR, (id) => ({ leader: id % 2 })))).toMatchObject({
@@ -66,7 +70,7 @@ test("no move is advised for a small gain, during a leader change, or where lead
   expect(leaderAdvice({ ...clusterOf(FOUR, FAR), rotation: 100 })).toBeNull();
 });
 
-test("a member that is down, does not vote or cannot measure is in no quorum, and is not advised", () => {
+test("leaves a member that is down, not voting or without measurements out of the leader estimates", () => {
   for (const report of [null, { votes: false }, { peers: [] }]) {
     const advice = leaderAdvice(clusterOf(FOUR, FAR, (id) => (id === 1 ? report : {})));
     expect(advice?.estimates.map(({ leader }) => leader).sort()).toEqual([0, 2, 3]);
@@ -75,20 +79,21 @@ test("a member that is down, does not vote or cannot measure is in no quorum, an
   expect(leaderAdvice(clusterOf(FOUR, FAR, (id) => (id < 2 ? null : {})))).toBeNull();
 });
 
-test("a far member that claims to be near, and to lead, changes nothing", () => {
-  const said: Distance = (from, to) => (from === 0 ? 0 : FAR(from, to));
+test("leader advice ignores a distant member that claims to be close and to be the leader", () => {
+  const reported: Distance = (from, to) => (from === 0 ? 0 : FAR(from, to));
   const honest = leaderAdvice(clusterOf(FOUR, FAR, () => ({ leader: 1 })));
-  expect(leaderAdvice(clusterOf(FOUR, said, (id) => ({ leader: id === 0 ? 0 : 1 })))).toEqual(honest);
+  expect(leaderAdvice(clusterOf(FOUR, reported, (id) => ({ leader: id === 0 ? 0 : 1 })))).toEqual(honest);
 });
 
-test("whatever a liar adds to its links, it is advised only if it is really no slower than the leader", () => {
+test("advises a member that lies about its latency as leader only if it is really no slower than the current one", () => {
   const LIAR = 3;
   const ms = fc.constantFrom(0, 2, 10, 40, 100, 300);
   const times = (length: number) => fc.array(ms, { minLength: length, maxLength: length });
   const check = (links: number[], added: number[]): void => {
     const real: Distance = (from, to) => links[4 * Math.min(from, to) + Math.max(from, to)] as number;
-    const said: Distance = (from, to) => (from === LIAR ? 0 : real(from, to) + (to === LIAR ? (added[from] ?? 0) : 0));
-    const advice = leaderAdvice(clusterOf(FOUR, said));
+    const reported: Distance = (from, to) =>
+      from === LIAR ? 0 : real(from, to) + (to === LIAR ? (added[from] ?? 0) : 0);
+    const advice = leaderAdvice(clusterOf(FOUR, reported));
     for (const { leader, milliseconds } of advice?.estimates ?? []) {
       if (leader !== LIAR) expect(milliseconds).toBeLessThan(estimateMs(FOUR, [0, 1, 2], real, leader) + 0.001);
     }
@@ -98,7 +103,7 @@ test("whatever a liar adds to its links, it is advised only if it is really no s
   fc.assert(fc.property(times(16), times(3), check), { numRuns: 3_000, seed: 1 });
 });
 
-test("no move is advised while too few replicas run for a leader change", () => {
+test("advises no leader move while too few replicas are running for a leader change", () => {
   const sizes: Sizes = { mode: "bft", n: 4, f: 0, quorum: 3 };
   expect(leaderAdvice(clusterOf(sizes, FAR, (id) => (id === 3 ? null : {})))).toBeNull();
 });

@@ -1,4 +1,4 @@
-/** Which port of a replica `kv` asks, and what it says if neither answers. */
+/** Which port of a replica `kv` queries, and what it reports if neither responds. */
 import { expect, test } from "vitest";
 import { askerOf } from "../../../../client/admin/admin-port.ts";
 import { askMember } from "../../../../client/admin/member-ports.ts";
@@ -41,7 +41,7 @@ function networkWith(client: keyof typeof CLIENT_PORTS, admin: keyof typeof ADMI
 }
 
 test.each(["closed", "silent", "refusing", "old"] as const)(
-  "if the client port is %s, the admin port answers, long before the time limit",
+  "falls back to the admin port without waiting for the timeout if the client port is %s",
   async (client) => {
     const answer = await askMember(member, "/status", networkWith(client, "open").options);
     expect(answer).toEqual({ problem: null, bytes: Buffer.from("report") });
@@ -52,24 +52,27 @@ test.each([
   ["closed", { problem: "not running", tried: "client port 7010: closed; admin port 7012: closed" }],
   ["refusing", { problem: "does not know this key", status: 403 }],
   ["old", { problem: "runs an older release, and its admin port is closed" }],
-] as const)("if the client port is %s and the admin port closed, the problem says so", async (client, expected) => {
-  expect(await askMember(member, "/status", networkWith(client, "closed").options)).toMatchObject(expected);
-});
+] as const)(
+  "reports the cause if a replica's client port is %s and its admin port is closed",
+  async (client, expected) => {
+    expect(await askMember(member, "/status", networkWith(client, "closed").options)).toMatchObject(expected);
+  },
+);
 
-test("a silent client port is named when the time is up", async () => {
+test("reports an unresponsive client port once the timeout expires", async () => {
   expect(await askMember(member, "/status", { ...networkWith("silent", "closed").options, timeoutMs: 40 })).toEqual({
     problem: "no answer in time",
     tried: "client port 7010: no answer in time; admin port 7012: closed",
   });
 });
 
-test("an older replica is not asked at its client port each time", async () => {
+test("does not retry the client port of an older replica on every request", async () => {
   const { opened, options } = networkWith("old", "open");
   for (let count = 0; count < 3; count++) await askMember(member, "/status", options);
   expect(opened.length).toBeLessThan(3);
 });
 
-test("without a key, the client port is asked only if the admin port is closed", async () => {
+test("without a client key, tries the client port only if the admin port is closed", async () => {
   const keyless = { asker: null, clusterId: "09".repeat(32) };
   const open = networkWith("refusing", "open");
   expect(await askMember(member, "/status", { ...open.options, ...keyless })).toMatchObject({ problem: null });

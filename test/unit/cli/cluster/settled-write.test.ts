@@ -1,4 +1,4 @@
-/** What `kv` says of a write that a quorum refused, and that may have been executed all the same. */
+/** What `kv` reports for a write that a quorum refused but that may still have been executed. */
 import { expect, test } from "vitest";
 import { settledWrite } from "../../../../cli/cluster/settled-write.ts";
 import type { Outcome } from "../../../../client/base/kv-types.ts";
@@ -19,23 +19,23 @@ function settled(error: QuorateError, outcome: Outcome | QuorateError) {
   return settledWrite(kv, Promise.reject(error), writtenOf);
 }
 
-test("a refused write that was executed returns its result", async () => {
+test("returns the result of a refused write that turns out to have been executed", async () => {
   const result = { type: "written", createRevision: 3, modRevision: 7, version: 2 } as const;
   const outcome = { type: "replied", status: "OK", result, bytes: new Uint8Array() } as const;
   expect(await settled(REFUSED, outcome)).toEqual({ revision: 7n, createRevision: 3n, version: 2n });
 });
 
-test("a refused write that was cancelled fails with the refusal", async () => {
+test("throws the original refusal for a write that turns out to have been cancelled", async () => {
   await expect(settled(REFUSED, { type: "cancelled" })).rejects.toBe(REFUSED);
 });
 
-test("a refused write that cannot be resolved has an unknown outcome", async () => {
+test("throws UNKNOWN_OUTCOME if the outcome of a refused write cannot be determined", async () => {
   for (const answer of [{ type: "unknown" } as const, new QuorateError("TIMEOUT", "timed out")]) {
     await expect(settled(REFUSED, answer)).rejects.toMatchObject({ code: "UNKNOWN_OUTCOME", cause: REFUSED });
   }
 });
 
-test("a write that was never sent is not resolved", async () => {
+test("rethrows the error of a write that was never sent", async () => {
   const unsent = new QuorateError("REFUSED", "not sent", { outcome: "not-sent" });
   await expect(settled(unsent, REFUSED)).rejects.toBe(unsent);
 });

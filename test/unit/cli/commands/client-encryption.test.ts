@@ -34,7 +34,7 @@ beforeEach(() => {
   reports = [
     { clientsMustEncrypt: false, plainClients: { count: 2, newest: [named(OLD, 5 * DAY_MS), named(OLDER, DAY_MS)] } },
     { clientsMustEncrypt: false, plainClients: { count: 1, newest: [named(OLDER, 2 * DAY_MS)] } },
-    // A release that does not say.
+    // An older release that does not report this.
     {},
   ];
 });
@@ -53,7 +53,7 @@ const kv = (...argv: string[]) => run(["--cluster", path, "--timeout", "20s", ..
 
 const TABLE = `CLIENT${" ".repeat(60)}LAST CONNECTED\n${OLD}  1970-01-06T00:00:00.000Z\n${OLDER}  1970-01-03T00:00:00.000Z\n`;
 
-test("kv view show names the clients that connected without encryption", async () => {
+test("kv view show lists the clients that connected without encryption", async () => {
   const { out } = await kv("view", "show");
   expect(out).toContain(`\n2 clients connected without encryption in the last 7 days:\n${TABLE}`);
   expect(JSON.parse((await kv("view", "show", "-o", "json")).out)).toMatchObject({
@@ -73,7 +73,7 @@ test("kv view show names the clients that connected without encryption", async (
   expect((await kv("view", "show")).out).toContain("\nclients must encrypt their connections\n");
 });
 
-test("kv client encryption shows whom it concerns, asks, and changes the rule", async () => {
+test("kv client encryption lists the affected clients, requires confirmation, and changes the setting", async () => {
   const asked = await kv("client", "encryption", "required");
   expect(asked).toMatchObject({ code: 2, err: expect.stringContaining("add --yes") });
   expect(asked.err).toContain(`note: replica 3 does not report which clients connect to it\n2 clients connected`);
@@ -90,7 +90,7 @@ test("kv client encryption shows whom it concerns, asks, and changes the rule", 
   expect((await kv("client", "encryption", "maybe")).code).toBe(2);
 });
 
-test("several administrators can sign the rule, which needs level 3", async () => {
+test("kv client encryption supports --sign-only, and is refused below level 3", async () => {
   const order = folder.in("order.json");
   expect((await kv("client", "encryption", "required", "--sign-only", order)).code).toBe(0);
   expect((await kv("sign", order, "--dry-run")).out).toMatch(/^clients must encrypt their connections\nmade /);

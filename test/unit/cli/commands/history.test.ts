@@ -1,4 +1,4 @@
-/** The forms in which the past of a key, numbers and leases are printed, and how a lease is kept. */
+/** Output formats for key history, numbers and leases, and lease keep-alive. */
 import { describe, expect, test, vi } from "vitest";
 import { numberText, writeVersions } from "../../../../cli/commands/history.ts";
 import { keepOn, leaseText, writeLeases } from "../../../../cli/commands/lease.ts";
@@ -12,7 +12,7 @@ async function* listed<T>(each: readonly T[]): AsyncGenerator<T> {
   yield* each;
 }
 
-describe("versions of a key", () => {
+describe("the version history of a key", () => {
   const keyBytes = utf8("k\t");
   const put = { type: "put", keyBytes, revision: 15n, createRevision: 12n, version: 3n, lease: null } as const;
   const versions: readonly ShownChange[] = [
@@ -28,13 +28,13 @@ describe("versions of a key", () => {
     return io.out();
   };
 
-  test("as lines that cannot control a terminal", async () => {
+  test("is printed as lines with control characters escaped", async () => {
     expect(await shown("simple")).toBe(
       "16\tdelete\tk\\t\n15\tput\tk\\t\tx\\x1b\\n\n14\tput\tk\\t\t\\xff\n12\tput\tk\\t\n",
     );
   });
 
-  test("as a table, and nothing when there are none", async () => {
+  test("is printed as a table, or not at all if it is empty", async () => {
     const [header, deleted, newest] = (await shown("table")).split("\n");
     expect([header, deleted, newest]).toEqual([
       "REVISION  CHANGE  CREATED  VERSION  LEASE             VALUE",
@@ -44,7 +44,7 @@ describe("versions of a key", () => {
     expect(await shown("table", [])).toBe("");
   });
 
-  test("in JSON, which loses nothing", async () => {
+  test("is printed as JSON without loss, using base64 for binary values", async () => {
     const lines = (await shown("json")).trimEnd().split("\n");
     const key = "k\t";
     const written = { type: "put", key, createRevision: "12", version: 3 };
@@ -57,7 +57,7 @@ describe("versions of a key", () => {
   });
 });
 
-test("numbers, deleted ranges and leases in every form", () => {
+test("prints counts, deleted ranges and leases in the simple, raw, JSON and table formats", () => {
   const forms = ["simple", "raw", "json", "table"] as const;
   expect(forms.map((form) => numberText(form, "count", 3))).toEqual(["3\n", "3", '{"count":3}\n', "COUNT\n3\n"]);
   expect(numberText("json", "oldest", 12n)).toBe('{"oldest":"12"}\n');
@@ -76,7 +76,7 @@ test("numbers, deleted ranges and leases in every form", () => {
   ]);
 });
 
-test("the list of leases", async () => {
+test("prints the list of leases in the simple, JSON and table formats", async () => {
   const lease = { id: "00000000075bcd15", owner: "ab", seconds: 60, leftMs: 41_999 };
   const shown = async (format: "simple" | "json" | "table") => {
     const io = testIo();
@@ -88,15 +88,15 @@ test("the list of leases", async () => {
   expect(await shown("table")).toBe("LEASE             SECONDS  LEFT  CLIENT\n00000000075bcd15  60       41    ab\n");
 });
 
-describe("a lease that is kept", () => {
+describe("lease keep-alive", () => {
   const timeout = new QuorateError("TIMEOUT", "no answer");
-  /** Keeps a lease of 9 ms, so that its renewals are due at once. `answer` gets the number of each renewal. */
+  /** Keeps a 9 ms lease alive, so that renewals are due immediately. `answer` gets the number of each renewal. */
   const keep = (answer: (renewal: number) => number, asked = new AbortController()) => {
     let renewals = 0;
     return { asked, ended: keepOn(async () => answer(++renewals), 0.009, asked.signal) };
   };
 
-  test("is renewed until it is asked to stop", async () => {
+  test("renews the lease until it is aborted", async () => {
     const it = keep((renewal) => {
       if (renewal === 3) it.asked.abort();
       return 9;
@@ -104,7 +104,7 @@ describe("a lease that is kept", () => {
     await it.ended;
   });
 
-  test("is over as soon as an answer says so", async () => {
+  test("fails as soon as a renewal returns LEASE_NOT_FOUND", async () => {
     const over = new QuorateError("LEASE_NOT_FOUND", "over");
     const answer = vi.fn((renewal: number) => {
       if (renewal === 2) throw over;
@@ -114,7 +114,7 @@ describe("a lease that is kept", () => {
     expect(answer).toHaveBeenCalledTimes(2);
   });
 
-  test("counts as lost when nobody has answered for its full time", async () => {
+  test("gives up with the timeout error when no renewal succeeds for a whole TTL", async () => {
     const it = keep(() => {
       throw timeout;
     });

@@ -40,7 +40,7 @@ function newCluster(level: number = LEVEL_6, policy: Record<string, string> = {}
   return { kv, folder, cluster, network, listed: async () => (await kv("range")).out };
 }
 
-test("kv export | kv import makes no key permanent by itself", async () => {
+test("kv import skips exported keys with a lease unless --leased-keys permanent is given", async () => {
   const [from, to] = [newCluster(), newCluster()];
   const { id } = JSON.parse((await from.kv("lease grant 600 -o json")).out);
   await from.kv(`put leased 1 --lease ${id}`);
@@ -60,17 +60,20 @@ test.for([
   { level: 6, policy: {}, said: "found", imported: 4 },
   { level: 7, policy: {}, said: "found", imported: 4 },
   { level: 7, policy: { "rule/log/": "append" }, said: "skipped", imported: 1 },
-])("at level $level, rules, quotas and offers are $said", async ({ level, policy, said, imported }) => {
-  const keys = [".quorate/rule/a", ".quorate/quota/*", ".quorate/offer/a", ".quorate/other"];
-  const lines = keys.map((key) => JSON.stringify({ key, value: "1" })).join("\n");
-  expect(await newCluster(level, policy as Record<string, string>).kv("import - -o json", lines)).toMatchObject({
-    code: 0,
-    out: expect.stringContaining(`"imported":${imported},`),
-    err: expect.stringMatching(`^kv: ${said} 3 keys .* imported rules and quotas have no effect`),
-  });
-});
+])(
+  "kv import at level $level reports reserved rule, quota and offer keys as $said",
+  async ({ level, policy, said, imported }) => {
+    const keys = [".quorate/rule/a", ".quorate/quota/*", ".quorate/offer/a", ".quorate/other"];
+    const lines = keys.map((key) => JSON.stringify({ key, value: "1" })).join("\n");
+    expect(await newCluster(level, policy as Record<string, string>).kv("import - -o json", lines)).toMatchObject({
+      code: 0,
+      out: expect.stringContaining(`"imported":${imported},`),
+      err: expect.stringMatching(`^kv: ${said} 3 keys .* imported rules and quotas have no effect`),
+    });
+  },
+);
 
-test("an import waits for as long as the history is full", async () => {
+test("kv import keeps retrying while the cluster answers HISTORY_FULL", async () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   let refusals = 10;
@@ -83,7 +86,7 @@ test("an import waits for as long as the history is full", async () => {
   expect(await importing).toEqual({ imported: 1, repeated: 0 });
 });
 
-describe("files of other programs", () => {
+describe("kv import of files from etcdctl and Consul", () => {
   const kvs = [
     { key: base64("a"), value: base64('"}]'), version: 1 },
     { key: base64("empty") },
@@ -105,7 +108,7 @@ describe("files of other programs", () => {
     ],
     ["two runs of etcdctl", `{"header":{"revision":5}}\n${JSON.stringify(etcdctl)}\n`, "2000000001"],
     ["consul", JSON.stringify(consul, null, "\t"), "1"],
-  ] as const)("%s", async ([, file, revision]) => {
+  ] as const)("imports the keys, except leased ones, from the output of %s", async ([, file, revision]) => {
     const { kv, listed } = newCluster();
     expect(await kv("import -", file)).toMatchObject({
       code: 0,
@@ -115,7 +118,7 @@ describe("files of other programs", () => {
     expect(JSON.parse((await kv("get a -o json")).out).modRevision).toBe(revision);
   });
 
-  test("a file may arrive byte by byte", async () => {
+  test("parses input that arrives one byte at a time", async () => {
     async function* stream() {
       for (const byte of utf8(JSON.stringify(etcdctl))) yield Uint8Array.of(byte);
     }
@@ -146,14 +149,14 @@ describe("files of other programs", () => {
     [JSON.stringify([consul[0], "b"]), 2, "data other than a list of records"],
     ["QSNAP1", 2, "kv init --from-snapshot"],
     [Buffer.from("1f8b08", "hex"), 2, "gunzip"],
-  ] as const)("case %#: the user learns what is wrong with a file", async ([file, code, text]) => {
+  ] as const)("explains what is wrong with a malformed or incomplete file (case %#)", async ([file, code, text]) => {
     expect(await newCluster().kv("import -", file)).toMatchObject({ code, err: expect.stringContaining(text) });
   });
 
   type Fields = Readonly<Record<string, unknown>>;
   const lines = (records: readonly Fields[]): string => records.map((record) => JSON.stringify(record)).join("\n");
-  /** What each advised command makes of the records. */
-  const FOLLOWED: Readonly<Record<string, (records: readonly Fields[]) => string>> = {
+  /** The effect of each suggested command on the records. */
+  const CONVERSIONS: Readonly<Record<string, (records: readonly Fields[]) => string>> = {
     "jq -c '.[]'": lines,
     "jq -s .": (records) => JSON.stringify(records),
     "jq 'map({flags: 0} + .)'": (records) => JSON.stringify(records.map((record) => ({ flags: 0, ...record }))),
@@ -170,17 +173,17 @@ describe("files of other programs", () => {
     { as: "a list", record: { key: "host", valueBase64: value } },
     { as: "lines", record: { key: "host", flags: 0, value } },
     { as: "lines", record: { key: base64("host"), value, mod_revision: 2 } },
-  ])("the first advice for $record in $as stores the decoded value", async ({ as, record }) => {
+  ])("suggests a conversion that makes $record, given as $as, import correctly", async ({ as, record }) => {
     const { kv, listed } = newCluster();
     const { code, err } = await kv("import -", as === "lines" ? lines([record]) : JSON.stringify([record]));
     expect(code).toBe(2);
-    const advised = Object.keys(FOLLOWED).filter((command) => err.includes(command));
+    const advised = Object.keys(CONVERSIONS).filter((command) => err.includes(command));
     const [first = ""] = advised.sort((a, b) => err.indexOf(a) - err.indexOf(b));
-    expect(await kv("import -", FOLLOWED[first]?.([record]))).toMatchObject({ code: 0 });
+    expect(await kv("import -", CONVERSIONS[first]?.([record]))).toMatchObject({ code: 0 });
     expect(await listed()).toBe("host\tdb.example\n");
   });
 
-  test("a page of etcd's keys is an incomplete import, and all pages together are a complete one", async () => {
+  test("reports a single page of etcd's keys as an incomplete import, and all pages as complete", async () => {
     const pages = [
       { ...etcdctl, kvs: kvs.slice(0, 1), more: true },
       { ...etcdctl, kvs: kvs.slice(1), count: 2 },
@@ -191,7 +194,7 @@ describe("files of other programs", () => {
     expect((await kv("import -", lines(pages))).out).not.toContain("incomplete");
   });
 
-  test("a file from --keys-only overwrites values only after a warning, and at a terminal after a question", async () => {
+  test("warns before a --keys-only file empties existing values, and asks for confirmation at a terminal", async () => {
     const { kv, folder, listed } = newCluster();
     const file = folder.in("keys.json");
     writeFileSync(file, JSON.stringify({ ...etcdctl, kvs: [{ key: base64("a") }], count: 1 }));
@@ -204,13 +207,16 @@ describe("files of other programs", () => {
     expect((await kv(`import ${file}`)).err).not.toContain("overwrite");
   });
 
-  test.for(['{"key":"a","value":""}', '[{"key":"a","flags":0,"value":null}]'])("%s gets a warning", async (file) => {
-    const { kv } = newCluster();
-    await kv("put a 1");
-    expect((await kv("import -", file)).err).toContain("overwrite values with empty ones");
-  });
+  test.for(['{"key":"a","value":""}', '[{"key":"a","flags":0,"value":null}]'])(
+    "warns that %s would overwrite a value with an empty one",
+    async (file) => {
+      const { kv } = newCluster();
+      await kv("put a 1");
+      expect((await kv("import -", file)).err).toContain("overwrite values with empty ones");
+    },
+  );
 
-  test("a cluster that cannot begin above etcd's revision gets no keys, unless the user accepts this", async () => {
+  test("imports nothing if the cluster cannot start above etcd's revision, unless --keep-revision is given", async () => {
     const { kv, listed } = newCluster(LEVEL_4);
     expect(await kv("import -", JSON.stringify(etcdctl))).toMatchObject({
       code: 4,
@@ -221,7 +227,7 @@ describe("files of other programs", () => {
   });
 });
 
-describe("--from-etcd", () => {
+describe("kv import --from-etcd", () => {
   const [HOLDER, WAITER, ENDED, RESERVED] = [
     "00000000000000f2",
     "00000000000000f1",
@@ -265,7 +271,7 @@ describe("--from-etcd", () => {
     return { ...target, io, arrival, copy: () => copyEtcd({ kv, etcd, bounds: ALL_KEYS, arrival, io }) };
   }
 
-  test("keys keep their leases, a lock keeps its holder, and the copy can be repeated", async () => {
+  test("preserves leases and the order of lock holder and waiter, and can be run again", async () => {
     const { kv, io, copy } = await moving("lease");
     await kv("put own 1");
     for (const _ of ["first", "again"]) {
@@ -295,37 +301,43 @@ describe("--from-etcd", () => {
   test.for([
     ["skip", 1],
     ["permanent", 5],
-  ] as const)("--leased-keys %s", async ([leasedKeys, count]) => {
+  ] as const)("copies no leases with --leased-keys %s", async ([leasedKeys, count]) => {
     const { kv, copy } = await moving(leasedKeys);
     expect(await copy()).toMatchObject({ imported: count, leases: 0, equal: count });
     expect((await kv("export")).out).not.toContain("lease");
   });
 
   test.for([
-    ["another value", { ...entry("a", 2), value: utf8("w") }],
-    ["another lease", entry("a", 2, HOLDER)],
+    ["a different value", { ...entry("a", 2), value: utf8("w") }],
+    ["a different lease", entry("a", 2, HOLDER)],
     ["a missing key", entry("b", 2)],
-  ] as const)("the comparison finds %s", async ([, first]) => {
+  ] as const)("fails if the final comparison with etcd finds %s", async ([, first]) => {
     const { copy } = await moving("lease", [first, ...entries.slice(1)]);
     await expect(copy()).rejects.toThrow(`differs from etcd in 1 key (${Buffer.from(first.key)})`);
   });
 
-  test.for([[["/service"]], [null]] as const)("v2 keys (%j) make the import incomplete", async ([keys]) => {
-    const { io, arrival, copy } = await moving("skip", entries, { v2Keys: async () => keys && [...keys] });
-    await copy();
-    expect([arrival.incomplete, io.err()]).toEqual([true, expect.stringContaining("v2 keys are neither copied")]);
-  });
+  test.for([[["/service"]], [null]] as const)(
+    "is reported as incomplete if etcd has or may have v2 keys (%j)",
+    async ([keys]) => {
+      const { io, arrival, copy } = await moving("skip", entries, { v2Keys: async () => keys && [...keys] });
+      await copy();
+      expect([arrival.incomplete, io.err()]).toEqual([true, expect.stringContaining("v2 keys are neither copied")]);
+    },
+  );
 
   test.for([
     [0, "only v2 keys"],
     [9, "counted 9 keys, but sent only 5"],
-  ] as const)("the import fails if it does not see the keys; etcd counts %i", async ([count, text]) => {
-    const { copy } = await moving("skip", entries, {
-      count: async () => ({ count, revision: 6, cluster: "0123456789abcdef" }),
-      v2Keys: async () => ["/service"],
-    });
-    await expect(copy()).rejects.toThrow(text);
-  });
+  ] as const)(
+    "fails if etcd has only v2 keys or sends fewer keys than it counted (count %i)",
+    async ([count, text]) => {
+      const { copy } = await moving("skip", entries, {
+        count: async () => ({ count, revision: 6, cluster: "0123456789abcdef" }),
+        v2Keys: async () => ["/service"],
+      });
+      await expect(copy()).rejects.toThrow(text);
+    },
+  );
 
   /** Fails after `answers` answers. */
   function member(url: string, answers: number, cluster = "01"): Endpoint {
@@ -352,7 +364,7 @@ describe("--from-etcd", () => {
     return read;
   }
 
-  test("the copy continues at the next endpoint of the same cluster, and an error names every endpoint", async () => {
+  test("fails over to the next endpoint of the same cluster, and names every endpoint if all fail", async () => {
     const failing = (): Endpoint[] => [member("down", 0), member("dying", 3), member("foreign", 9, "02")];
     expect(await readFrom(...failing(), member("healthy", 9))).toEqual(entries);
     await expect(readFrom(...failing())).rejects.toThrow(
@@ -360,7 +372,7 @@ describe("--from-etcd", () => {
     );
   });
 
-  test("endpoints and users are written as for etcdctl", () => {
+  test("parses endpoints and credentials in etcdctl's syntax", () => {
     const urls = ["etcd", "[::1]:2479", "https://a:1/"].map((text) => clientOptionsOf(text, {}, {}).url);
     expect(urls).toEqual(["http://etcd:2379", "http://[::1]:2479", "https://a:1"]);
     expect(clientOptionsOf("a", {}, { ETCDCTL_USER: "root:p:w" }).user).toEqual({ name: "root", password: "p:w" });
@@ -369,7 +381,7 @@ describe("--from-etcd", () => {
   });
 });
 
-test("an import of what kv range prints says that it knows no leases", async () => {
+test("kv import warns that the output of kv range contains no leases", async () => {
   const { kv } = newCluster();
   await kv("put a 1");
   const { out } = await kv("range -o json");

@@ -17,7 +17,7 @@ const folder = folderPerTest();
 const mode = (path: string): string => (statSync(path).mode & 0o777).toString(8);
 
 describe("kv init", () => {
-  test("writes every file with its mode, and configurations that load", async () => {
+  test("writes all files with the correct permissions, and replica configurations that load", async () => {
     const dir = folder.in("cluster");
     const { code, out, err } = await kv(["init", "--replicas", "7", "--dir", dir, "--base-port", "7200"]);
     expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -41,14 +41,14 @@ describe("kv init", () => {
     { asked: [], levels: LEVEL_NEWEST },
     { asked: ["--level", "1"], levels: 1 },
     { asked: ["--level", "0"], levels: 0 },
-  ])("a new cluster raises its level $levels times at its beginning with $asked", async ({ asked, levels }) => {
+  ])("prepares $levels initial level upgrades with the options $asked", async ({ asked, levels }) => {
     const dir = folder.in("cluster");
     expect((await kv(["init", "--dir", dir, ...asked])).code).toBe(0);
     const { cluster, dataDir } = loadServerConfig(join(dir, "replica-3", "node.yaml"), { env: {} });
     expect(readFoundingUpgrades(nodeCrypto, dataDir, cluster)).toHaveLength(levels);
   });
 
-  test("crash mode: three replicas unless told otherwise, a majority is a quorum", async () => {
+  test("with --mode cft defaults to three replicas and uses majority quorums", async () => {
     const dir = folder.in("crash");
     const { code, out } = await kv(["init", "--mode", "cft", "--dir", dir]);
     expect({ code, created: out.split("\n")[0] }).toEqual({
@@ -64,20 +64,20 @@ describe("kv init", () => {
     expect(await kv(["init", "--mode", "raft", "--dir", folder.in("none")])).toMatchObject({ code: 2 });
   });
 
-  test("the malicious fault model is named, as kv status names it", async () => {
+  test("prints the fault model and rotation when --fault-model malicious is given", async () => {
     const dir = folder.in("wary");
     const { out } = await kv(["init", "--dir", dir, "--fault-model", "malicious"]);
     expect(out).toContain(`created ${dir}: n=4 f=1 quorum=3 mode=bft fault-model=malicious rotation=1000\n`);
   });
 
-  test("kv dev does not change the mode of a cluster that is there", async () => {
+  test("kv dev refuses to change the mode of an existing cluster", async () => {
     const dir = folder.in("there");
     await kv(["init", "--mode", "cft", "--dir", dir]);
     const { code, err } = await kv(["dev", "--mode", "bft", "--dir", dir]);
     expect({ code, err }).toMatchObject({ code: 2, err: expect.stringContaining("a cluster in cft mode, not bft") });
   });
 
-  test("hosts, listed clients and signed requests go to the cluster file", async () => {
+  test("writes hosts, listed clients and --signed-requests to the cluster file", async () => {
     const dir = folder.in("c");
     const hosts = ["10.0.0.1", "db-2.example", "::1", "10.0.0.4"];
     const { code } = await kv([
@@ -106,7 +106,7 @@ describe("kv init", () => {
     [["--fault-model", "malicious"], { faultModel: "malicious", rotation: ROTATION_DEFAULT, signedRequests: true }],
     [["--fault-model", "malicious", "--rotation", "5"], { faultModel: "malicious", rotation: 5, signedRequests: true }],
     [["--fault-model", "plain"], { signedRequests: false }],
-  ])("%j goes to the cluster file, and turns signed requests on if it needs them", async (flags, expected) => {
+  ])("writes %j to the cluster file, enabling signed requests where required", async (flags, expected) => {
     const dir = folder.in("c");
     expect((await kv(["init", "--dir", dir, ...flags])).code).toBe(0);
     const file = parseClusterFile(readFileSync(join(dir, "cluster.json"), "utf8"), "cluster.json");
@@ -119,21 +119,21 @@ describe("kv init", () => {
     expect(clusterOf(nodeCrypto, file).view.faultModel).toBe(file.faultModel ?? "plain");
   });
 
-  test("two clusters share no secret and no id", async () => {
+  test("gives two clusters different ids", async () => {
     for (const name of ["a", "b"]) await kv(["init", "--dir", folder.in(name), "--replicas", "1"]);
     const [a, b] = ["a", "b"].map((name) => readFileSync(folder.in(`${name}/cluster.json`), "utf8"));
     const ids = [a, b].map((text) => clusterOf(nodeCrypto, parseClusterFile(text ?? "", "")).id);
     expect(ids[0]).not.toBe(ids[1]);
   });
 
-  test("fewer than four replicas work, with a warning", async () => {
+  test("accepts fewer than four replicas, with a warning that no fault is tolerated", async () => {
     const { code, out, err } = await kv(["init", "--dir", folder.in("c"), "--replicas", "3", "-o", "json"]);
     expect(code).toBe(0);
     expect(JSON.parse(out)).toMatchObject({ replicas: 3, f: 0, quorum: 2 });
     expect(err).toMatch(/^kv: warning: 3 replicas cannot tolerate any faults \(f=0\).*\n$/);
   });
 
-  test("a directory with files is refused and left alone; an empty one, such as a volume, is filled", async () => {
+  test("refuses a non-empty directory without touching it, but accepts one with only lost+found", async () => {
     const dir = folder.in("taken");
     mkdirSync(join(dir, "lost+found"), { recursive: true });
     writeFileSync(join(dir, "precious"), "x");
@@ -160,7 +160,7 @@ describe("kv init", () => {
     [["--fault-model", "kind"], /choices are plain, malicious/],
     [["--rotation", "5"], /only with --fault-model malicious/],
     [["--fault-model", "malicious", "--rotation", "0"], /integer from 1/],
-  ])("%j is refused and leaves nothing", async (flags, reason) => {
+  ])("rejects %j and creates no files", async (flags, reason) => {
     const { code, out, err } = await kv(["init", "--dir", folder.in("c"), ...flags]);
     expect({ code, out }).toEqual({ code: 2, out: "" });
     expect(err).toMatch(reason);
@@ -169,14 +169,14 @@ describe("kv init", () => {
     expect(readdirSync(folder.path)).toEqual([]);
   });
 
-  test("spaces around hosts and brackets around addresses are left out", async () => {
+  test("strips spaces around hosts and brackets around IPv6 addresses", async () => {
     const { code } = await kv(["init", "--dir", folder.in("c"), "--host", "10.0.0.1 , h2,[::1], ::2"]);
     expect(code).toBe(0);
     const { members } = JSON.parse(readFileSync(folder.in("c/cluster.json"), "utf8")) as ClusterFile;
     expect(members.map(({ host }) => host)).toEqual(["10.0.0.1", "h2", "::1", "::2"]);
   });
 
-  test("the highest ports fit", async () => {
+  test("accepts the highest base port at which all ports still fit", async () => {
     expect((await kv(["init", "--dir", folder.in("c"), "--base-port", "65503"])).code).toBe(0);
   });
 });

@@ -53,7 +53,7 @@ function exported(change: ProposedChange = { type: "limitClients", maxClients: 9
   return proposalFileText(withApproval(crypto, empty, { administrator: alice, nowMs }));
 }
 
-test("every command that signs a change takes --propose, --note and --valid-for", () => {
+test("commands that sign a change accept --propose, --note and --valid-for, with three known exceptions", () => {
   const below = (command: Command, path: string): [string, string[]][] => [
     [path, command.options.map(({ long }) => long as string)],
     ...command.commands.flatMap((verb) => below(verb, `${path} ${verb.name()}`)),
@@ -80,18 +80,18 @@ test.each([
   [["name", "set", "alice"], "use WHO=NAME"],
   [["proposal", "show", "7f"], "4 to 64 hexadecimal digits"],
   [["approve", "7f3a"], "use: kv proposal approve ID"],
-])("%j is refused before it connects", async (argv, cause) => {
+])("kv %j is rejected before it opens a connection", async (argv, cause) => {
   expect(await kv(...argv)).toMatchObject({ code: 2, err: expect.stringContaining(cause) });
 });
 
-test("two proposals with the same short id: --yes needs the whole id, and lists show it", async () => {
+test("approving a proposal with --yes needs the full id, and colliding short ids are shown in full", async () => {
   const [one, other] = ["7f3a".repeat(16), `${"7f3a".repeat(15)}0000`];
   const short = await kv("proposal", "approve", one.slice(0, 63), "--yes");
   expect(short).toMatchObject({ code: 2, err: expect.stringContaining("--yes needs all 64 digits") });
   expect([shortId(one, [one]), shortId(one, [one, other])]).toEqual(["7f3a7f3a7f3a", one]);
 });
 
-test("a name that two clients have, or that looks like the digits of another, means neither", () => {
+test("rejects a client name as ambiguous if two clients share it or it matches another client's id", () => {
   const keys = ["1".repeat(64), "2".repeat(64), "3".repeat(64), "4".repeat(64)];
   const names = new Map(["bob/app", "bob/app", "44444444"].map((name, at) => [keys[at] as string, name]));
   const meant = (word: string): string => keyMeant(word, { keys, names, what: "client" });
@@ -100,13 +100,13 @@ test("a name that two clients have, or that looks like the digits of another, me
   expect(() => meant("bob")).toThrow("no client has the name bob");
 });
 
-test("an export does not overwrite a key", async () => {
+test("kv proposal export refuses to overwrite a key file", async () => {
   const over = await kv("proposal", "export", "7f3a", folder.in("admin.key"));
   expect(over).toMatchObject({ code: 2, err: expect.stringContaining("is not an exported proposal") });
 });
 
 describe("kv sign for an exported proposal", () => {
-  test("shows it, marks names as unproven, and signs only with consent", async () => {
+  test("shows the proposal, marks its names as unverified, and signs only after confirmation", async () => {
     const text = exported(undefined, { note: "\u001b[2J" });
     writeFileSync(file, text);
     const shown = await kv("sign", file, "--dry-run");
@@ -120,14 +120,14 @@ describe("kv sign for an exported proposal", () => {
     expect((await kv("sign", file, "--yes")).out).toMatch(/has 2 of 2 approvals\n.*kv proposal import /);
   });
 
-  test("puts the summary directly above the question", async () => {
+  test("prints the summary directly above the confirmation prompt", async () => {
     writeFileSync(file, exported());
     const argv = ["--cluster", folder.in("cluster.json"), "sign", file];
     const { err } = await run(argv, { network, terminal: true, stdin: "n\n" });
     expect(err).toMatch(/\nsummary: allow at most 9 clients\n[^\n]*approve this\?/);
   });
 
-  test("refuses what the review refuses, and a risk without --force", async () => {
+  test("refuses a proposal numbered in the future even with --force, and a risky one without --force", async () => {
     const ahead = exported(undefined, { number: (Date.now() + 1_800_000) * 1_000 });
     writeFileSync(file, ahead);
     expect(await kv("sign", file, "--yes", "--force")).toMatchObject({
@@ -144,40 +144,43 @@ describe("kv sign for an exported proposal", () => {
     ["CRLF", (text) => text.replaceAll("\n", "\r\n")],
     ["CR", (text) => text.replaceAll("\n", "\r")],
     [
-      "its fields in another order",
+      "reordered fields",
       (text) =>
         JSON.stringify(Object.fromEntries(Object.entries(JSON.parse(text)).reverse())).replace("{", "{".padEnd(2_000)),
     ],
     ["a BOM", (text) => `\ufeff${text}`],
     ["UTF-16", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
-  ])("takes a file with %s", async (_, saved) => {
+  ])("accepts a file with %s", async (_, saved) => {
     writeFileSync(file, saved(exported()));
     expect(await kv("sign", file, "--yes")).toMatchObject({ code: 0, out: expect.stringContaining("2 of 2") });
   });
 
   test.each<[string, (text: string) => string, string]>([
-    ["cut", (text) => text.slice(0, 500), "is not JSON"],
-    ["cut to its first bytes", (text) => text.slice(0, 9), "is not JSON"],
+    ["truncated", (text) => text.slice(0, 500), "is not JSON"],
+    ["truncated to its first bytes", (text) => text.slice(0, 9), "is not JSON"],
     ["rewrapped", (text) => text.replace(/^.{60}/gm, "$&\n"), "was the file truncated or rewrapped?"],
     ["empty", () => "", "is not JSON"],
     ["quoted by a mail program", (text) => text.replace(/^/gm, "> "), "is not JSON"],
     [
-      "changed",
+      "tampered with",
       (text) => text.replace(/(?<=\[\s*\[\s*"\w{20})\w/, (digit) => (digit === "0" ? "1" : "0")),
       "was changed",
     ],
-    ["of another cluster", (text) => text.replace(hex(cluster.view.cluster), "1".repeat(64)), "another cluster"],
-  ])("refuses a file that is %s with its cause, as import does, and changes nothing", async (_, damaged, cause) => {
-    const text = damaged(exported());
-    writeFileSync(file, text);
-    for (const command of [
-      ["sign", file, "--yes"],
-      ["proposal", "import", file],
-    ]) {
-      expect(await kv(...command)).toMatchObject({ code: 2, out: "", err: expect.stringContaining(cause) });
-    }
-    expect(readFileSync(file, "utf8")).toBe(text);
-  });
+    ["from another cluster", (text) => text.replace(hex(cluster.view.cluster), "1".repeat(64)), "another cluster"],
+  ])(
+    "names the cause for a file that is %s and leaves it unchanged, as does kv proposal import",
+    async (_, damaged, cause) => {
+      const text = damaged(exported());
+      writeFileSync(file, text);
+      for (const command of [
+        ["sign", file, "--yes"],
+        ["proposal", "import", file],
+      ]) {
+        expect(await kv(...command)).toMatchObject({ code: 2, out: "", err: expect.stringContaining(cause) });
+      }
+      expect(readFileSync(file, "utf8")).toBe(text);
+    },
+  );
 
   test("refuses a huge file without reading all of it", async () => {
     for (const beginning of [exported(), "{"]) {

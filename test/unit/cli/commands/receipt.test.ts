@@ -53,7 +53,7 @@ describe("kv receipt", () => {
     expect(await shown("--changes-after 2 --revision 3")).toEqual(["b=x"]);
   });
 
-  test("--file saves it, and -o json has its facts", async () => {
+  test("saves the receipt with --file, and prints its metadata with -o json", async () => {
     const { kv, file, proven } = commands();
     await kv(["put", "a", "1"]);
     expect((await kv(["receipt", "a", "--file", file])).out).toMatch(
@@ -72,13 +72,13 @@ describe("kv receipt", () => {
     "--from b --to a",
     "a --changes-after x",
     "a --changes-after 3 --revision 2",
-  ])("refuses: %s", async (line) => {
+  ])("rejects the arguments '%s' as a usage error", async (line) => {
     const { kv, cluster } = commands();
     expect(await kv(["receipt", ...line.split(" ").filter(Boolean)])).toMatchObject({ code: 2, out: "" });
     expect(cluster.executed).toEqual([]);
   });
 
-  test("a false note goes to FILE.evidence, which kv verify accepts, and earlier evidence stays", async () => {
+  test("saves a replica's conflicting note to FILE.evidence for kv verify, without overwriting earlier evidence", async () => {
     const { kv, cluster, file, proven } = commands();
     await kv(["put", "a", "1"]);
     for (const id of [0, 1, 3]) cluster.lies.set(id, (honest) => saying(honest, { delayMs: 5 }));
@@ -91,8 +91,8 @@ describe("kv receipt", () => {
   });
 });
 
-describe("--receipt", () => {
-  test("a put has the receipt of its revision, with the write as the only ordered request", async () => {
+describe("writes with --receipt", () => {
+  test("a put saves a receipt for its own revision, without an extra ordered request", async () => {
     const { kv, cluster, file, proven } = commands();
     expect(await kv(["put", "a", "1", "--receipt", file])).toEqual({ code: 0, out: "revision 1\n", err: "" });
     expect(proven()).toMatchObject({ kind: "keys", revision: 1n, entries: [{ key: "a", value: "1" }] });
@@ -100,7 +100,7 @@ describe("--receipt", () => {
     expect(readdirSync(folder.path).filter((name) => name.startsWith("."))).toEqual([]);
   });
 
-  test("a deletion shows as a change, and that of an absent key as its absence", async () => {
+  test("a delete's receipt shows the deletion, or the key's absence if it did not exist", async () => {
     const { kv, file, proven } = commands();
     expect((await kv(["delete", "a", "--receipt", file])).code).toBe(1);
     expect(proven()).toMatchObject({ kind: "keys", revision: 0n, entries: [] });
@@ -113,7 +113,7 @@ describe("--receipt", () => {
     expect(proven().entries).toMatchObject([{ key: "p/1" }, { key: "p/2" }]);
   });
 
-  test("a transaction shows its changes, also of many keys, within the prefixes that it writes", async () => {
+  test("a transaction's receipt lists all its changes, with ranges limited to the prefixes that it writes", async () => {
     const { kv, file, proven } = commands();
     const keys = ["a/", "z/"].flatMap((prefix) => Array.from({ length: 30 }, (_, at) => `${prefix}${10 + at}`));
     keys.push(`z/${"z".repeat(4_094)}`);
@@ -128,7 +128,7 @@ describe("--receipt", () => {
     expect(proven().entries.map(({ type }) => type)).toEqual(Array(10).fill("delete"));
   });
 
-  test("a transaction without changes shows the keys that it names, not the change before it", async () => {
+  test("the receipt of a transaction that changes nothing shows the current state of its keys", async () => {
     const { kv, file, proven } = commands();
     await kv(["put", "a", "1"]);
     expect((await kv(["txn", "--receipt", file], "if a missing\nput a 2\nelse\ndelete b\n")).code).toBe(4);
@@ -136,7 +136,7 @@ describe("--receipt", () => {
     expect(proven().get("b")).toBe(null);
   });
 
-  test("nothing is written if the file cannot be", async () => {
+  test("the write is not sent if the receipt file cannot be created", async () => {
     const { kv, cluster, file } = commands();
     const causes = {
       [folder.in("missing/r")]: "no such file or directory",
@@ -159,14 +159,14 @@ describe("--receipt", () => {
   test.each([
     [{ level: 5 }, "below level 6"],
     [{ mode: "cft", n: 3 }, "crash mode"],
-  ] as const)("nothing is written in a cluster that signs nothing: %o", async (options, cause) => {
+  ] as const)("the write is not sent if the cluster cannot sign receipts: %o", async (options, cause) => {
     const { kv, cluster, file } = commands(options);
     const { code, err } = await kv(["put", "a", "1", "--receipt", file]);
     expect([code, cluster.executed, existsSync(file)]).toEqual([4, [], false]);
     expect(err).toMatch(new RegExp(`^kv: nothing was written.*${cause}`));
   });
 
-  test("a false condition leaves no file, and a symbolic link stays one", async () => {
+  test("a failed condition creates no receipt, and saving through a symbolic link keeps the link", async () => {
     const { kv, file, proven } = commands();
     expect((await kv(["put", "a", "1", "--if-revision", "7", "--receipt", file])).code).toBe(4);
     expect(existsSync(file)).toBe(false);
@@ -176,7 +176,7 @@ describe("--receipt", () => {
     expect([proven().revision, lstatSync(folder.in("link")).isSymbolicLink()]).toEqual([1n, true]);
   });
 
-  test("if the replicas do not sign, or the folder vanishes, the message says that the write was made", async () => {
+  test("the error states that the write succeeded if only signing or saving the receipt fails", async () => {
     const { kv, cluster, file } = commands();
     for (const { id } of cluster.replicas) cluster.lies.set(id, declining("NOT_PERMITTED"));
     expect(await kv(["put", "a", "1", "--receipt", file])).toEqual({

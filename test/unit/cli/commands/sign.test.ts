@@ -1,4 +1,4 @@
-/** Administrators who sign together, each on a machine of its own: `--sign-only` and `kv sign`, on fake replicas that order. */
+/** Offline signing by several administrators with `--sign-only` and `kv sign`, on fake replicas. */
 import { existsSync, readFileSync, writeFileSync } from "node:fs";
 import { beforeEach, expect, test } from "vitest";
 import type { Network } from "../../../../client/admin/network.ts";
@@ -55,14 +55,14 @@ test("a change takes effect when the second administrator signs it, and not befo
   expect(late).toMatchObject({ code: 4, err: expect.stringContaining("signed for a view other than") });
 });
 
-test("with -, stdout has only the file, and the message goes to stderr", async () => {
+test("--sign-only - writes the file to stdout and its message to stderr", async () => {
   const { code, out, err } = await as("alice", "view", "set-f", "0", "--yes", "--sign-only", "-");
   expect({ code, err }).toEqual({ code: 0, err: expect.stringContaining("has 1 of the 2 signatures") });
   writeFileSync(order, out);
   expect(await as("bob", "sign", order, "--yes")).toMatchObject({ code: 0, out: "done\n" });
 });
 
-test("grants and revocations can be passed round, and are shown before signing", async () => {
+test("grants and revocations can be signed offline, and kv sign --dry-run shows their content", async () => {
   const keys = hex(publicKeysBytes(newIdentity(crypto)));
   const granted = await as("alice", "client", "grant", "--keys", keys, "--read", "a/", "--sign-only", order);
   expect(granted.code).toBe(0);
@@ -103,7 +103,7 @@ test("--sign-only --expires does not wait for the timeout of an unreachable clus
   expect(virtualMs).toBeLessThan(30_000);
 });
 
-test("limits of the history can be passed round", async () => {
+test("history retention limits can be signed by two administrators, offline or in one command", async () => {
   found(LEVEL_2);
   const limits = ["--seconds", "86400", "--changes", "5000000", "--bytes", "4294967296"];
   expect((await as("alice", "retention", "set", ...limits, "--sign-only", order)).code).toBe(0);
@@ -118,7 +118,7 @@ test("limits of the history can be passed round", async () => {
   expect(missing).toMatchObject({ code: 2, err: expect.stringContaining("--seconds") });
 });
 
-test("a list of addresses is written once enough have signed it, without a quorum", async () => {
+test("an address list is written once enough administrators sign it, even with all replicas down", async () => {
   for (const replica of cluster.replicas) replica.down = true;
   expect((await as("alice", "view", "set-addresses", "0=10.1.0.1")).code).toBe(4);
   expect((await as("alice", "view", "set-addresses", "0=10.1.0.1", "--sign-only", order)).code).toBe(0);
@@ -129,7 +129,7 @@ test("a list of addresses is written once enough have signed it, without a quoru
   expect((await knownMembers({ path, file: cluster.file }))[0]?.host).toBe("10.1.0.1");
 });
 
-test("invalid, missing and foreign files are refused", async () => {
+test("kv sign rejects an invalid file, a missing file and a file for another cluster", async () => {
   writeFileSync(order, "{}");
   expect(await as("bob", "sign", order)).toMatchObject({ code: 2, err: expect.stringContaining("--sign-only") });
   expect(await as("bob", "sign", folder.in("missing"))).toMatchObject({ code: 2 });

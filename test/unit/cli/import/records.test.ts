@@ -1,4 +1,4 @@
-/** The import: everything before a wrong line is in, nothing after it; unknown outcomes are asked about before a repeat. */
+/** The import stops at an invalid line, and resolves an unknown outcome before it retries. */
 import { describe, expect, test } from "vitest";
 import { readerOf } from "../../../../cli/import/files.ts";
 import {
@@ -86,7 +86,7 @@ describe("kv import", () => {
     expect(store.inFlightMax).toBeGreaterThan(100);
   });
 
-  test("large values are bounded by their bytes", async () => {
+  test("limits the bytes in flight when values are large", async () => {
     const store = new Store();
     const large = "x".repeat(300_000);
     await store.import(Array.from({ length: 60 }, (_, at) => line(`k${at}`, large)).join(""));
@@ -94,14 +94,14 @@ describe("kv import", () => {
     expect(store.bytesInFlightMax).toBeLessThan(BYTES_IN_FLIGHT_MAX + 300_010);
   });
 
-  test("of two lines with one key the later wins", async () => {
+  test("keeps the last value when several lines have the same key", async () => {
     const store = new Store();
     const text = Array.from({ length: 500 }, (_, at) => line(`k${at % 3}`, `v${at}`)).join("");
     await store.import(text);
     expect([...store.entries.values()].sort()).toEqual(["v497", "v498", "v499"]);
   });
 
-  test("a wrong line is named; the lines before it are imported, and none after it", async () => {
+  test("stops at an invalid line, reports its number, and imports only the lines before it", async () => {
     const store = new Store();
     const error = await failure(store.import(`${many(16)}{"key":"x"}\n${line("after", "v")}`), CommandExit);
     expect(error.exitCode).toBe(2);
@@ -110,13 +110,13 @@ describe("kv import", () => {
     expect(store.entries.has("after")).toBe(false);
   });
 
-  test("a line that is never finished is named too", async () => {
+  test("reports the number of a line that exceeds the length limit", async () => {
     const store = new Store();
     const error = await failure(store.import(`${line("a", "b")}{"key":"${"k".repeat(11 * 1024 * 1024)}`), CommandExit);
     expect(error.message).toMatch(/^line 2: longer than .* \(1 record was imported before it\)$/);
   });
 
-  test("an unknown outcome that turns out executed is not repeated", async () => {
+  test("does not retry a put whose unknown outcome resolves to executed", async () => {
     const store = new Store();
     store.fail = (key) => (key === "k3" ? unknown(3) : null);
     store.resolve = () => "executed";
@@ -124,7 +124,7 @@ describe("kv import", () => {
     expect(store.puts).toBe(5);
   });
 
-  test("a cancelled put is repeated, and each request is resolved once", async () => {
+  test("retries puts that resolve to cancelled, sharing the outcome query among puts of one request", async () => {
     const store = new Store();
     store.fail = (_, put) => (put <= 5 ? unknown(9) : null);
     expect(await store.import(many(5))).toEqual({ imported: 5, repeated: 5 });
@@ -132,7 +132,7 @@ describe("kv import", () => {
     expect(store.asked.length).toBeLessThan(5);
   });
 
-  test("a put is not repeated while its outcome cannot be resolved", async () => {
+  test("does not retry a put if the query for its outcome times out", async () => {
     const store = new Store();
     store.fail = () => unknown(1);
     store.resolve = () => {
@@ -144,7 +144,7 @@ describe("kv import", () => {
     expect(store.puts).toBe(1);
   });
 
-  test("a put is not repeated if the cluster does not know its outcome either", async () => {
+  test("does not retry a put if the cluster does not know its outcome either", async () => {
     const store = new Store();
     store.fail = (_, put) => (put === 1 ? unknown(1) : null);
     store.resolve = () => "unknown";
@@ -152,7 +152,7 @@ describe("kv import", () => {
     expect(store.puts).toBe(1);
   });
 
-  test("a persistent error ends the import with its code", async () => {
+  test("fails with the error's code when puts keep failing", async () => {
     const store = new Store();
     store.fail = (_, put) => (put > 4 ? new QuorateError("TIMEOUT", "no quorum answers") : null);
     const timeout = await failure(store.import(many(6)), QuorateError);
@@ -162,7 +162,7 @@ describe("kv import", () => {
     expect((await failure(store.import(many(1)), QuorateError)).code).toBe("STORAGE_FULL");
   });
 
-  test("an unexpected error is thrown as it is", async () => {
+  test("rethrows an unexpected error unchanged", async () => {
     const store = new Store();
     store.fail = () => new TypeError("oops");
     await expect(store.import(many(3))).rejects.toThrow(TypeError);

@@ -1,4 +1,4 @@
-/** What the command line understands: durations, numbers, mixes. */
+/** Parsing of command-line values: durations, numbers and workload mixes. */
 import { InvalidArgumentError } from "commander";
 import { describe, expect, test } from "vitest";
 import { parseMix } from "../../../../cli/bench/workload.ts";
@@ -9,18 +9,18 @@ const refuses = (parse: (text: string) => unknown, texts: readonly string[]): vo
   for (const text of texts) expect(() => parse(text), text).toThrow(InvalidArgumentError);
 };
 
-describe("durations", () => {
+describe("durations on the command line", () => {
   test.each([
     ["500ms", 500],
     ["3s", 3_000],
     ["1.5s", 1_500],
     ["1m", 60_000],
     ["24h", 86_400_000],
-  ])("%s", (text, durationMs) => {
+  ])("parses %s", (text, durationMs) => {
     expect(parseDurationMs(text)).toBe(durationMs);
   });
 
-  test("anything else is a usage error", () => {
+  test("rejects malformed and out-of-range durations as usage errors", () => {
     refuses(parseDurationMs, [
       "",
       "3",
@@ -44,20 +44,20 @@ describe("durations", () => {
     [12_340, "12.3 s"],
     [125_000, "2 min 05 s"],
     [3_720_000, "1 h 02 min"],
-  ])("%d ms is shown as %s", (durationMs, text) => {
+  ])("formats %d ms as %s", (durationMs, text) => {
     expect(formatDurationMs(durationMs)).toBe(text);
   });
 });
 
-describe("numbers", () => {
-  test("integers and numbers in range", () => {
+describe("numbers on the command line", () => {
+  test("accepts plain integers and decimals within their range, and rejects other input", () => {
     expect(integerIn({ min: 1, max: 64 })("4")).toBe(4);
     expect(numberIn({ min: 0.1, max: 10 })("2.5")).toBe(2.5);
     refuses(integerIn({ min: 1, max: 64 }), ["0", "65", "4.0", "", " 4", "0x4", "1e1", "four", "NaN"]);
     refuses(numberIn({ min: 0.1, max: 10 }), ["0", "11", "", "-1", ".", "1e0", "Infinity"]);
   });
 
-  test("revisions are positive and exact", () => {
+  test("parses revisions exactly, and accepts only positive safe integers", () => {
     expect(parseRevision("9007199254740991")).toBe(9_007_199_254_740_991n);
     expect(parseExpectation("absent")).toBe("absent");
     expect(parseExpectation("7")).toBe(7n);
@@ -65,7 +65,7 @@ describe("numbers", () => {
     refuses(parseExpectation, ["Absent", "0", ""]);
   });
 
-  test("mixes of puts and gets", () => {
+  test("parses put and get weights, and rejects malformed or all-zero mixes", () => {
     expect(parseMix("put=1,get=0")).toEqual({ put: 1, get: 0 });
     expect(parseMix("get=9")).toEqual({ put: 0, get: 9 });
     expect(parseMix("get=9, put=1")).toEqual({ put: 1, get: 9 });

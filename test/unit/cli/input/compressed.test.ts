@@ -16,11 +16,11 @@ test.each([
   ["zip", "504b03040a0000000000"],
   [undefined, Buffer.from("BZh9 is a key").toString("hex")],
   [undefined, ""],
-])("the format %s", (name, head) => {
+])("detects the compression format from a file's first bytes: %s", (name, head) => {
   expect(compressionOf(Buffer.from(head, "hex"))?.name).toBe(name);
 });
 
-test("every reader of files", async () => {
+test("commands that read a file reject gzip input and name the compression", async () => {
   const stdin = gzipSync("{}");
   const file = folder.in("file.gz");
   writeFileSync(file, stdin, { mode: 0o600 });
@@ -39,10 +39,10 @@ test("every reader of files", async () => {
     ["get", "a", "--cluster", file],
   ]) {
     const { code, out, err } = await kv(argv, { stdin, env: { KV_CLUSTER: folder.in("c/cluster.json") } });
-    expect({ argv, failed: code !== 0, said: out + err }).toEqual({
+    expect({ argv, failed: code !== 0, output: out + err }).toEqual({
       argv,
       failed: true,
-      said: expect.stringContaining("compressed with gzip"),
+      output: expect.stringContaining("compressed with gzip"),
     });
   }
 });

@@ -22,21 +22,21 @@ it.each<[string, (text: string) => unknown]>([
   ["party file", (text) => partyFrom(crypto, utf8(text), "f")],
   ["statement", (text) => orderIn(utf8(text), "f", view.cluster)],
   ["proposal", (text) => readProposalFile(crypto, utf8(text), { name: "f", chain: ViewChain.of(view) })],
-])("a %s has limits on nesting and values", (_, read) => {
+])("rejects a %s with JSON that is nested too deeply or has too many values", (_, read) => {
   expect(() => read(`{"format":${"[".repeat(32)}${"]".repeat(32)}}`)).toThrow("more than 32 levels");
   expect(() => read(`[${"0,".repeat(400_000)}0]`)).toThrow(/has more than \d+/);
 });
 
-it("strings do not count as structure", () => {
+it("the JSON size check ignores brackets, commas and escaped quotes inside strings", () => {
   expect(jsonExcess(JSON.stringify(['",[{'.repeat(50), "\\"]), 2)).toBeNull();
   expect(jsonExcess(JSON.stringify(["\\", 0, 0]), 2)).toBe("has more than 2 values");
 });
 
-it("a long list reports one issue", () => {
+it("schema validation reports only one issue for a list with several invalid items", () => {
   expect(longList(keySchema).safeParse([1, 2, 3]).error?.issues).toHaveLength(1);
 });
 
-it("kv names the limit of a cluster file", async () => {
+it("kv rejects an oversized cluster file and states the size limit", async () => {
   writeFileSync(folder.in("large"), Buffer.alloc(5 * 1024 * 1024));
   expect(await kv(["--cluster", folder.in("large"), "verify", "-"])).toMatchObject({
     code: 2,

@@ -1,4 +1,4 @@
-/** Records as JSON lines: any bytes come back; a wrong line is refused with its reason. */
+/** Records as JSON lines: any bytes round-trip, and an invalid line is rejected with its reason. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
@@ -20,12 +20,12 @@ const roundTrip = (key: Uint8Array, value: Uint8Array): void => {
   expect(Buffer.compare(record.value, value)).toBe(0);
 };
 
-describe("records", () => {
-  test("any bytes round-trip", () => {
+describe("JSONL records", () => {
+  test("round-trip any key and value bytes", () => {
     fc.assert(fc.property(fc.uint8Array({ minLength: 1, maxLength: 60 }), fc.uint8Array({ maxLength: 60 }), roundTrip));
   });
 
-  test("any text round-trips, byte order marks and separators included", () => {
+  test("round-trip any text, including byte order marks and line separators", () => {
     fc.assert(
       fc.property(fc.string({ unit: "binary", minLength: 1, maxLength: 20 }), fc.string({ unit: "binary" }), (k, v) =>
         roundTrip(utf8(k), utf8(v)),
@@ -34,14 +34,14 @@ describe("records", () => {
     roundTrip(utf8("\ufeffkey"), utf8("\ufeff\u2028\u0000\r\n"));
   });
 
-  test("the largest record fits a line", () => {
+  test("fit within the line limit at the maximum key and value size", () => {
     const key = new Uint8Array(KEY_BYTES_MAX);
     const value = new Uint8Array(VALUE_BYTES_MAX);
     expect(utf8(recordLine({ key, value })).length).toBeLessThan(LINE_BYTES_MAX);
     roundTrip(key, value);
   });
 
-  test("what kv range -o json prints can be imported", () => {
+  test("can be parsed from the output of kv range -o json", () => {
     const line = utf8('{"key":"k","value":"v","createRevision":"1","modRevision":"2","version":2}');
     expect(parseRecordLine(line)).toEqual({ key: utf8("k"), value: utf8("v") });
   });
@@ -67,12 +67,12 @@ describe("records", () => {
     ['{"key":"\\ud800","value":"v"}', /surrogate/],
     [`{"key":"${"k".repeat(KEY_BYTES_MAX + 1)}","value":"v"}`, /the maximum is 4096/],
     [`{"key":"k","value":"${"v".repeat(VALUE_BYTES_MAX + 1)}"}`, /the maximum is 1572864/],
-  ])("%.60s is refused", (line, reason) => {
+  ])("are rejected with a reason: %.60s", (line, reason) => {
     expect(() => parseRecordLine(utf8(line))).toThrow(LineError);
     expect(() => parseRecordLine(utf8(line))).toThrow(reason);
   });
 
-  test("bytes that are not UTF-8 are refused, not replaced", () => {
+  test("are rejected if they contain invalid UTF-8", () => {
     const line = Buffer.concat([utf8('{"key":"k","value":"'), Uint8Array.of(0xff), utf8('"}')]);
     expect(() => parseRecordLine(line)).toThrow(/not UTF-8/);
   });
@@ -90,8 +90,8 @@ async function linesOf(chunks: readonly Uint8Array[]): Promise<string[]> {
   return lines;
 }
 
-describe("lines", () => {
-  test("are the same wherever the input is cut", async () => {
+describe("the JSONL line reader", () => {
+  test("returns the same lines however the input is chunked", async () => {
     const text = fc.array(fc.constantFrom("a", "b", "\n", "\r"), { maxLength: 30 }).map((parts) => parts.join(""));
     await fc.assert(
       fc.asyncProperty(text, fc.array(fc.nat(30), { maxLength: 6 }), async (input, cuts) => {
@@ -105,22 +105,22 @@ describe("lines", () => {
     );
   });
 
-  test("a byte order mark at the start is passed over", async () => {
+  test("skips a leading byte order mark", async () => {
     expect(await linesOf([Uint8Array.of(0xef, 0xbb, 0xbf), utf8("a\nb")])).toEqual(["a", "b"]);
   });
 
-  test("are read from UTF-16, unless it is damaged", async () => {
+  test("decodes UTF-16, and rejects damaged UTF-16", async () => {
     const text = Buffer.from("\ufeffa\r\nb", "utf16le");
     expect(await linesOf([text.subarray(0, 1), text.subarray(1, 4), text.subarray(4)])).toEqual(["a", "b"]);
     await expect(linesOf([Uint8Array.of(0xff, 0xfe, 0, 0xd8, 0x0a, 0)])).rejects.toThrow(/damaged UTF-16/);
   });
 
-  test("one that never ends is refused before it fills the memory", async () => {
+  test("rejects a line that exceeds the length limit", async () => {
     const endless = Array.from({ length: 11 }, () => new Uint8Array(1024 * 1024));
     await expect(linesOf(endless)).rejects.toThrow(/longer than/);
   });
 
-  test("of white space are blank", () => {
+  test("treats a whitespace-only line as blank", () => {
     expect(isBlank(utf8(" \t\r"))).toBe(true);
     expect(isBlank(utf8(" {"))).toBe(false);
   });

@@ -18,16 +18,16 @@ test.each([
   [["range", "--to", ""], "--to is empty"],
   [["export", "--prefix", ""], "--prefix is empty"],
   [["lock", "name", "--", ""], "COMMAND is empty"],
-])("kv %j is refused with its cause", async (argv, cause) => {
+])("kv %j is rejected with a message that names the scripting mistake", async (argv, cause) => {
   expect(await kv(argv)).toMatchObject({ code: 2, err: expect.stringContaining(cause) });
 });
 
-test("a faulty variable is named", async () => {
+test("names the environment variable whose value ends with a carriage return", async () => {
   const { err } = await kv(["get", "k"], { env: { KV_CLUSTER: "cluster.json\r" } });
   expect(err).toContain("KV_CLUSTER ends with a carriage return");
 });
 
-test("only keys, prefixes, free text and etcd's credentials accept an empty value without a parser", () => {
+test("of the free-form options, only --note, --keys and the etcd credentials accept an empty value", () => {
   const all = (command: Command): Command[] => [command, ...command.commands.flatMap(all)];
   const accepted = new Set<string | undefined>();
   for (const command of all(buildProgram(testIo(), () => undefined))) {
@@ -60,7 +60,7 @@ test.each([
   expect(() => readSettings(null, { env: { [name]: value } })).toThrow(`${name} ${cause}`);
 });
 
-test("JSON in a pipe is ASCII and has the same meaning; on a terminal it stays readable", async () => {
+test("JSON output escapes non-ASCII characters in a pipe, but not on a terminal", async () => {
   const line = `${JSON.stringify({ key: "köln", value: "900 € 🙂" })}\n`;
   const [pipe, terminal] = [testIo(), testIo({ terminal: true })];
   for (const io of [pipe, terminal]) await writeOut({ ...io, escapesJson: () => true, isVerbatim: () => true }, line);

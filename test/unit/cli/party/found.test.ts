@@ -38,7 +38,7 @@ const edit = (dir: string, file: string, from: string | RegExp, to: string): voi
   writeFileSync(parties.of(dir, file), text(dir, file).replace(from, to));
 };
 
-/** Alice's founding ends with this cause, and changes nothing. */
+/** Expects Alice's `kv party found` to fail with this message and change nothing. */
 async function expectRefused(why: RegExp, files?: readonly string[], ...options: string[]): Promise<void> {
   const before = parties.contents("alice");
   expect(await parties.found("alice", files, ...options)).toEqual({
@@ -49,7 +49,7 @@ async function expectRefused(why: RegExp, files?: readonly string[], ...options:
   expect(parties.contents("alice")).toEqual(before);
 }
 
-/** A file with valid signatures, which its maker has shaped. */
+/** A crafted party file with valid signatures. */
 function forged(party: Partial<NewParty>, change: Partial<Record<Role, Partial<Identity>>> = {}): string {
   const address = { host: "mallory.example", clientPort: 1, peerPort: 2, adminPort: 3 };
   const identities = byRole((role) => ({ ...newIdentity(nodeCrypto), ...change[role] }));
@@ -58,15 +58,17 @@ function forged(party: Partial<NewParty>, change: Partial<Record<Role, Partial<I
   return parties.folder.in("forged.json");
 }
 
-function orders<T>(items: readonly T[]): T[][] {
+function permutations<T>(items: readonly T[]): T[][] {
   if (items.length <= 1) return [[...items]];
-  return items.flatMap((item, at) => orders(items.filter((_, other) => other !== at)).map((rest) => [item, ...rest]));
+  return items.flatMap((item, at) =>
+    permutations(items.filter((_, other) => other !== at)).map((rest) => [item, ...rest]),
+  );
 }
 
-describe("one round", () => {
-  test("all orders of the party files give equal bytes, at every party, with or without its own file", async () => {
+describe("kv party found", () => {
+  test("writes identical files at every party, for any order of party files, with or without its own", async () => {
     const written = new Set<string>();
-    for (const [at, order] of orders(NAMES).entries()) {
+    for (const [at, order] of permutations(NAMES).entries()) {
       const own = NAMES[at % 4] as string;
       for (const file of ["charter.json", "cluster.json"]) rmSync(parties.of(own, file), { force: true });
       const files = order.filter((name) => at % 3 > 0 || name !== own).map((name) => parties.file(name));
@@ -79,7 +81,7 @@ describe("one round", () => {
     expect(replicas[2]?.listen).toMatchObject({ host: "carol.example", adminHost: "127.0.0.1" });
   });
 
-  test("the output has the parties, the settings and 40 digits of the genesis digest", async () => {
+  test("prints the parties, the settings and a fingerprint of 40 digits of the genesis digest", async () => {
     const { out } = await parties.foundWith("bob");
     const { genesis, view } = clusterOf(nodeCrypto, readClusterFile(parties.of("bob", "cluster.json")));
     const fingerprint = await parties.fingerprint("bob");
@@ -91,7 +93,7 @@ describe("one round", () => {
     expect(json).toMatchObject({ fingerprint, written: "unchanged", replica: 1, settings: { threshold: 3 } });
   });
 
-  test("no secret is in a public file or the output, and only the owner can read one", async () => {
+  test("keeps secrets out of public files and output, and makes key files readable only by their owner", async () => {
     const { out, err } = await parties.foundWith("alice");
     const contents = parties.contents("alice");
     const modes = Object.entries(contents).map(([name, content]) => `${name} ${content.slice(0, 3)}`);
@@ -99,19 +101,23 @@ describe("one round", () => {
       ...["admin.key 600", "alice.party.json 644", "charter.json 644", "client.key 600", "cluster.json 644"],
       ...["data 700", "data/founding.json 600", "node.yaml 600", "replica.key 600"],
     ]);
-    const said = [out, err, ...Object.entries(contents).flatMap(([name, all]) => (name.endsWith(".key") ? [] : all))];
+    const published = [
+      out,
+      err,
+      ...Object.entries(contents).flatMap(([name, all]) => (name.endsWith(".key") ? [] : all)),
+    ];
     for (const role of ["replica", "admin", "client"]) {
       const { signSeed, boxSecret } = JSON.parse(text("alice", `${role}.key`));
-      for (const secret of [signSeed, boxSecret]) expect(said.join()).not.toContain(secret);
+      for (const secret of [signSeed, boxSecret]) expect(published.join()).not.toContain(secret);
     }
   });
 
-  test("the administrator's key may be offline", async () => {
+  test("works without the administrator's key file", async () => {
     rmSync(parties.of("alice", "admin.key"));
     expect((await parties.foundWith("alice")).code).toBe(0);
   });
 
-  test("every setting changes the charter and the fingerprint", async () => {
+  test("produces a different charter and fingerprint for each setting", async () => {
     const choices = ["--threshold 2", "--faults 0", "--mode cft", "--signed-requests", "--fault-model malicious"];
     choices.push("--fault-model malicious --rotation 5", "--clients all", "--clients none", "--clients open");
     const charters = new Set<string>();
@@ -129,14 +135,14 @@ describe("one round", () => {
     ["--threshold 4", /once 1 of 4 parties refuse/],
     ["--mode cft", /can falsify everything/],
     ["--clients open", /the cluster is open/],
-  ])("%s warns", async (options, warning) => {
+  ])("warns about the risk of %s", async (options, warning) => {
     expect(await parties.foundWith("alice", ...options.split(" "))).toMatchObject({
       code: 0,
       err: expect.stringMatching(warning),
     });
   });
 
-  test("three parties are told that they tolerate no fault", async () => {
+  test("warns that three parties tolerate no fault", async () => {
     const { err } = await parties.found("alice", [parties.file("bob"), parties.file("carol")]);
     expect(err).toMatch(/f=0\); that requires 4 parties, and there are 3/);
   });
@@ -148,11 +154,11 @@ describe("one round", () => {
     ["--rotation 5", /only with --fault-model malicious/],
     ["--keep", /only with --from-snapshot/],
     ["--from-snapshot s", /needs --cluster/],
-  ])("%s is refused", (options, why) => expectRefused(why, undefined, ...options.split(" ")));
+  ])("rejects %s", (options, why) => expectRefused(why, undefined, ...options.split(" ")));
 });
 
-describe("a second run", () => {
-  test("replaces a founding that never ran, and keeps what the operator has set", async () => {
+describe("running kv party found again", () => {
+  test("replaces a cluster that never started, and keeps the operator's edits to node.yaml", async () => {
     await parties.found("dave", [parties.file("alice")]);
     edit("dave", "node.yaml", "logLevel: info", "logLevel: warn # quiet");
     expect((await parties.foundWith("dave")).out).toMatch(/^replaced the previously founded cluster/);
@@ -160,7 +166,7 @@ describe("a second run", () => {
     expect(text("dave", "data/founding.json")).toContain(JSON.parse(text("dave", "cluster.json")).clusterId);
   });
 
-  test("refuses another founding once the replica has started, also after it has lost its disk", async () => {
+  test("refuses different settings once the replica has started, even after its data directory is lost", async () => {
     await parties.foundWith("alice");
     mkdirSync(parties.of("alice", "data/journal"));
     await expectRefused(
@@ -173,20 +179,23 @@ describe("a second run", () => {
     await expectRefused(/has started/, undefined, "--threshold", "2");
   });
 
-  test.each(["charter.json", "cluster.json"])("restores %s, but never allows a second first start", async (lost) => {
-    await parties.foundWith("alice");
-    rmSync(parties.of("alice", "data"), { recursive: true });
-    const before = parties.contents("alice");
-    rmSync(parties.of("alice", lost));
-    expect((await parties.foundWith("alice")).out).toMatch(/^this cluster was already founded/);
-    expect(parties.contents("alice")).toEqual(before);
-  });
+  test.each(["charter.json", "cluster.json"])(
+    "restores a lost %s without recreating the data directory",
+    async (lost) => {
+      await parties.foundWith("alice");
+      rmSync(parties.of("alice", "data"), { recursive: true });
+      const before = parties.contents("alice");
+      rmSync(parties.of("alice", lost));
+      expect((await parties.foundWith("alice")).out).toMatch(/^this cluster was already founded/);
+      expect(parties.contents("alice")).toEqual(before);
+    },
+  );
 });
 
-describe("whoever carries a party file", () => {
+describe("an attacker who relays party files", () => {
   const others = (): string[] => ["bob", "carol", "dave"].map((name) => parties.file(name));
 
-  test("can exchange it for an own one, but cannot pass the fingerprints", async () => {
+  test("can substitute a forged party file, but the parties' fingerprints then differ", async () => {
     await parties.init("dave", { dir: "mallory" });
     const exchanged = parties.file("dave", "mallory");
     expect((await parties.found("alice", [parties.file("bob"), parties.file("carol"), exchanged])).code).toBe(0);
@@ -194,7 +203,7 @@ describe("whoever carries a party file", () => {
     expect(await parties.fingerprint("alice")).not.toBe(await parties.fingerprint("dave"));
   });
 
-  test("cannot give a party another file in place of its own, not even in its folder", async () => {
+  test("cannot make a party accept a substitute for its own party file, even inside its folder", async () => {
     await parties.init("alice", { dir: "mallory" });
     const exchanged = parties.file("alice", "mallory");
     await expectRefused(/has your party name alice, but different keys/, [exchanged, ...others()]);
@@ -202,18 +211,18 @@ describe("whoever carries a party file", () => {
     await expectRefused(/yours was replaced or lost/, [exchanged, ...others()]);
   });
 
-  test.each([0, 0x80])("can copy an X25519 key (top bit %i), which stops the founding", async (bit) => {
+  test.each([0, 0x80])("makes founding fail by copying another party's X25519 key (top bit %i)", async (bit) => {
     const boxKey = Uint8Array.from((await readParty(parties.file("bob"))).replica.boxKey);
     boxKey[31] = (boxKey[31] as number) | bit;
     await expectRefused(/bob and mallory list the same key/, [...others(), forged({}, { client: { boxKey } })]);
   });
 
-  test("cannot list the signing key of another party", async () => {
+  test("cannot claim another party's signing key", async () => {
     const { signKey } = (await readParty(parties.file("bob"))).admin;
     await expectRefused(/signature of its admin key is invalid/, [forged({}, { admin: { signKey } })]);
   });
 
-  test("cannot change any value in it", async () => {
+  test("cannot change any value in a party file undetected", async () => {
     const original = text("bob", "bob.party.json");
     const values = [...original.matchAll(/": "?([\w.]+)/g)];
     expect(values).toHaveLength(16);
@@ -226,8 +235,8 @@ describe("whoever carries a party file", () => {
   });
 });
 
-describe("refused party files", () => {
-  test("a name, an address or a key twice, a weak key, an old level, a file for joining, too many", async () => {
+describe("validation of party files", () => {
+  test("rejects a duplicate name, port or key, a bad host, a weak key, an old level, a join file and 17 parties", async () => {
     const bob = parties.file("bob");
     await expectRefused(/two different party files have the name bob/, [bob, forged({ name: "bob" })]);
     const address = { host: "BOB.example", clientPort: 7001, peerPort: 1, adminPort: 2 };
@@ -248,31 +257,39 @@ describe("refused party files", () => {
   });
 
   test.each<[string, (original: string) => string | Buffer, RegExp]>([
-    ["cut", (original) => original.slice(0, 600), /is not JSON \(line \d+/],
+    ["truncated", (original) => original.slice(0, 600), /is not JSON \(line \d+/],
     ["empty", () => "", /it is empty/],
     ["too large", (original) => original + " ".repeat(1 << 20), /has more than 16384 bytes/],
     ["binary", () => Buffer.from(fromHex("89504e47ff80")), /is not text/],
     ["zipped", () => Buffer.from(fromHex("504b0304ff80")), /compressed with zip/],
-    ["with a field twice", (original) => original.replace('"name"', '"name": "eve", "name"'), /has "name" twice/],
-    ["with another field", (original) => original.replace('"name"', '"\\u001b": 1, "name"'), /no setting "\\u001b"/],
     [
-      "a key file",
+      "JSON with a duplicate field",
+      (original) => original.replace('"name"', '"name": "eve", "name"'),
+      /has "name" twice/,
+    ],
+    [
+      "JSON with an unknown field",
+      (original) => original.replace('"name"', '"\\u001b": 1, "name"'),
+      /no setting "\\u001b"/,
+    ],
+    [
+      "a secret key file",
       () => text("bob", "admin.key"),
       /is a secret key file: if it has been shared, its party must generate new keys/,
     ],
-    ["another file", () => '{"format": 1}', /is not a party file \(name: is missing\)/],
-  ])("%s", async (_, change, why) => {
+    ["unrelated JSON", () => '{"format": 1}', /is not a party file \(name: is missing\)/],
+  ])("rejects a file that is %s", async (_, change, why) => {
     writeFileSync(parties.file("bob"), change(text("bob", "bob.party.json")));
     await expectRefused(why);
   });
 
-  test("a missing file and a folder", async () => {
+  test("rejects a missing file and a directory", async () => {
     await expectRefused(/does not exist/, [parties.folder.in("*.party.json")]);
     await expectRefused(/cannot be read/, [parties.folder.path]);
   });
 });
 
-test("a party file that an editor or a mail program has saved gives the same cluster", async () => {
+test("a party file re-saved with other line endings, encoding or field order founds the same cluster", async () => {
   await parties.foundWith("alice");
   const original = text("bob", "bob.party.json");
   const crlf = original.replaceAll("\n", "\r\n");
@@ -284,7 +301,7 @@ test("a party file that an editor or a mail program has saved gives the same clu
   }
 });
 
-describe("the first state", () => {
+describe("the initial state of a cluster founded by parties", () => {
   test("has the newest level, the parties' names and their grants, and is the same at all parties", async () => {
     for (const name of ["alice", "bob"]) await parties.foundWith(name);
     const { outcome, executor, cluster, entries } = await parties.start("alice");
@@ -300,16 +317,19 @@ describe("the first state", () => {
     ["all", [""], undefined],
     ["none", undefined, undefined],
     ["open", [""], [""]],
-  ])("--clients %s", async (clients, party, stranger) => {
-    await parties.foundWith("alice", "--clients", clients);
-    const { grants, level } = (await parties.start("alice")).executor;
-    const writes = [parties.client("bob"), nodeCrypto.sha256(new Uint8Array())].map(
-      (id) => grants.rightsOf(id, 0)?.write,
-    );
-    expect([level, ...writes]).toEqual([LEVEL_NEWEST, party, stranger]);
-  });
+  ])(
+    "gives parties and unknown clients the matching write rights with --clients %s",
+    async (clients, party, stranger) => {
+      await parties.foundWith("alice", "--clients", clients);
+      const { grants, level } = (await parties.start("alice")).executor;
+      const writes = [parties.client("bob"), nodeCrypto.sha256(new Uint8Array())].map(
+        (id) => grants.rightsOf(id, 0)?.write,
+      );
+      expect([level, ...writes]).toEqual([LEVEL_NEWEST, party, stranger]);
+    },
+  );
 
-  test("a founder without the charter fetches the state; one saved by another editor counts", async () => {
+  test("is built from a charter with a BOM and CRLF, and left to state transfer if the charter is missing", async () => {
     await parties.foundWith("alice");
     writeFileSync(
       parties.of("alice", "charter.json"),
@@ -323,20 +343,23 @@ describe("the first state", () => {
   test.each([
     ['"clients": "own"', '"clients": "all"', /charter.json is not the charter that .*cluster.json names/],
     ['"parties"', "", /charter.json is damaged/],
-  ])("a wrong charter stops a first start; later the state is fetched (%s)", async (from, to, why) => {
-    await parties.foundWith("alice");
-    edit("alice", "charter.json", from, to);
-    await expect(parties.start("alice")).rejects.toThrow(why);
-    expect(await parties.start("alice", { hasRun: true })).toMatchObject({ outcome: "gone", entries: [] });
-  });
+  ])(
+    "is refused for a modified charter on first start, and left to state transfer on later starts (%s)",
+    async (from, to, why) => {
+      await parties.foundWith("alice");
+      edit("alice", "charter.json", from, to);
+      await expect(parties.start("alice")).rejects.toThrow(why);
+      expect(await parties.start("alice", { hasRun: true })).toMatchObject({ outcome: "gone", entries: [] });
+    },
+  );
 
-  test("a cluster file that does not follow from its charter is refused", async () => {
+  test("is refused if the cluster file does not match its charter", async () => {
     await parties.foundWith("alice");
     edit("alice", "cluster.json", '"administratorThreshold": 3', '"administratorThreshold": 1');
     await expect(parties.start("alice")).rejects.toThrow(/does not match its charter: administratorThreshold/);
   });
 
-  test("a cluster file cannot be opened to all clients under the same fingerprint", async () => {
+  test("kv party fingerprint rejects a cluster file that was edited to admit all clients", async () => {
     await parties.foundWith("alice");
     edit("alice", "cluster.json", '"clients": []', '"clients": "open"');
     const ran = await kv(["party", "fingerprint", "--cluster", parties.of("alice", "cluster.json")]);
@@ -345,7 +368,7 @@ describe("the first state", () => {
 });
 
 describe("kv party init", () => {
-  test("refuses a bad name, a used folder, and options of --join without it", async () => {
+  test("rejects an invalid name, a wildcard host, an existing folder, and --id without --join", async () => {
     for (const name of ["Alice", "a/b", "../a", "a".repeat(33)]) {
       expect((await parties.init(name, { dir: "new", host: "h" })).err).toMatch(/1 to 32 characters/);
     }
@@ -367,14 +390,14 @@ describe("kv party init", () => {
     return kv([...args, "--cluster", clusterPath], { network: { transport: { open }, fetch } });
   }
 
-  test("--join puts the known views into the party's folder", async () => {
+  test("--join copies the known view chain into the party's folder", async () => {
     const keys = await Keys.create(parties.folder.in("old"));
     History.of(keys).rotate(0).publishViews();
     await joinErin(keys.clusterPath);
     expect(readFileSync(parties.of("erin", "cluster.json.views"))).toEqual(readFileSync(`${keys.clusterPath}.views`));
   });
 
-  test("--join gives a replica that can start, the fingerprint, and a file for this cluster and id only", async () => {
+  test("--join writes a valid configuration and a party file bound to this cluster and replica id", async () => {
     await parties.foundWith("alice");
     const clusterPath = parties.of("alice", "cluster.json");
     const { out } = await joinErin(clusterPath);

@@ -1,4 +1,4 @@
-/** Parties in one temporary folder, and the first state that a replica makes from its own folder. */
+/** Parties in one temporary folder, and the initial state that a replica builds from its own folder. */
 import { cpSync, readdirSync, readFileSync, statSync } from "node:fs";
 import { join } from "node:path";
 import { type Digest, hex } from "../../../../protocol/base/bytes.ts";
@@ -24,14 +24,13 @@ export class Parties {
     return parties;
   }
 
-  /** Making keys is slow. */
+  /** Copying is faster than generating new keys. */
   copy(): Parties {
     const copy = new Parties();
     cpSync(this.folder.path, copy.folder.path, { recursive: true });
     return copy;
   }
 
-  /** In the folder `dir`. */
   init(name: string, { dir = name, host = `${name}.example` } = {}, ...options: string[]): Promise<Ran> {
     return kv(["party", "init", name, "--host", host, "--dir", this.folder.in(dir), ...options]);
   }
@@ -48,7 +47,7 @@ export class Parties {
     return kv(["party", "found", "--dir", this.folder.in(dir), ...files, ...options]);
   }
 
-  /** Of all four party files. */
+  /** Founds with all four party files. */
   foundWith(dir: string, ...options: string[]): Promise<Ran> {
     return this.found(dir, undefined, ...options);
   }

@@ -76,7 +76,7 @@ async function founded(...options: string[]) {
   return { parties, out, err, executor, entries, keysOf, writes, alice: parties.client("alice") };
 }
 
-/** With another party file of dave. */
+/** Founds with a different party file for dave, and returns the exit code and stderr. */
 async function refusal(dave: { level?: number; client?: Identity }, ...options: string[]): Promise<string> {
   const parties = copy();
   const { name, level, address } = (await readParty(parties.file("dave"))).file;
@@ -87,7 +87,7 @@ async function refusal(dave: { level?: number; client?: Identity }, ...options: 
   return `${code} ${err}`;
 }
 
-test("--quota gives the first state a default quota at revision 1, and its absence a warning", async () => {
+test("kv party found --quota sets a default quota at revision 1, and omitting it prints a warning", async () => {
   const { executor, err } = await founded("--quota", "2MiB");
   expect([err, executor.revision, executor.rules?.quotas]).toEqual(["", 1, [{ party: "*", bytes: 2 << 20 }]]);
   const plain = await founded();
@@ -95,7 +95,7 @@ test("--quota gives the first state a default quota at revision 1, and its absen
   expect(readFileSync(plain.parties.of("alice", "charter.json"), "utf8")).not.toMatch(/quota|former/);
 });
 
-test("without --keep, rules, quotas and owners stay, and a name gives no rights", async () => {
+test("founding from a snapshot without --keep preserves rules, quotas and owners, but not client rights", async () => {
   const { executor, out, err, keysOf, writes } = await founded(...from);
   expect(executor.rules).toMatchObject({ rules: [{ kind: "owned" }], quotas: [{ bytes: 50_000 }] });
   expect([err, keysOf("alice"), writes(main.id), writes(shop.id)]).toEqual(["", 2, null, null]);
@@ -103,12 +103,12 @@ test("without --keep, rules, quotas and owners stay, and a name gives no rights"
   expect(out).toMatch(/\nowners +alice, erin: any current or future party with one of these names inherits/);
 });
 
-test("--quota replaces the snapshot's default quota", async () => {
+test("founding from a snapshot with --quota replaces the snapshot's default quota", async () => {
   const { executor } = await founded(...from, "--quota", "7");
   expect([executor.revision, executor.rules?.quotas]).toEqual([2 ** 32 + 5, [{ party: "*", bytes: 7 }]]);
 });
 
-test("--keep hands rights and added clients to the new main key, also if the old one is dropped", async () => {
+test("--keep transfers a party's rights and added clients to its new main key, even if the old one is dropped", async () => {
   const options = [...from, "--keep", "--drop-client", hex(main.id)];
   const { parties, executor, entries, alice, keysOf, writes, out } = await founded(...options);
   expect([alice, parties.client("bob"), main.id].map(writes)).toEqual([["alice/", "extra/"], ["bob/"], null]);
@@ -121,23 +121,23 @@ test("--keep hands rights and added clients to the new main key, also if the old
   expect((await parties.start("bob")).entries).toEqual(entries);
 });
 
-test("--clients overrides the old rights, and an added client can be dropped", async () => {
+test("with --keep, --clients overrides the old rights and --drop-client removes an added client", async () => {
   const { alice, writes, keysOf } = await founded(...from, "--keep", "--clients", "own", "--drop-client", hex(shop.id));
   expect([writes(alice), writes(shop.id), keysOf("alice")]).toEqual([["alice/"], null, 2]);
 });
 
-test("an open cluster gets no former writer's name, which would be enough to change its party's keys", async () => {
+test("founding an open cluster from a snapshot drops former writers' names, which would confer ownership", async () => {
   expect((await founded(...from, "--clients", "open")).executor.names.get(main.id)).toBeNull();
 });
 
-test("a level below 7 is refused, and so is another party's or a revoked client key", async () => {
+test("founding rejects quotas and rules below level 7, and a party file with another party's old client key", async () => {
   expect(await refusal({ level: 6 })).toBe("0 ");
   expect(await refusal({ level: 6 }, "--quota", "1")).toMatch(/^2 .*--quota needs level 7/);
   expect(await refusal({ level: 6 }, ...from)).toMatch(/^2 .*has rules, quotas or added clients, which need level 7/);
   expect(await refusal({ client: main.identity }, ...from)).toMatch(/^2 .*of dave has keys of the old cluster/);
 });
 
-test("kv init --from-snapshot warns that owners are lost", async () => {
+test("kv init --from-snapshot warns that keys lose their owners", async () => {
   const { code, err } = await kv(["init", "--dir", made.folder.in("restored"), ...from]);
   expect([code, err]).toEqual([0, expect.stringContaining("party names are lost, so keys no longer have owners")]);
 });

@@ -69,7 +69,7 @@ beforeEach(async () => {
 afterEach(() => parties.folder.remove());
 
 describe("kv party found --from-snapshot", () => {
-  test("without --keep, only the data and the fault model go on, and it says what is proven", async () => {
+  test("without --keep carries over only the data and the fault model, and prints what is proven", async () => {
     await oldCluster("--fault-model", "malicious", "--rotation", "7");
     const { out, err } = await refound("alice", "--quota", "1GiB");
     expect(err).toBe("");
@@ -80,7 +80,7 @@ describe("kv party found --from-snapshot", () => {
     expect(await writesOf(app.id, founder, parties.client("bob"))).toEqual([null, null, ["bob/"]]);
   });
 
-  test("a snapshot of level 0 founds a cluster at the newest level", async () => {
+  test("founds a cluster at the newest level from a level 0 snapshot", async () => {
     await save(History.of(keys).put("a", "1").administer("grant", encodeGrant(app)));
     await refound("alice", "--keep");
     const { executor, entries } = await parties.start("alice");
@@ -89,7 +89,7 @@ describe("kv party found --from-snapshot", () => {
     expect(await writesOf(app.id)).toEqual([app.write]);
   });
 
-  test("--keep takes over rights, names, limits and the threshold, and prints each client", async () => {
+  test("--keep carries over rights, names, limits and the threshold, and prints each client", async () => {
     const { out, err } = await refound("alice", "--keep");
     expect(out).toContain(`${hex(app.id)}  erin/app  "a"         "b\\u{1b}"   never`);
     expect(out).toMatch(new RegExp(`${hex(founder)} +- +everything +everything +never`));
@@ -104,7 +104,7 @@ describe("kv party found --from-snapshot", () => {
     expect((await parties.start("bob")).entries).toEqual(entries);
   });
 
-  test("--keep does not revive a founding client that was revoked, nor widen one that was limited", async () => {
+  test("--keep does not restore the rights of a founding client that was revoked or restricted", async () => {
     await save(truth.administer("revoke", bytesOf(founder)));
     expect((await refound("alice", "--keep")).out).not.toContain(hex(founder));
     expect(await writesOf(founder)).toEqual([null]);
@@ -115,14 +115,14 @@ describe("kv party found --from-snapshot", () => {
     expect(readClusterFile(parties.of("alice", "cluster.json")).clients).toEqual([]);
   });
 
-  test("a party file with a key of the old cluster is refused", async () => {
+  test("rejects a party file with a key of the old cluster", async () => {
     const { name, level, address } = (await readParty(parties.file("dave"))).file;
     const identities = { ...byRole(() => newIdentity(crypto)), replica: keys.identity(keys.cluster.view, 3) };
     writeFileSync(parties.file("dave"), partyFileText(signPartyFile(crypto, { name, level, address }, identities)));
     await expectRefused(2, /the party file of dave has keys of the old cluster/);
   });
 
-  test("below level 7 the charter has only the fields that earlier releases write", async () => {
+  test("below level 7 writes only the charter fields that older releases write", async () => {
     const { name, address } = (await readParty(parties.file("dave"))).file;
     const identities = byRole(() => newIdentity(crypto));
     writeFileSync(parties.file("dave"), partyFileText(signPartyFile(crypto, { name, level: 6, address }, identities)));
@@ -133,21 +133,21 @@ describe("kv party found --from-snapshot", () => {
     expect(charter.kept.names).toEqual([]);
   });
 
-  test("--drop-client leaves out the rights but not the name, and refuses an id that is not there", async () => {
+  test("--drop-client drops a client's rights but keeps its name, and rejects an unknown id", async () => {
     await expectRefused(2, /has no such client/, "--keep", "--drop-client", hex(app.id).slice(0, 8));
     await refound("alice", "--keep", "--drop-client", hex(app.id), "--drop-client", hex(founder).toUpperCase());
     expect(await writesOf(app.id, founder, expiring.id)).toEqual([null, null, app.write]);
     expect((await parties.start("alice")).executor.names.get(app.id)).toBe("erin/app");
   });
 
-  test("--keep leaves an open cluster open, and never opens another", async () => {
+  test("--keep leaves an open cluster open, and refuses to open one with listed clients", async () => {
     await expectRefused(2, /cannot keep the grants/, "--keep", "--clients", "open");
     await oldCluster("--clients", "open");
     expect((await refound("alice", "--keep")).err).toContain("the cluster is open");
     expect((await parties.start("alice")).executor.names.get(app.id)).toBe("erin/app");
   });
 
-  test("an unproven file needs --unproven, which is in the charter", async () => {
+  test("requires --unproven for a snapshot salvaged from one replica, and records that in the charter", async () => {
     await truth.writeData(3, { applied: truth.last });
     rmSync(path);
     expect((await kv(["snapshot", "salvage", keys.of(3, "node.yaml"), path])).code).toBe(0);
@@ -161,7 +161,7 @@ describe("kv party found --from-snapshot", () => {
     await expectRefused(4, /a key that the cluster has replaced.* add --former-view/, "--unproven");
   });
 
-  test("the names that an open cluster keeps are shown and can be dropped; former members keep none", async () => {
+  test("lists the client names that an open cluster keeps, lets them be dropped, and omits former members", async () => {
     await oldCluster("--clients", "open");
     const former = keys.cluster.view.members[3]?.signKey as Uint8Array;
     await save(truth.administer("name", encodeNaming({ key: former, name: "dave" })).rotate(3));
@@ -171,12 +171,12 @@ describe("kv party found --from-snapshot", () => {
     expect(JSON.parse(dropped.out).keptNames).toEqual([]);
   });
 
-  test("a file from before a known change of the view gets a warning", async () => {
+  test("warns about a snapshot that predates a known membership change", async () => {
     truth.rotate(3).publishViews();
     expect((await refound("alice")).err).toMatch(/is from view 0, but the cluster has reached view 1/);
   });
 
-  test("a file of former keys, or damaged views, need --former-view", async () => {
+  test("requires --former-view for a snapshot signed by replaced keys, or if the view chain is damaged", async () => {
     truth.rotate(0, 1).publishViews();
     await expectRefused(4, /is not current.* add --former-view/, "--unproven");
     expect((await refound("alice", "--former-view")).out).toMatch(/\nproven +ONLY BY KEYS THAT WERE REPLACED/);
@@ -184,7 +184,7 @@ describe("kv party found --from-snapshot", () => {
     await expectRefused(4, /damaged or from another cluster.* --former-view/);
   });
 
-  test("the replica refuses another snapshot than the charter names, and fetches the state without one", async () => {
+  test("the replica rejects a snapshot that the charter does not name, and uses state transfer if it has none", async () => {
     await refound("alice");
     await save(truth.put("a", "other"));
     copyFileSync(path, parties.of("alice", "data/snapshot"));
@@ -203,7 +203,7 @@ describe("kv init --from-snapshot of a cluster with listed clients and the malic
     return { err, file: readClusterFile(parties.of("new", "cluster.json")) };
   }
 
-  test("keeps both if the old cluster file is named, and tells what is lost", async () => {
+  test("keeps the client list and fault model if given the old cluster file, and reports what is lost", async () => {
     const { file, err } = await init(...from());
     const clients = [parties.client("new"), founder].map(hex);
     expect(file).toMatchObject({ clients, faultModel: "malicious", rotation: 7, signedRequests: true });
@@ -215,12 +215,12 @@ describe("kv init --from-snapshot of a cluster with listed clients and the malic
     expect((await init(...from())).file.clients).toEqual([hex(parties.client("new"))]);
   });
 
-  test("follows the options", async () => {
+  test("lets --clients and --fault-model override the old settings", async () => {
     const { file } = await init(...from(), "--clients", "open", "--fault-model", "plain");
     expect([file.clients, file.faultModel]).toEqual(["open", undefined]);
   });
 
-  test("warns of both without the old cluster file", async () => {
+  test("without the old cluster file warns that the new cluster is open and uses the plain fault model", async () => {
     const { file, err } = await init("--from-snapshot", path);
     expect([file.clients, file.faultModel]).toEqual(["open", undefined]);
     expect(err).toMatch(/warning: THE NEW CLUSTER IS OPEN.*\n.*warning: THE NEW CLUSTER USES THE PLAIN FAULT MODEL/);

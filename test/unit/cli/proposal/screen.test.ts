@@ -1,4 +1,4 @@
-/** What stands on an approver's screen when the proposer chose its text to mislead. */
+/** What an approver sees on screen when the proposer chose its text to mislead. */
 import { describe, expect, it } from "vitest";
 import { run } from "../../../../cli/program.ts";
 import { type PresentAccess, summaryLines } from "../../../../cli/proposal/summary.ts";
@@ -26,18 +26,18 @@ const listing = (state: ClientRights["state"]): PresentAccess => ({
   clients: [{ id, state, keys, read: [], write: [utf8("dave/")], expiresMs: null }],
 });
 
-describe("quoted text", () => {
+describe("quoting untrusted text", () => {
   it.each([
     ["for the new shop", '"for the new shop"'],
     ["a  b", '"a\\u{20}\\u{20}b"'],
     ["\u2800 \u2800", '"\\u{2800} \\u{2800}"'],
     [" \u0323 \u0323", '"\\u{20}\u0323\\u{20}\u0323"'],
-  ])("has no run of blanks: %j", (text, shown) => {
+  ])("escapes runs of whitespace and blank-looking characters in %j", (text, shown) => {
     expect(quoted(text)).toBe(shown);
   });
 });
 
-describe("output", () => {
+describe("terminal output of untrusted text", () => {
   const line = reviewLines(reviewed(grant)).find((each) => each.includes("step 2")) ?? "";
   const terminal = (columns: number): TestIo => {
     const io = testIo({ terminal: true });
@@ -45,7 +45,7 @@ describe("output", () => {
     return io;
   };
 
-  it("lets foreign text begin no row of a terminal, whatever its width", async () => {
+  it("marks every wrapped row as a continuation, at any terminal width", async () => {
     for (let columns = 2; columns <= 250; columns++) {
       const io = terminal(columns);
       await writeOut(io, forged);
@@ -62,21 +62,21 @@ describe("output", () => {
   });
 
   it.each([
-    ["wide characters", "\u6f22".repeat(11), `${"\u6f22".repeat(10)}\n  | \u6f22`],
-    ["tabs", "a\tb\tcdefg", "a\tb\tcdef\n  | g"],
-    ["a command", "now run: kv view upgrade", "now run: \n  | kv view upgrade"],
-  ])("leaves room for %s", (_, text, shown) => {
+    ["wide characters as two columns", "\u6f22".repeat(11), `${"\u6f22".repeat(10)}\n  | \u6f22`],
+    ["tabs by their tab stops", "a\tb\tcdefg", "a\tb\tcdef\n  | g"],
+    ["a kv command as one unit", "now run: kv view upgrade", "now run: \n  | kv view upgrade"],
+  ])("line wrapping counts %s", (_, text, shown) => {
     expect(folded(text, 20)).toBe(shown);
   });
 
-  it("folds a report in a pipe, at the width of the pager if that is known", () => {
+  it("wraps a piped report at the width of the terminal on stderr, or else at 80 columns", () => {
     const [piped, paged] = [testIo(), testIo()];
     writeReport(piped, "stdout", line);
     writeReport({ ...paged, stderr: terminal(50).stderr }, "stdout", line);
     expect([piped.out(), paged.out()]).toEqual([folded(line, 80), folded(line, 50)]);
   });
 
-  it("lets no cell pass for two, and leaves a listing in a pipe unchanged", async () => {
+  it("escapes whitespace that could fake a column break, but leaves piped listings unchanged", async () => {
     expect(tableText(["KEY"], [["a b  c \u200b d\u3000e"]])).toBe(
       "KEY\na b\\x20\\x20c\\x20\\u{200b}\\x20d\\u{3000}e\n",
     );
@@ -85,19 +85,19 @@ describe("output", () => {
     expect(both.map((io) => io.out())).toEqual(["a\\x20\\x20b\tc", "a  b\tc"]);
   });
 
-  it("keeps a message on its line", () => {
+  it("collapses line breaks in a message, so that it cannot fake a second message", () => {
     expect(oneLine("busy\r\n\nkv: done")).toBe("busy kv: done");
   });
 
-  it("does not fold what users copy", async () => {
+  it("does not wrap output meant to be copied, such as a completion script", async () => {
     const io = terminal(20);
     expect(await run(["completion", "bash"], io)).toBe(0);
     expect(io.out()).toBe((await kv(["completion", "bash"])).out);
   });
 });
 
-describe("the summary", () => {
-  it("has the rights before and after, and counts the prefixes that are too long for it", () => {
+describe("the summary of a proposal", () => {
+  it("shows rights before and after, and counts prefixes that are too long to show", () => {
     expect(summaryLines(reviewed(grant), listing("granted"))).toEqual([
       `grant rights to client ${id.slice(0, 8)}`,
       '  before: read nothing; write "dave/"; expires never',
@@ -110,11 +110,11 @@ describe("the summary", () => {
     ["no rights", { open: false, names, clients: [] }],
     ["no rights", listing("expired")],
     ["all rights, like every client of an open cluster", { open: true, names, clients: [] }],
-  ])("says of the rights before: %s", (words, clients) => {
+  ])("describes a client's previous rights as: %s", (words, clients) => {
     expect(summaryLines(reviewed(grant), clients)[1]).toBe(`  before: ${words}`);
   });
 
-  it("counts the clients that a removal revokes, and those that it cannot", () => {
+  it("counts the clients that removing a party revokes, and the unnamed ones that it cannot revoke", () => {
     const removal = reviewed(steps({ type: "removeParty", name: "dave" }));
     expect(summaryLines(removal, listing("granted")).slice(2, 4)).toEqual([
       "  before: 1 client has rights",
@@ -123,7 +123,7 @@ describe("the summary", () => {
     expect(summaryLines(removal, { ...listing("granted"), names: new Map() })[3]).toContain("unnamed clients (1)");
   });
 
-  it("counts the steps that it has no room for", () => {
+  it("shows a grant first and counts the steps that do not fit", () => {
     const revoke = steps({ type: "revoke", id });
     const lines = summaryLines(reviewed([...Array(31).fill(revoke).flat(), ...grant]), null);
     expect(lines.length).toBe(11);

@@ -19,7 +19,7 @@ function judged(): Verdict {
   return judgeFiles({ crypto, genesis, chain: ViewChain.of(view) }, [receipt]).verdicts[0] as Verdict;
 }
 
-describe("a value that many entries share", () => {
+describe("a value shared by many entries of a receipt", () => {
   it("is decoded once", () => {
     const decode = vi.spyOn(TextDecoder.prototype, "decode");
     onTestFinished(() => decode.mockRestore());
@@ -27,7 +27,7 @@ describe("a value that many entries share", () => {
     expect(decode.mock.calls.filter(([bytes]) => bytes?.byteLength === VALUE.length).length).toBe(1);
   });
 
-  it("is in each entry of the JSON, of which no piece is larger than the file", () => {
+  it("appears in every JSON entry, streamed in pieces smaller than the receipt", () => {
     const json = { files: [verdictJson('a"', judged(), new Map())], none: [], empty: {}, absent: undefined };
     const pieces = [...jsonPieces(json)];
     expect(pieces.join("")).toBe(JSON.stringify(json));

@@ -11,7 +11,7 @@ import { charteredNotary, Notary, put, TIME_MS, WRITER } from "../../protocol/pr
 import { crypto } from "../../protocol/view-fixture.ts";
 import { kv, type Ran, temporaryFolder } from "../streams.ts";
 
-/** A folder with the cluster file and these files. In arguments `@name` is a file of it, and the output lacks its path. */
+/** A folder with the cluster file and these files. `@name` in arguments is a file in it; its path is stripped from the output. */
 function outsider(notary: Notary, files: Record<string, string | Uint8Array>) {
   const folder = temporaryFolder();
   onTestFinished(folder.remove);
@@ -32,7 +32,7 @@ const blue = (signers: number[]): string =>
 const keyOf = (id: number): string => notary.file.members[id]?.signKey.slice(0, 8) ?? "";
 
 describe("kv verify", () => {
-  it("says what a receipt proves", async () => {
+  it("prints what a valid receipt proves and which replicas signed it", async () => {
     const { code, out, err } = await outsider(notary, { a: red }).run("verify @a");
     expect({ code, err }).toEqual({ code: 0, err: "" });
     expect(out.split("\n").slice(0, 10)).toEqual([
@@ -63,11 +63,11 @@ describe("kv verify", () => {
     ],
     ["when its lease ended", { ...notary.header(), kind: "changes", after: 4, entries: [gone] }],
     ["a signed tree head without a proof", { ...notary.header(), kind: "tree", root: WRITER }],
-  ])("says: %s", async (words, note) => {
+  ])("describes a receipt with the words: %s", async (words, note) => {
     expect((await outsider(notary, {}).run("verify -", notary.receipt(note))).out).toContain(words);
   });
 
-  it("lets no key or value pass for a line of its own, and keeps their bytes in JSON", async () => {
+  it("escapes keys and values so that they cannot fake an output line, and keeps their bytes in JSON", async () => {
     const [key, value] = ["\xff\n", "x\nsigned by  \x1b[2Jbob"];
     const note = notary.keys({ ranges: [rangeOfKey(key)], entries: [put(key, value)] });
     const { run } = outsider(notary, { a: notary.receipt(note, { values: [utf8(value)] }) });
@@ -79,7 +79,7 @@ describe("kv verify", () => {
     });
   });
 
-  it("ends with 4 if one file is false, and with 2 if one cannot be read", async () => {
+  it("exits with code 4 if any file is invalid, and with 2 if a file cannot be read", async () => {
     const { run } = outsider(notary, { a: red, b: red.replace("revision 5", "revision 6"), c: "quorate/other/1\n" });
     expect(await run("verify @a @b")).toMatchObject({
       code: 4,
@@ -91,7 +91,7 @@ describe("kv verify", () => {
     expect(await run("verify @missing")).toMatchObject({ code: 2, out: "" });
   });
 
-  it("warns of former keys, refuses them with --current, and does not ignore damaged views", async () => {
+  it("warns about retired keys, rejects them with --current, and fails on a damaged view chain", async () => {
     const rotated = new Notary();
     const old = rotated.receipt(rotated.keys());
     for (const id of [0, 1]) rotated.change((view) => rotated.world.rotating(view, id));
@@ -106,7 +106,7 @@ describe("kv verify", () => {
     expect(await run("verify @old")).toMatchObject({ code: 2, err: expect.stringContaining("damaged") });
   });
 
-  it("takes names from the charter, but not from a changed one", async () => {
+  it("shows party names from the charter, unless the charter was modified", async () => {
     const { notary: founded, charter, clients } = charteredNotary();
     const writer = clientIdOf(crypto, clients[3] as Identity);
     const a = founded.receipt(founded.keys({ entries: [put("color", "red", { writer })] }));
@@ -117,7 +117,7 @@ describe("kv verify", () => {
     expect([code, /alice|erin/.test(out), err]).toEqual([0, false, expect.stringContaining("no names are shown")]);
   });
 
-  it("names who signed two contradicting receipts, and writes a file that shows it to anybody", async () => {
+  it("names the replicas that signed two contradictory receipts, and writes a verifiable evidence file", async () => {
     const { run, folder } = outsider(notary, { a: red, b: blue([1, 2, 3]) });
     const faulty = [1, 2].map((id) => `replica ${id}, key ${keyOf(id)}: signed both notes\n`).join(" ".repeat(11));
     const named = `because    they disagree about the key "color" at revision 5\nfaulty     ${faulty}\n`;
@@ -131,14 +131,14 @@ describe("kv verify", () => {
     expect(readFileSync(folder.in("a"), "utf8")).toBe(red);
   });
 
-  it("names a member whose note, which is no receipt, contradicts a quorum", async () => {
+  it("names a single replica whose signed note contradicts a quorum's receipt", async () => {
     const { out } = await outsider(notary, { a: red, b: blue([3]), c: "" }).run("verify @c @a @b -o json");
     expect(JSON.parse(out).contradictions).toMatchObject([
       { between: [1, 2], culprits: [], dissenters: [{ replica: 3 }] },
     ]);
   });
 
-  it("says that evidence against a former key is not current", async () => {
+  it("marks evidence against a retired key as such, and rejects it with --current", async () => {
     const rotated = new Notary();
     const [a, b] = [rotated.receipt(rotated.keys()), rotated.receipt(rotated.keys({ entries: [] }), { signers: [3] })];
     rotated.change((view) => rotated.world.rotating(view, 3));

@@ -1,4 +1,4 @@
-/** `kv snapshot dump`: everything that a new cluster could take over, in lines that two parties can compare. */
+/** `kv snapshot dump`: everything that a new cluster could inherit, in lines that two parties can compare. */
 import { readdirSync, readFileSync, writeFileSync } from "node:fs";
 import { gzipSync } from "node:zlib";
 import { beforeEach, expect, test } from "vitest";
@@ -30,7 +30,7 @@ async function dump(history: History, checkpoint = history.last, options: Parame
   return await kv(["snapshot", "dump", folder.in("s.qsnap")], options);
 }
 
-test("a snapshot on stdin is dumped, verified and restored like its file", async () => {
+test("a snapshot can be dumped, verified and restored from stdin as from a file", async () => {
   const ofFile = await dump(start.put("a", "1"));
   const stdin = readFileSync(folder.in("s.qsnap"));
   expect(await kv(["snapshot", "dump", "-"], { stdin })).toMatchObject({ code: 0, out: ofFile.out });
@@ -40,7 +40,7 @@ test("a snapshot on stdin is dumped, verified and restored like its file", async
   expect(readFileSync(folder.in("new/replica-0/data/snapshot"))).toEqual(stdin);
 });
 
-test("a compressed snapshot, other content and an empty pipe are named as such", async () => {
+test("kv snapshot verify reports a compressed snapshot, a non-snapshot and an empty pipe", async () => {
   await dump(start.put("a", "1"));
   const stdin = gzipSync(readFileSync(folder.in("s.qsnap")));
   writeFileSync(folder.in("s.gz"), stdin);
@@ -53,7 +53,7 @@ test("a compressed snapshot, other content and an empty pipe are named as such",
   expect((await kv(["snapshot", "verify", "-"])).err).toContain("the pipe is empty");
 });
 
-test("settings, grants, revocations, names and keys, with every byte", async () => {
+test("kv snapshot dump prints settings, grants, revocations, names and keys, including binary data", async () => {
   const app = newIdentity(nodeCrypto);
   const id = bytesOf(clientIdOf(nodeCrypto, app));
   const grant = {
@@ -105,7 +105,7 @@ test("settings, grants, revocations, names and keys, with every byte", async () 
   expect(readdirSync(folder.path).sort()).toEqual(["c", "s.qsnap"]);
 });
 
-test("equal content gives equal lines, from a checkpoint or a log, and a put changes one line", async () => {
+test("kv snapshot dump prints the same lines from a checkpoint or a log, and one put changes one line", async () => {
   const named = (history: History, byte: number) =>
     history.administer("name", encodeNaming({ key: new Uint8Array(32).fill(byte), name: "bob" }));
   const history = named(named(start.put("b", "1").put("a", "2"), 9), 1);
@@ -116,12 +116,12 @@ test("equal content gives equal lines, from a checkpoint or a log, and a put cha
   expect(later.filter((line, index) => line !== lines[index])).toEqual([expect.stringContaining('"value":"3"')]);
 });
 
-test("on a terminal, a value cannot move the cursor", async () => {
+test("kv snapshot dump escapes control characters in values on a terminal", async () => {
   const { out } = await dump(start.put("a", utf8("\u001b[2J\u009b\u202e")), 1, { terminal: true });
   expect(out).toContain('"value":"\\u001b[2J\\u009b\\u202e"');
 });
 
-test("nothing of an invalid file is printed", async () => {
+test("kv snapshot dump prints nothing from a truncated snapshot", async () => {
   await dump(start.put("a", "1"));
   const path = folder.in("s.qsnap");
   writeFileSync(path, readFileSync(path).subarray(0, -1));

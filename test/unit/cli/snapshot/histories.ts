@@ -1,6 +1,6 @@
 /**
- * Histories of a cluster whose keys the test holds: true ones, and those that somebody with old keys invents. Each can
- * become a snapshot file, or the data directory of a replica.
+ * Histories of a cluster whose keys the test holds: genuine ones, and ones forged with old keys. Each can be written
+ * as a snapshot file, or as the data directory of a replica.
  */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
@@ -92,11 +92,11 @@ interface Step {
 interface Ordering {
   readonly timestampMs?: number;
   readonly upgrades?: boolean;
-  /** Who signs the certificate; null for a batch that was fetched when it was decided. */
+  /** The replicas that sign the certificate; null for a batch that was fetched after it was decided. */
   readonly voters?: readonly number[] | null;
 }
 
-/** Immutable, so that two histories can share their beginning. */
+/** Immutable, so that two histories can share a prefix. */
 export class History {
   readonly keys: Keys;
   readonly chain: ViewChain;
@@ -150,17 +150,17 @@ export class History {
     return encodeRequest({ cluster: this.keys.cluster.id, client, ...numbers, kind, commands: [command] });
   }
 
-  /** One instance and one view for each replica. */
+  /** Rotates the keys of these replicas, which takes one instance and one view each. */
   rotate(...replicas: number[]): History {
     return replicas.reduce((history: History, id) => history.#rotate(id), this);
   }
 
-  /** The same instances, for one who knows these view links. */
+  /** The same instances with a different view chain. */
   withChain(chain: ViewChain): History {
     return new History(this.keys, chain, this.#steps);
   }
 
-  /** Makes its views the known ones. */
+  /** Writes its view chain next to the cluster file, where verifiers read it. */
   publishViews(): void {
     writeFileSync(viewsBeside(this.keys.clusterPath), encodeChain(this.chain));
   }

@@ -1,4 +1,4 @@
-/** Snapshots from one replica's data: what is proven, and what a lying survivor achieves (docs/internals/snapshot-format.md, "Salvage"). */
+/** Snapshots from one replica's data: what is proven, and what a malicious survivor can do (docs/internals/snapshot-format.md, "Salvage"). */
 import { existsSync, readdirSync, readFileSync, rmSync, statSync, writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, describe, expect, onTestFinished, test, vi } from "vitest";
@@ -57,8 +57,8 @@ async function expectRefused(why: RegExp, ...options: string[]): Promise<void> {
   expect(readdirSync(folder.path).sort()).toEqual(["base.qsnap", "c"]);
 }
 
-/** Every name, content and time of change. */
-function imageOf(directory: string): unknown {
+/** The name, change time and content of every file. */
+function contentsOf(directory: string): unknown {
   return ["", ...readdirSync(directory, { recursive: true, encoding: "utf8" })].sort().map((name) => {
     const found = statSync(join(directory, name));
     return [name, found.ctimeMs, found.isFile() && readFileSync(join(directory, name), "base64")];
@@ -79,14 +79,14 @@ async function write(records: readonly SnapshotRecord[]): Promise<void> {
   await writer.finish();
 }
 
-describe("without a base", () => {
-  test("the file has the whole log, also the batch that was only accepted, and is unproven", async () => {
+describe("kv snapshot salvage without --base", () => {
+  test("writes an unproven snapshot of the whole log, including the last batch that was only accepted", async () => {
     await truth.writeData(3, { applied: 2 });
-    const before = imageOf(keys.directory);
+    const before = contentsOf(keys.directory);
     const { code, out } = await salvage();
     expect(code).toBe(0);
     expect(out).toMatch(/instance 5, .*\nthe replica had accepted instance 5, .*\n.* is unproven: .*\nnever proven: /);
-    expect(imageOf(keys.directory)).toEqual(before);
+    expect(contentsOf(keys.directory)).toEqual(before);
     expect(readdirSync(folder.path).sort()).toEqual(["base.qsnap", "c", "s.qsnap"]);
     expect(await dumpedValues(path)).toEqual({ owner: "alice", a: "3", b: "4", c: "5" });
     const verified = await verify("-o", "json");
@@ -94,17 +94,17 @@ describe("without a base", () => {
     expect(JSON.parse(verified.out)).toMatchObject({ standing: "unproven", signedBy: [{ replica: 3, instance: 5 }] });
   });
 
-  test("a last batch with a false certificate is left out", async () => {
+  test("omits a last batch whose certificate is invalid", async () => {
     await early.put("a", "3", { voters: [0, 3] }).writeData(3, { applied: 1 });
     expect(await salvaged()).toMatchObject({ instance: 2, leftOut: 1 });
   });
 
-  test("a change of the view that was only accepted is left out", async () => {
+  test("omits a membership change that was accepted but not decided", async () => {
     await early.rotate(0).withChain(early.chain).writeData(3, { applied: 2 });
     expect(await salvaged()).toMatchObject({ instance: 2, view: 0, leftOut: 1 });
   });
 
-  test("after changes of the view it has the replica's view links, and the signature of its next key", async () => {
+  test("after key rotations includes the view links, and signs with the replica's next key", async () => {
     const changed = truth.rotate(1, 3).put("d", "8");
     await changed.writeData(3, { applied: 8 });
     await expectRefused(/the key in .* does not belong to replica \d+ in view 2 or any later known view/);
@@ -113,25 +113,25 @@ describe("without a base", () => {
     expect(await salvaged()).toMatchObject({ view: 2, instance: 8, signers: [{ replica: 3, present: true }] });
   });
 
-  test("a lost store is named, and the other one is used", async () => {
+  test("reports a damaged journal and salvages the state store alone, leaving the data unchanged", async () => {
     await truth.writeData(3, { applied: 4 });
     writeFileSync(keys.of(3, "data/journal/CURRENT"), "MANIFEST-999999\n");
-    const before = imageOf(keys.directory);
+    const before = contentsOf(keys.directory);
     expect(await salvaged()).toMatchObject({
       instance: 4,
       remarks: [expect.stringContaining("journal cannot be used")],
     });
-    expect(imageOf(keys.directory)).toEqual(before);
+    expect(contentsOf(keys.directory)).toEqual(before);
   });
 
-  test("without its state, a replica has only its log to give", async () => {
+  test("fails if the state store is lost, although the log can still extend a --base snapshot", async () => {
     await truth.writeData(3, { applied: 4, logFrom: 3 });
     rmSync(keys.of(3, "data/state"), { recursive: true });
     await expectRefused(/replica 3 has no state to salvage; the replica's state cannot be used/);
     expect(await salvaged("--base", base)).toMatchObject({ standing: "current", instance: 4 });
   });
 
-  test("only --unproven founds a cluster from it", async () => {
+  test("produces a snapshot that kv init accepts only with --unproven", async () => {
     await truth.writeData(3, { applied: 5 });
     await salvaged();
     const init = (...options: string[]) => kv(["init", "--dir", folder.in("new"), "--from-snapshot", path, ...options]);
@@ -141,8 +141,8 @@ describe("without a base", () => {
   });
 });
 
-describe("with a base", () => {
-  test("the certified log is appended, and the file is proven", async () => {
+describe("kv snapshot salvage with --base", () => {
+  test("appends the certified log to the base, producing a proven snapshot", async () => {
     await truth.writeData(3, { applied: 5, logFrom: 3 });
     const { out } = await salvage("--base", base);
     expect(out).toMatch(/\nproven: .* from instance 3 onward\nleft out: instance 5, .*\nnever proven: /);
@@ -150,7 +150,7 @@ describe("with a base", () => {
     expect(await dumpedValues(path)).toEqual({ owner: "alice", a: "3", b: "4" });
   });
 
-  test("a later certificate proves batches that were fetched without one", async () => {
+  test("includes batches without a certificate if a later certificate proves them", async () => {
     const large = new Uint8Array(1_000_000);
     let caughtUp = early;
     for (let count = 0; count < 5; count++) caughtUp = caughtUp.put("a", large, { voters: null });
@@ -159,26 +159,30 @@ describe("with a base", () => {
     expect(await salvaged("--base", base)).toMatchObject({ standing: "current", instance: 77, base: 2, leftOut: 1 });
   });
 
-  test("a replica that is behind the base adds nothing", async () => {
+  test("copies the base unchanged if the replica is behind it", async () => {
     await History.of(keys).put("owner", "alice").writeData(3, { applied: 1 });
     expect((await salvage("--base", base)).out).toContain("alone; the log adds no certified instances");
     expect(readFileSync(path).equals(readFileSync(base))).toBe(true);
   });
 
   test.each<[string, () => Promise<void>, string]>([
-    ["the log begins later", () => truth.writeData(3, { applied: 5, logFrom: 4 }), "the log begins only after 3"],
+    [
+      "the log starts after the end of the base",
+      () => truth.writeData(3, { applied: 5, logFrom: 4 }),
+      "the log begins only after 3",
+    ],
     [
       "the view has changed",
       () => truth.rotate(0).put("d", "7").writeData(3, { applied: 7 }),
       "it is from view 0, which ended at instance 6",
     ],
-  ])("if %s, the file is unproven and the command says why", async (_, writeData, why) => {
+  ])("falls back to an unproven snapshot and explains why if %s", async (_, writeData, why) => {
     await writeData();
     const remarks = [expect.stringContaining(why)];
     expect(await salvaged("--base", base)).toMatchObject({ standing: "unproven", base: null, leftOut: 0, remarks });
   });
 
-  test("a base that is cut, unproven or of another history is refused", async () => {
+  test("rejects a base that is truncated, unproven or from a different history", async () => {
     await truth.writeData(3, { applied: 5 });
     writeFileSync(base, readFileSync(base).subarray(0, -1));
     await expectRefused(/base.qsnap: .* truncated/, "--base", base);
@@ -192,8 +196,8 @@ describe("with a base", () => {
   });
 });
 
-describe("a survivor that lies", () => {
-  test("can invent values, but only in an unproven file", async () => {
+describe("a malicious replica whose data is salvaged", () => {
+  test("can forge values only in an unproven snapshot", async () => {
     const entries = early.put("a", "3").put("b", "4").put("owner", "mallory").entriesAt(5);
     await truth.writeData(3, { applied: 5, entries });
     expect(await salvaged()).toMatchObject({ standing: "unproven" });
@@ -205,7 +209,7 @@ describe("a survivor that lies", () => {
 
   test.each<[string, readonly number[] | null, (record: InstanceRecord) => InstanceRecord]>([
     ["without certificates", null, (record) => record],
-    ["with its own vote alone", [3], (record) => record],
+    ["certified only by its own vote", [3], (record) => record],
     [
       "with its own signature under the names of a quorum",
       [3],
@@ -216,20 +220,20 @@ describe("a survivor that lies", () => {
         return { ...record, certificate: { ...certificate, votes } };
       },
     ],
-  ])("cannot add a log %s to a proven file", async (_, voters, edit) => {
+  ])("cannot add a log %s to a proven snapshot", async (_, voters, edit) => {
     const forged = truth.put("owner", "mallory", { voters }).put("a", "7", { voters });
     await forged.writeData(3, { applied: 7, edit });
     expect(await salvaged("--base", base)).toMatchObject({ standing: "current", instance: 4, leftOut: 3 });
     expect(await dumpedValues(path)).toMatchObject({ owner: "alice" });
   });
 
-  test("cannot write such a log into the file by hand", async () => {
+  test("cannot get an uncertified log accepted by writing the snapshot file directly", async () => {
     const forged = early.put("owner", "mallory").put("a", "4", { voters: [3] });
     await forged.writeSnapshot(path, { checkpoint: 2, end: 3, roots: { 0: 2, 1: 2 } });
     expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("is not certified") });
   });
 
-  test("cannot name another replica as the source, remove the mark, or use its signature as a root", async () => {
+  test("cannot blame another replica, remove the salvage marker, or reuse its signature for a state root", async () => {
     await truth.writeData(3, { applied: 5 });
     await salvaged();
     const records = await recordsIn(path);
@@ -255,8 +259,8 @@ describe("a survivor that lies", () => {
     });
   });
 
-  /** Hands out a signed file with these entries. Its own `kv` would refuse to write it. */
-  async function invent(added: Iterable<readonly [string, Uint8Array]>): Promise<void> {
+  /** Writes a signed salvage snapshot with these entries, which `kv` itself would refuse to write. */
+  async function forgeSnapshot(added: Iterable<readonly [string, Uint8Array]>): Promise<void> {
     await History.of(keys, [...truth.entriesAt(5), ...added]).writeSnapshot(path, { roots: {} });
     const [cluster, ...records] = (await recordsIn(path)) as [SnapshotRecord, SnapshotRecord];
     const { view } = keys.cluster;
@@ -269,12 +273,12 @@ describe("a survivor that lies", () => {
     ]);
   }
 
-  test("cannot show one client and give the rights to another", async () => {
+  test("cannot store a grant under a trusted client's id with its own keys", async () => {
     const [own, trusted] = [newIdentity(nodeCrypto), newIdentity(nodeCrypto)];
     const grant = storedGrant({ keys: publicKeysBytes(own), read: [""], write: [""], expiresMs: 0 });
-    await invent([[GRANT_SPACE + clientIdOf(nodeCrypto, own), grant]]);
+    await forgeSnapshot([[GRANT_SPACE + clientIdOf(nodeCrypto, own), grant]]);
     expect((await verify()).code).toBe(4);
-    await invent([[GRANT_SPACE + clientIdOf(nodeCrypto, trusted), grant]]);
+    await forgeSnapshot([[GRANT_SPACE + clientIdOf(nodeCrypto, trusted), grant]]);
     expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining("has the keys of another client") });
   });
 
@@ -287,18 +291,18 @@ describe("a survivor that lies", () => {
     ["impossible size", "a".repeat(KEY_BYTES_MAX + 1), stored(1, 1)],
     ["impossible size", "a", stored(1, 1, VALUE_BYTES_MAX + 1)],
     ["no cluster can reach revision", "", new Writer().u53(2 ** 53 - 2 ** 33).finish()],
-  ])("cannot plant an entry that stops the new cluster or its clients: %s (%#)", async (why, key, value) => {
-    await invent([[SERVICE_SPACE + key, value]]);
+  ])("cannot plant an entry that would break the new cluster or its clients: %s (%#)", async (why, key, value) => {
+    await forgeSnapshot([[SERVICE_SPACE + key, value]]);
     expect(await verify()).toMatchObject({ code: 2, err: expect.stringContaining(why) });
   });
 
   test("cannot sign under the name of another party", async () => {
     const { signKey } = keys.identity(keys.cluster.view, 3);
-    await invent(foundingEntries(nodeCrypto, { level: LEVEL_6, names: [{ key: signKey, name: "alice" }] }));
+    await forgeSnapshot(foundingEntries(nodeCrypto, { level: LEVEL_6, names: [{ key: signKey, name: "alice" }] }));
     expect(await verify()).toMatchObject({ code: 4, out: expect.not.stringContaining("alice") });
   });
 
-  test("is named as a former member once its key is replaced, and cannot date its file after that", async () => {
+  test("is reported as a former member once its key is replaced, and cannot date its snapshot later", async () => {
     await truth.writeData(3, { applied: 5 });
     await salvaged();
     truth.rotate(3).publishViews();
@@ -308,10 +312,10 @@ describe("a survivor that lies", () => {
   });
 });
 
-describe("nothing is written", () => {
+describe("kv snapshot salvage fails and writes nothing", () => {
   test("for a replica that never ran", () => expectRefused(/contains no data; check dataDir/));
 
-  test("over an existing file, or into the data directory", async () => {
+  test("if the output file exists or is inside the data directory", async () => {
     await truth.writeData(3, { applied: 5 });
     path = base;
     await expectRefused(/base.qsnap exists; specify a new file/);
@@ -319,12 +323,12 @@ describe("nothing is written", () => {
     await expectRefused(/is in the data directory/);
   });
 
-  test("for the state of another service", async () => {
+  test("if the state belongs to a service other than the key-value store", async () => {
     await truth.writeData(3, { applied: 5, entries: new Map([["ktotal", Uint8Array.of(5)]]) });
     await expectRefused(/belongs to a service other than the key-value store/);
   });
 
-  test("when the disk fills at the last write", async () => {
+  test("if the disk fills up during the final write", async () => {
     await truth.writeData(3, { applied: 5 });
     const full = Object.assign(new Error("ENOSPC: no space left on device"), { code: "ENOSPC", syscall: "write" });
     const spy = vi.spyOn(SnapshotWriter.prototype, "finish").mockRejectedValue(full);

@@ -104,7 +104,7 @@ export class FakeHistory {
     this.revision = executor.revision;
   }
 
-  /** In the place of a checkpoint, one of a cluster that runs another service. */
+  /** Replaces a checkpoint with one from a cluster that runs another service. */
   becomeForeign(instance: number): void {
     const { digest, timestampMs } = this.checkpoint(instance).header;
     this.store.clear();
@@ -151,7 +151,7 @@ export class FakeHistory {
     return { type: "HISTORY", view: 0, regency: 0, from, previous, batches, proof };
   }
 
-  /** What one replica offers: a checkpoint and the roots of its own. */
+  /** What one replica offers: a checkpoint and its own signed roots. */
   source(replica: number, offered: { checkpoint: number; roots: readonly RootOfMember[] }): SnapshotSource {
     const place = { view: 0, regency: 0 };
     const known = (instance: number, root: Digest): Checkpointed | null =>

@@ -1,4 +1,4 @@
-/** What replaced keys can prove, and what `kv snapshot verify` says about it (docs/internals/snapshot-format.md, "Standing"). */
+/** What replaced keys can prove, and what `kv snapshot verify` reports about it (docs/internals/snapshot-format.md, "Standing"). */
 import { readdirSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { beforeEach, describe, expect, test } from "vitest";
 import { hex } from "../../../../protocol/base/bytes.ts";
@@ -28,10 +28,10 @@ const verify = (...options: string[]) => kv(["snapshot", "verify", path, "--clus
 const standing = async () => (JSON.parse((await verify("-o", "json")).out) as { standing: string }).standing;
 const invalid = (why: RegExp) => ({ code: 2, out: "", err: expect.stringMatching(why) });
 
-describe("W keys of a former view", () => {
+describe("an attacker with f+1 keys of a former view", () => {
   const forge = () => early.put("owner", "mallory").writeSnapshot(path, { roots: { 0: 2, 1: 2 } });
 
-  test("can forge a snapshot dated within that view", async () => {
+  test("can forge a snapshot dated within that view, which verifies with a warning", async () => {
     await forge();
     const { code, out, err } = await verify();
     expect(code).toBe(0);
@@ -41,7 +41,7 @@ describe("W keys of a former view", () => {
     expect(err).toMatch(/^kv: warning: .* is not current: .* could have forged the file\n$/);
   });
 
-  test("can deceive a verifier that has no later view, which is told so", async () => {
+  test("can deceive a verifier that knows no later view, but the output points out that risk", async () => {
     await forge();
     rmSync(`${keys.clusterPath}.views`);
     const { code, out } = await verify("--current");
@@ -52,32 +52,32 @@ describe("W keys of a former view", () => {
     );
   });
 
-  test("cannot make it current", async () => {
+  test("cannot make a forged snapshot pass --current", async () => {
     await forge();
     expect(await standing()).toBe("former");
     expect(await verify("--current")).toMatchObject({ code: 4, err: expect.stringContaining("is not current") });
   });
 
-  test("cannot make it current with f present keys", async () => {
+  test("cannot make a forged snapshot current when only f of the keys are still in use", async () => {
     early.put("a", "2").put("a", "3").rotate(0, 2, 3).publishViews();
     await forge();
     expect(await standing()).toBe("former");
   });
 
-  test("cannot date it after the last instance of the view", async () => {
+  test("cannot date a snapshot after the last instance of that view", async () => {
     let forged = early;
     for (let count = 0; count < 5; count++) forged = forged.put("owner", "mallory", { timestampMs: START_MS + 1_000 });
     await forged.writeSnapshot(path, { roots: { 0: 6, 1: 6 } });
     expect(await verify()).toEqual(invalid(/signed in view 0, which ended at instance 5, .* claims instance 6/));
   });
 
-  test("cannot date it after the time at which the view ended", async () => {
+  test("cannot date a snapshot after the time at which that view ended", async () => {
     const forged = early.put("owner", "mallory", { timestampMs: START_MS + 5_001 });
     await forged.writeSnapshot(path, { roots: { 0: 2, 1: 2 } });
     expect(await verify()).toEqual(invalid(/00:00:05.000Z, but it claims instance 2, 2030-01-01T00:00:05.001Z/));
   });
 
-  test("cannot carry it beyond the end of the view with a log", async () => {
+  test("cannot extend a snapshot beyond the end of that view with a forged log", async () => {
     let forged = early;
     for (let count = 0; count < 6; count++) forged = forged.put("owner", "mallory");
     await forged.writeSnapshot(path, { checkpoint: 1, end: 6, roots: { 0: 1, 1: 1 } });
@@ -85,34 +85,34 @@ describe("W keys of a former view", () => {
   });
 });
 
-describe("Q keys of a former view", () => {
-  test("cannot lead to views of their own, however many", async () => {
+describe("an attacker with a quorum of a former view's keys", () => {
+  test("cannot substitute a forged view chain, even a longer one", async () => {
     const forged = early.put("owner", "mallory").rotate(0, 1, 2, 3, 0, 1);
     await forged.writeSnapshot(path, { roots: { 0: 8, 1: 8 } });
     expect(await verify()).toEqual(invalid(/its change to view 1 differs from the known one/));
   });
 
-  test("cannot pass as the present keys of their replicas, with a certificate for an instance of a later view", async () => {
+  test("cannot make a snapshot current with an old-view certificate for an instance of a later view", async () => {
     early.put("a", "2").rotate(0, 1).publishViews();
     const forged = early.put("owner", "mallory").put("a", "3").put("a", "4");
     await forged.writeSnapshot(path, { checkpoint: 1, end: 3, roots: { 2: 1, 3: 1 } });
     expect(await standing()).toBe("former");
   });
 
-  test("cannot append a current log to an old root that present keys signed again", async () => {
+  test("cannot make a forged log current by appending it to an old root that current keys signed", async () => {
     await truth.writeSnapshot(path, { checkpoint: 1, roots: { 0: 1, 1: 1 } });
     expect(await standing()).toBe("current");
     const forged = early.put("owner", "mallory").put("a", "3").withChain(truth.chain);
     await forged.writeSnapshot(path, { checkpoint: 1, end: 2, roots: { 0: 1, 1: 1 } });
     expect(await standing()).toBe("former");
-    // One present member may lie.
+    // One current member may be faulty.
     await forged.writeSnapshot(path, { checkpoint: 1, end: 2, roots: { 0: 1, 1: 2 } });
     expect(await standing()).toBe("former");
   });
 });
 
-describe("a true snapshot", () => {
-  test("of the newest view is current, also with a log that crosses views", async () => {
+describe("a genuine snapshot", () => {
+  test("of the newest view is current, even if its log spans several views", async () => {
     await truth.writeSnapshot(path, { checkpoint: 2, end: 9, roots: { 1: 2, 3: 6 } });
     const { code, out, err } = await verify("--current");
     expect({ code, err }).toEqual({ code: 0, err: "" });
@@ -122,12 +122,12 @@ describe("a true snapshot", () => {
     expect(JSON.parse((await verify("-o", "json")).out)).toMatchObject({ standing: "current", view: 4, known });
   });
 
-  test("with a log of former views is current if W present keys signed its end", async () => {
+  test("with a log from former views is current if f+1 current keys signed its final state", async () => {
     await truth.writeSnapshot(path, { checkpoint: 1, end: 3, roots: { 1: 3, 3: 3 } });
     expect(await standing()).toBe("current");
   });
 
-  test("stays current while W of its signers keep their keys, up to the last batch of its view", async () => {
+  test("taken at the end of its view stays current while f+1 of its signers keep their keys", async () => {
     const changed = early.rotate(0);
     changed.publishViews();
     const inViewZero = changed.withChain(early.chain);
@@ -136,14 +136,14 @@ describe("a true snapshot", () => {
     expect(JSON.parse((await verify("-o", "json")).out)).toMatchObject({ standing: "current", view: 0, signers });
   });
 
-  test("may have later views than the verifier", async () => {
+  test("is current even if it contains later views than the verifier knows", async () => {
     truth.withChain(truth.chain.upTo(2)).publishViews();
     await truth.writeSnapshot(path, { roots: { 0: 10, 1: 10 } });
-    const said = JSON.parse((await verify("-o", "json")).out);
-    expect(said).toMatchObject({ standing: "current", view: 4, known: { view: 2 } });
+    const report = JSON.parse((await verify("-o", "json")).out);
+    expect(report).toMatchObject({ standing: "current", view: 4, known: { view: 2 } });
   });
 
-  test("shows the names of its signers with their keys, and where the names come from", async () => {
+  test("is shown with its signers' names and keys, and the source of those names", async () => {
     const { signKey } = keys.identity(keys.cluster.view, 1);
     const first = foundingEntries(nodeCrypto, { level: LEVEL_6, names: [{ key: signKey, name: "bob" }] });
     await History.of(keys, first).writeSnapshot(path, { roots: { 0: 0, 1: 0 } });
@@ -152,7 +152,7 @@ describe("a true snapshot", () => {
   });
 });
 
-test("views that cannot be used are reported, and --current refuses to go without", async () => {
+test("kv snapshot verify warns about a damaged view chain, and --current fails without a usable one", async () => {
   await truth.writeSnapshot(path, { roots: { 0: 10, 1: 10 } });
   const views = `${keys.clusterPath}.views`;
   for (const bytes of [readFileSync(views).subarray(0, 100), Buffer.alloc(0)]) {
@@ -163,7 +163,7 @@ test("views that cannot be used are reported, and --current refuses to go withou
   expect(await kv(["snapshot", "verify", path, "--current"])).toEqual(invalid(/add --cluster FILE/));
 });
 
-test("kv init warns about former keys, and refuses a snapshot after the end of its view", async () => {
+test("kv init warns about a snapshot signed by former keys, and rejects one dated after its view ended", async () => {
   const init = (dir: string) =>
     kv(["init", "--dir", folder.in(dir), "--from-snapshot", path, "--cluster", keys.clusterPath]);
   await early.writeSnapshot(path, { roots: { 0: 1, 1: 1 } });

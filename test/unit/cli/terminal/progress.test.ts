@@ -1,4 +1,4 @@
-/** Progress: only on a terminal, only on stderr, a few times a second, erased at the end. And what a log last said. */
+/** The progress line, the import summary, and the last message in a replica's log. */
 import { writeFileSync } from "node:fs";
 import { describe, expect, test } from "vitest";
 import { importText } from "../../../../cli/commands/import.ts";
@@ -6,10 +6,10 @@ import { exitText, lastLogMessage } from "../../../../cli/local/replica-process.
 import { progressLine, progressOn } from "../../../../cli/terminal/progress.ts";
 import { temporaryFolder, testIo } from "../streams.ts";
 
-describe("progress", () => {
+describe("the progress indicator", () => {
   const state = () => ({ count: 4_000, share: 0.25 });
 
-  test("draws nothing where stderr is no terminal", () => {
+  test("draws nothing if stderr is not a terminal", () => {
     const io = testIo();
     let nowMs = 0;
     const progress = progressOn(io, { label: "imported", unit: "records", now: () => nowMs });
@@ -21,7 +21,7 @@ describe("progress", () => {
     expect(io.err()).toBe("");
   });
 
-  test("draws at most five times a second and erases itself", () => {
+  test("redraws at most five times a second, and erases itself at the end", () => {
     const io = testIo({ terminal: true });
     let nowMs = 0;
     const progress = progressOn(io, { label: "imported", unit: "records", now: () => nowMs });
@@ -34,7 +34,7 @@ describe("progress", () => {
     expect(io.err()).toMatch(/\r\u001b\[K$/);
   });
 
-  test("the line has count, share, rate and remaining time", () => {
+  test("shows count, percentage, rate and remaining time", () => {
     const line = { label: "imported", unit: "records", count: 4_000, share: 0.25, elapsedMs: 1_000 };
     expect(progressLine(line)).toBe("imported 4000 records · 25% · 4000 records/s · 3.0 s left");
     expect(progressLine({ ...line, share: null })).toBe("imported 4000 records · 4000 records/s");
@@ -42,14 +42,14 @@ describe("progress", () => {
   });
 });
 
-test("the summary of an import", () => {
+test("the import summary shows the record count, duration and rate as text or JSON", () => {
   const result = { imported: 60_000, repeated: 0, elapsedMs: 12_300 };
   expect(importText("simple", result)).toBe("imported 60000 records in 12.3 s (4878 records/s)\n");
   expect(importText("json", result)).toBe('{"imported":60000,"repeated":0,"seconds":12.3,"recordsPerSecond":4878}\n');
   expect(importText("json", { imported: 0, repeated: 0, elapsedMs: 0 })).toContain('"recordsPerSecond":0');
 });
 
-test("the last message of a replica's log, and the text of its exit", () => {
+test("reads the last message from a replica's log file, and describes how its process exited", () => {
   const folder = temporaryFolder();
   try {
     const log = folder.in("server.log");

@@ -1,4 +1,4 @@
-/** The forms of results: what a terminal sees can neither break a line nor be mistaken, JSON loses nothing. */
+/** Output formats: terminal output is escaped and unambiguous, and JSON is lossless. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { endingOf } from "../../../../cli/terminal/exit.ts";
@@ -11,15 +11,15 @@ import { testIo } from "../streams.ts";
 
 const anyBytes = fc.uint8Array({ maxLength: 40 });
 
-describe("printable", () => {
-  test("text stays, control characters and direction marks are escaped", () => {
+describe("escaping bytes with printable()", () => {
+  test("keeps ordinary text, and escapes control characters, bidi marks and invalid UTF-8", () => {
     expect(printable(utf8("grüße 世界"))).toBe("grüße 世界");
     expect(printable(utf8("a\tb\nc\\d"))).toBe("a\\tb\\nc\\\\d");
     expect(printable(utf8("\u001b[31m\u0085\u202e"))).toBe("\\x1b[31m\\u{85}\\u{202e}");
     expect(printable(Uint8Array.of(0x61, 0xff, 0x0a))).toBe("a\\xff\\n");
   });
 
-  test("never holds a control character, and differs for different bytes", () => {
+  test("never outputs a control character, and gives different output for different bytes", () => {
     fc.assert(
       fc.property(anyBytes, anyBytes, (a, b) => {
         // biome-ignore lint/suspicious/noControlCharactersInRegex: their absence is the point
@@ -31,13 +31,13 @@ describe("printable", () => {
   });
 });
 
-describe("on a terminal", () => {
+describe("terminal safety of kv output", () => {
   const put = (terminal: boolean, chunk: string | Uint8Array) => {
     const io = testIo({ terminal });
     return writeOut(io, chunk).then(() => io.outBytes());
   };
 
-  test("no result can control it, and line ends are kept", async () => {
+  test("escapes control sequences on a terminal, but keeps tabs and line endings", async () => {
     const value = "a\tb\\c\r\n\u001b]0;title\u0007\rhidden\u009b31m\u202e\n";
     const shown = "a\tb\\c\r\n\\x1b]0;title\\x07\\rhidden\\u009b31m\\u202e\n";
     expect((await put(true, value)).toString()).toBe(shown);
@@ -50,29 +50,29 @@ describe("on a terminal", () => {
     );
   });
 
-  test("JSON stays the same JSON", async () => {
+  test("JSON escaped for a terminal still parses to the same value", async () => {
     const entry = { value: "\u001b[31m\u007f\u009b\u2028\u202e\n\\" };
     expect(JSON.parse((await put(true, JSON.stringify(entry))).toString())).toEqual(entry);
   });
 
-  test("a file or a pipe gets every byte", async () => {
+  test("writes bytes unchanged to a file or pipe", async () => {
     const bytes = Uint8Array.from({ length: 256 }, (_, byte) => byte);
     expect(await put(false, bytes)).toEqual(Buffer.from(bytes));
   });
 
-  test("quoted text in an error cannot control it either", () => {
+  test("escapes control sequences in error messages", () => {
     const { line } = endingOf(new QuorateError("REFUSED", "the service says: \u001b[2J"), "get");
     expect(line).toBe("kv: the service says: \\x1b[2J [REFUSED]");
   });
 });
 
-test("bytes that are not UTF-8 go to a base64 field", () => {
+test("JSON output puts bytes that are not valid UTF-8 in a base64 field", () => {
   expect(bytesField("key", utf8("k"))).toEqual({ key: "k" });
   expect(bytesField("value", Uint8Array.of(0xff, 0))).toEqual({ valueBase64: "/wA=" });
   expect(bytesField("value", Uint8Array.of(0xef, 0xbb, 0xbf, 0x61))).toEqual({ value: "\ufeffa" });
 });
 
-test("tables align by character and have no trailing space", () => {
+test("tables align columns by character count, without trailing spaces", () => {
   expect(
     tableText(
       ["K", "VALUE"],
@@ -84,7 +84,7 @@ test("tables align by character and have no trailing space", () => {
   ).toBe("K      VALUE\ngröße  1\nb\n");
 });
 
-describe("stable json forms", () => {
+describe("stable output formats", () => {
   const entry = {
     key: utf8("k"),
     value: utf8("v"),
@@ -93,7 +93,7 @@ describe("stable json forms", () => {
     version: 2,
   };
 
-  test("an entry: revisions are strings", () => {
+  test("prints an entry's revisions as exact strings in JSON, and omits an absent value", () => {
     expect(entryJson(entry)).toBe(
       '{"key":"k","value":"v","createRevision":"3","modRevision":"9007199254740991","version":2}',
     );
@@ -103,7 +103,7 @@ describe("stable json forms", () => {
     expect(entryTable([entry])).toContain("k    3        9007199254740991  2        v\n");
   });
 
-  test("a put, in every form", () => {
+  test("prints the result of a put in the simple, raw, JSON and table formats", () => {
     const written = { key: utf8("k"), revision: 12n, createRevision: 10n, version: 3 };
     expect(writtenText("simple", written)).toBe("revision 12\n");
     expect(writtenText("raw", written)).toBe("12");
@@ -111,7 +111,7 @@ describe("stable json forms", () => {
     expect(writtenText("table", written)).toBe("KEY  REVISION  CREATED  VERSION\nk    12        10       3\n");
   });
 
-  test("a compare-and-swap and a delete that did nothing", () => {
+  test("prints the results of a failed compare-and-swap and of deletes", () => {
     const key = utf8("k");
     expect(swappedText("json", { key, swapped: false, revision: 0n })).toBe(
       '{"key":"k","swapped":false,"revision":"0"}\n',
@@ -125,6 +125,6 @@ describe("stable json forms", () => {
   });
 });
 
-test("a time that is too large for a date is shown as its number", () => {
+test("a timestamp too large for a Date is printed as a number", () => {
   expect([timeText(0), timeText(2 ** 53 - 1)]).toEqual(["1970-01-01T00:00:00.000Z", "9007199254740991"]);
 });

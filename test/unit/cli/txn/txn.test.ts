@@ -1,4 +1,4 @@
-/** `kv txn`: both forms of its input mean the same, errors name their place, and results are printed in every form. */
+/** `kv txn`: the text and JSON input are equivalent, errors name their location, and results print in every format. */
 import { readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
@@ -11,8 +11,8 @@ import { kv } from "../streams.ts";
 const read = (text: string) => readTxn(utf8(text));
 const LEASE = "00000000075bcd15";
 
-describe("the text form", () => {
-  test("has conditions, operations, and others after else", () => {
+describe("kv txn text input", () => {
+  test("parses conditions, operations and an else branch", () => {
     const txn = read(`# books a seat
       if seat/12 missing
       if price value < 100
@@ -44,7 +44,7 @@ describe("the text form", () => {
     });
   });
 
-  test("takes any text in quotes, and nothing in quotes is an option or a file", () => {
+  test("takes quoted text literally, never as an option or a file name", () => {
     fc.assert(
       fc.property(fc.string({ minLength: 1, unit: "grapheme" }), fc.string({ unit: "grapheme" }), (key, value) => {
         const { success } = read(`put ${JSON.stringify(key)} ${JSON.stringify(value)}`);
@@ -99,13 +99,13 @@ describe("the text form", () => {
     ["__proto__ a", /^line 1: "__proto__" is not an operation/],
     ["get a --__proto__ b", /^line 1: "__proto__" is not allowed here/],
     ["# nothing\n", /^the transaction is empty/],
-  ])("%j is refused, with its line", (text, message) => {
+  ])("rejects %j and explains the error", (text, message) => {
     expect(() => read(text)).toThrow(message);
   });
 });
 
 test.each(["\u2019tis", "\u00bb", "\u300c\u672c\u300d", "\u201cHi\u201d!", "5\u201d"])(
-  "the typographic quotes in %s are data",
+  "kv txn treats the typographic quotes in %s as data",
   (word) => {
     expect(read(`put a ${word}\nget ${word}`)).toEqual(read(`put a '${word}'\nget '${word}'`));
     expect(read(`put ${word} "a b"`)).toEqual(read(`put '${word}' "a b"`));
@@ -115,7 +115,7 @@ test.each(["\u2019tis", "\u00bb", "\u300c\u672c\u300d", "\u201cHi\u201d!", "5\u2
 test.each([
   "# a note\nif a missing\nput a '\u201c\u00e4\u201d'\nelse\nput b it\u2019s\n",
   '{\n"do":[{"type":"put","key":"a","value":"\u00e4"}]\n}\n',
-])("%j means the same with all line ends and encodings", (text) => {
+])("kv txn parses %j identically with any line ending and encoding", (text) => {
   for (const end of ["\n", "\r\n", "\r"]) {
     for (const mark of ["", "\ufeff"]) {
       const saved = mark + text.replaceAll("\n", end);
@@ -126,13 +126,13 @@ test.each([
   }
 });
 
-test("keys and values have the limits of the store", () => {
+test("kv txn rejects keys and values above the store's size limits", () => {
   expect(() => read(`get ${"k".repeat(4_097)}`)).toThrow(/^line 1: the key is 4097 bytes long/);
   expect(() => read(`put k ${"v".repeat(1536 * 1024 + 1)}`)).toThrow(/^line 1: the value is 1572865 bytes long/);
 });
 
-describe("the JSON form", () => {
-  test("means the same, and can contain transactions", () => {
+describe("kv txn JSON input", () => {
+  test("is equivalent to the text input, and supports nested transactions", () => {
     const text = read(`if a value = 1\nif b exists\nput a 2 --lease ${LEASE}\nelse\nget a`);
     const json = {
       if: [
@@ -146,7 +146,7 @@ describe("the JSON form", () => {
     expect(read(`\n ${JSON.stringify({ do: [{ type: "txn", ...json }] })}`).success).toEqual([text]);
   });
 
-  test("takes every byte as base64", () => {
+  test("accepts binary keys and values as base64", () => {
     const key = Uint8Array.of(0xff, 0);
     const json = {
       if: [{ keyBase64: "/wA=", target: "value", relation: "!=", operandBase64: "/wA=" }],
@@ -174,19 +174,19 @@ describe("the JSON form", () => {
     ['{"if":[{"key":"a","missing":false}]}', /^if\[0\]: "missing" must be true/],
     ['{"if":[{"missing":true}]}', /^if\[0\]: a condition needs a key or a range/],
     ["{}", /^the transaction is empty/],
-  ])("%s is refused, with its place", (text, message) => {
+  ])("rejects %s and explains the error", (text, message) => {
     expect(() => read(text)).toThrow(message);
   });
 });
 
-test("both examples in the documentation mean the same", () => {
+test("the text and JSON examples of kv txn in the docs parse to the same transaction", () => {
   const text = readFileSync(new URL("../../../../docs/guides/command-line.md", import.meta.url), "utf8");
   const [, lines = ""] = /<<'END'\n([^`]*)END\n/.exec(text) ?? [];
   const [, json = ""] = /```json\n(\{\n {2}"if"[^`]*)```/.exec(text) ?? [];
   expect(read(json)).toEqual(read(lines));
 });
 
-test("input of any bytes is a transaction or a usage error", async () => {
+test("kv txn ends with a one-line usage error, never a crash, on invalid UTF-8 or random words", async () => {
   expect(() => readTxn(Uint8Array.of(0xff))).toThrow(
     /not UTF-8 or UTF-16; in JSON, other bytes can be written as base64/,
   );
@@ -200,7 +200,7 @@ test("input of any bytes is a transaction or a usage error", async () => {
   );
 });
 
-describe("the result", () => {
+describe("kv txn output", () => {
   const revisions = { createRevision: 3n, modRevision: 7n, version: 2n };
   const entry = { key: "k", keyBytes: utf8("k"), value: utf8("v\u001b"), ...revisions };
   const txn = read(
@@ -237,7 +237,7 @@ describe("the result", () => {
     ],
   };
 
-  test("as text: a line for each result, which cannot control a terminal", () => {
+  test("prints one line per result as text, with control characters escaped", () => {
     expect(committedText("simple", txn, committed)).toBe(
       [
         "succeeded revision 12",
@@ -260,7 +260,7 @@ describe("the result", () => {
     expect([header, first]).toEqual(["OPERATION  KEY   REVISION  VALUE", "txn              12        succeeded"]);
   });
 
-  test("in JSON: each result as the command of its name prints it", () => {
+  test("prints each result in JSON in the format of the corresponding kv command", () => {
     const shown = { key: "k", value: "v\u001b", createRevision: "3", modRevision: "7", version: 2 };
     const { value: _, ...withoutValue } = shown;
     expect(JSON.parse(committedText("json", txn, committed))).toEqual({
@@ -281,7 +281,7 @@ describe("the result", () => {
     });
   });
 
-  test("without the results of its operations, if they are not known", () => {
+  test("prints only the outcome and revision if the operations' results are unknown", () => {
     const unknown = { succeeded: true, revision: 12n, results: null };
     expect(committedText("simple", txn, unknown)).toBe("succeeded revision 12\n");
     expect(committedText("json", txn, unknown)).toBe('{"succeeded":true,"revision":"12","results":null}\n');

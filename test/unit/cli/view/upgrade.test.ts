@@ -1,4 +1,4 @@
-/** `kv view upgrade`, and what `kv status` and `kv view add` say of levels, on fake replicas and fake admin ports. */
+/** `kv view upgrade`, and the level check of `kv view add`, on fake replicas and fake admin ports. */
 import { writeFileSync } from "node:fs";
 import { join } from "node:path";
 import { beforeEach, expect, test } from "vitest";
@@ -12,7 +12,7 @@ import { folderPerTest, kv as run } from "../streams.ts";
 
 const folder = folderPerTest();
 let cluster: FakeCluster;
-/** The newest level that the replica behind an admin port knows: null, it says nothing of levels. Missing: nobody answers. */
+/** The newest supported level by admin port. null: the replica reports no level. Missing: the port does not respond. */
 let newest: Map<number, number | null>;
 let path: string;
 
@@ -44,7 +44,7 @@ const network: Network = {
 const upgrade = (...argv: string[]) =>
   run(["--cluster", path, "--timeout", "5s", "view", "upgrade", ...argv], { network });
 
-test("raises the level if every member knows it; a second run does nothing", async () => {
+test("kv view upgrade raises the level if every member supports it, and a second run does nothing", async () => {
   expect(await upgrade("--dry-run")).toEqual({
     code: 0,
     out: `level 0 -> ${LEVEL_NEWEST}\nnote: afterwards no replica can go back to an earlier release, and kv snapshot needs this release\n`,
@@ -59,7 +59,7 @@ test("raises the level if every member knows it; a second run does nothing", asy
   expect((await upgrade("--yes")).out).toBe(`level ${LEVEL_NEWEST} is already active; nothing to do\n`);
 });
 
-test("names the members that run an earlier release, and does nothing", async () => {
+test("kv view upgrade refuses to run, and names the members that run an older release", async () => {
   newest.set(7012, null).set(7032, 1);
   const { code, err } = await upgrade("--yes");
   expect({ code, err }).toEqual({
@@ -69,7 +69,7 @@ test("names the members that run an earlier release, and does nothing", async ()
   expect(cluster.level).toBe(0);
 });
 
-test("a member that is down is named; --without leaves out at most f", async () => {
+test("kv view upgrade names an unresponsive member, and --without can skip at most f members", async () => {
   newest.delete(7032);
   expect(await upgrade("--yes")).toMatchObject({
     code: 3,
@@ -83,7 +83,7 @@ test("a member that is down is named; --without leaves out at most f", async () 
   expect(err).toContain("note: replica 3 must be restarted with this release\n");
 });
 
-test("kv view add refuses a replica whose release does not know the level", async () => {
+test("kv view add refuses a replica whose release does not support the cluster's level", async () => {
   await upgrade("--yes");
   const directory = folder.in("joiner");
   const init = ["init", "--join", "--dir", directory, "--base-port", "7040"];
