@@ -1,4 +1,4 @@
-/** The package index as records: every stanza once, byte for byte, wherever the input is cut. */
+/** The Debian package index as records: every stanza once, byte for byte, however the input is chunked. */
 import fc from "fast-check";
 import { expect, test } from "vitest";
 import { recordsOf, stanzas } from "../../bench/faults/debian-index.ts";
@@ -9,7 +9,7 @@ async function* pieces(parts: readonly string[]): AsyncGenerator<string> {
 
 const stanza = (name: string, more = ""): string => `Package: ${name}\nVersion: 1.0-1\nArchitecture: amd64${more}`;
 
-test("stanzas are the same wherever the input is cut", async () => {
+test("the Debian index parser returns the same stanzas however the input is chunked", async () => {
   const wanted = [stanza("a"), stanza("b", "\nDescription: x\n y\n ."), stanza("c")];
   const text = `${wanted.join("\n\n")}\n\n`;
   await fc.assert(
@@ -23,7 +23,7 @@ test("stanzas are the same wherever the input is cut", async () => {
   );
 });
 
-test("keys name package, version and architecture, and are unique; values keep their bytes", async () => {
+test("Debian index records have unique package/version/architecture keys, and byte-exact values", async () => {
   const umlaut = Buffer.from(stanza("ä"), "utf8").toString("latin1");
   const records: string[][] = [];
   for await (const { key, value } of recordsOf(pieces([umlaut, stanza("b"), stanza("b")]))) {

@@ -1,4 +1,4 @@
-/** The plot: where things stand on the axes, labels that do not meet, text that is really drawn. */
+/** The timeline plot: positions on the axes, labels that do not overlap, and text that is rendered. */
 import { describe, expect, test } from "vitest";
 import { type Plot, plotSvg, ticks } from "../../bench/timeline/plot.ts";
 import { pngOf } from "../../bench/timeline/plot-png.ts";
@@ -22,28 +22,28 @@ const PLOT: Plot = {
   legend: { line: "rate", levels: "level", band: "band", events: "event" },
 };
 
-/** Where a text stands, and what else its element says. */
+/** The position and the tag of a text element. */
 function textIn(svg: string, content: string): { x: number; y: number; tag: string } {
   const [tag = "", x, y] = new RegExp(`<text x="([\\d.]+)" y="([\\d.]+)"[^>]*>${content}</text>`).exec(svg) ?? [];
   return { x: Number(x), y: Number(y), tag };
 }
 
-describe("the SVG document", () => {
+describe("the benchmark's SVG plot", () => {
   const svg = plotSvg(PLOT);
 
-  test("escapes what is text, and says axes, legend and levels", () => {
+  test("escapes text, and includes the axis labels, legend and level annotations", () => {
     expect(svg).toContain(">a &lt; b &amp; c</text>");
     for (const text of ["time (s)", "rate (1/s)", "calm", "1.00", "level", "band"])
       expect(svg).toContain(`>${text}</text>`);
   });
 
-  test("the line goes from the corner of the axes to the other one", () => {
+  test("draws a line from (0, 0) to the maxima between opposite corners of the axes", () => {
     const [, x1, y1, x2, y2] = /<path d="M([\d.]+) ([\d.]+)L([\d.]+) ([\d.]+)"/.exec(svg)?.map(Number) ?? [];
     const [, left, top, bottom, right] = /<path d="M([\d.]+) ([\d.]+)V([\d.]+)H([\d.]+)"/.exec(svg)?.map(Number) ?? [];
     expect([x1, y1, x2, y2]).toEqual([left, bottom, right, top]);
   });
 
-  test("labels of events that are close to each other stand in rows, one without room on the right on the left", () => {
+  test("stacks the labels of nearby events, and right-aligns a label at the right edge", () => {
     const [first, second, last] = PLOT.events.map(({ text }) => textIn(svg, text));
     expect(second?.y).toBeLessThan(first?.y as number);
     expect(second?.x).toBeGreaterThan(first?.x as number);
@@ -52,13 +52,13 @@ describe("the SVG document", () => {
   });
 });
 
-test("ticks are round numbers within the axis", () => {
+test("plot ticks are round numbers within the axis range", () => {
   expect(ticks(112, 13)).toEqual([0, 10, 20, 30, 40, 50, 60, 70, 80, 90, 100, 110]);
   expect(ticks(2_300, 6)).toEqual([0, 500, 1_000, 1_500, 2_000]);
   expect(ticks(1, 6)).toHaveLength(6);
 });
 
-test("the image is a PNG with text in it, whatever fonts the machine has", () => {
+test("the plot renders to a PNG in which its text is drawn", () => {
   const svg = plotSvg(PLOT);
   const image = pngOf(svg);
   expect([...image.subarray(0, 4)]).toEqual([0x89, 0x50, 0x4e, 0x47]);

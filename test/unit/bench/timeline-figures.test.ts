@@ -1,4 +1,4 @@
-/** The figures of a load among events: what counts in which bucket, the level of a stretch, the longest time without an answer. */
+/** Figures of a timeline benchmark: throughput buckets, the throughput of a period, and the longest gap between responses. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import {
@@ -11,13 +11,13 @@ import {
   timelineCsv,
 } from "../../bench/timeline/timeline-figures.ts";
 
-describe("buckets", () => {
-  test("hold operations per second, the empty ones too, and end with the last whole one", () => {
+describe("throughput buckets", () => {
+  test("hold operations per second, including empty buckets but not a final partial one", () => {
     const answeredMs = [0, 10, 499.9, 500, 1_700, 2_100];
     expect(bucketsOf(answeredMs, { bucketMs: 500, toMs: 2_300 })).toEqual([6, 2, 0, 2]);
   });
 
-  test("count every answer before their end exactly once", () => {
+  test("count every response in their time range exactly once", () => {
     fc.assert(
       fc.property(fc.array(fc.nat(10_000)), fc.integer({ min: 1, max: 900 }), (answeredMs, bucketMs) => {
         const buckets = bucketsOf(answeredMs, { bucketMs, toMs: 9_000 });
@@ -29,8 +29,8 @@ describe("buckets", () => {
   });
 });
 
-describe("the level of a stretch", () => {
-  test("is the median of the buckets that lie in it as a whole, beside that of the first stretch", () => {
+describe("the throughput of a benchmark period", () => {
+  test("is the median of the buckets fully inside it, with its ratio to the first period", () => {
     const buckets = [0, 100, 102, 98, 0, 0, 90, 70, 90, 0];
     const stretches = [
       { what: "before", fromMs: 900, toMs: 4_000 },
@@ -42,19 +42,19 @@ describe("the level of a stretch", () => {
     ]);
   });
 
-  test("a stretch without a whole bucket has none", () => {
+  test("is NaN if the period contains no complete bucket", () => {
     const [level] = levelsOf([{ what: "short", fromMs: 100, toMs: 900 }], { buckets: [5], bucketMs: 1_000 });
     expect(level?.perSecond).toBeNaN();
   });
 
-  test("medians", () => {
+  test("uses a median that averages the middle pair, and is NaN for no values", () => {
     expect(medianOf([3, 1, 2])).toBe(2);
     expect(medianOf([4, 1, 2, 3])).toBe(2.5);
     expect(medianOf([])).toBeNaN();
   });
 });
 
-test("the longest time without an answer goes from answer to answer, and is cut off at both ends", () => {
+test("the longest gap is measured between responses, and clipped to the time window", () => {
   const answeredMs = [100, 200, 900, 1_000, 3_000];
   expect(longestGapMs(answeredMs, { fromMs: 0, toMs: 1_100 })).toBe(700);
   expect(longestGapMs(answeredMs, { fromMs: 300, toMs: 850 })).toBe(550);
@@ -62,7 +62,7 @@ test("the longest time without an answer goes from answer to answer, and is cut 
   expect(longestGapMs(answeredMs, { fromMs: 3_500, toMs: 4_000 })).toBe(500);
 });
 
-describe("the text form", () => {
+describe("the timeline CSV format", () => {
   const timeline: EventTimeline = {
     load: "100 clients, 2,000 operations/s",
     bucketMs: 500,
@@ -71,11 +71,11 @@ describe("the text form", () => {
     levels: [{ what: "4 replicas", fromMs: 0, toMs: 500, perSecond: 2_000, ratio: 1, lowest: 1_996 }],
   };
 
-  test("gives back what it was written from", () => {
+  test("round-trips a timeline", () => {
     expect(parseTimelineCsv(timelineCsv(timeline))).toEqual(timeline);
   });
 
-  test("another text is refused", () => {
+  test("rejects an unknown header or row type", () => {
     expect(() => parseTimelineCsv("time,value\n1,2\n")).toThrow("the first line");
     expect(() => parseTimelineCsv(`${timelineCsv(timeline)}pause,0,1,,,\n`)).toThrow("pause");
   });

@@ -1,4 +1,4 @@
-/** The load of the timeline: its pace, and that its checks find what a store may do wrong. */
+/** The timeline load generator: its pacing, and that its checks detect a faulty store. */
 import { expect, test } from "vitest";
 import type { Kv } from "../../../client/index.ts";
 import { nextDueMs, TimelineLoad } from "../../bench/timeline/timeline-load.ts";
@@ -10,7 +10,7 @@ interface Stored {
   readonly version: bigint;
 }
 
-/** A store in memory as far as the load uses one; the first write of a key with `forgets` in it is acknowledged and left out. */
+/** A minimal in-memory store. It acknowledges but drops the first write to a key that contains `forgets`. */
 function store(forgets: string | null): { kv: Kv<string>; entries: Map<string, Stored>; forgotten: string[] } {
   const entries = new Map<string, Stored>();
   const forgotten: string[] = [];
@@ -35,7 +35,7 @@ function store(forgets: string | null): { kv: Kv<string>; entries: Map<string, S
   return { kv: kv as unknown as Kv<string>, entries, forgotten };
 }
 
-/** Some hundred operations of two clients. */
+/** Runs at least 500 operations from two clients. */
 async function loaded(kv: Kv<string>): Promise<TimelineLoad> {
   const load = new TimelineLoad({ clients: [kv, kv], perSecond: 20_000, valueBytes: 20, name: "test" });
   await expect.poll(() => load.answers.length, { interval: 5 }).toBeGreaterThan(500);
@@ -43,7 +43,7 @@ async function loaded(kv: Kv<string>): Promise<TimelineLoad> {
   return load;
 }
 
-test("with a store that does its part nothing is lost, and the history is linearizable", async () => {
+test("the load checker finds no lost write and a linearizable history on a correct store", async () => {
   const { kv, entries } = store(null);
   const load = await loaded(kv);
   expect(await load.lost()).toEqual([]);
@@ -54,20 +54,20 @@ test("with a store that does its part nothing is lost, and the history is linear
   expect(load.recorded).toBeGreaterThan(500);
 });
 
-test("an acknowledged write of a key that is put once is missed", async () => {
+test("the load checker detects a lost acknowledged write to a write-once key", async () => {
   const { kv, forgotten } = store("/kept/");
   const load = await loaded(kv);
   expect(forgotten).toHaveLength(1);
   expect(await load.lost()).toEqual(forgotten);
 });
 
-test("an acknowledged write of a shared key that takes no effect is no linearizable history", async () => {
+test("the load checker reports a lost acknowledged write to a shared key as not linearizable", async () => {
   const { kv } = store("/shared/");
   const load = await loaded(kv);
   expect(await load.violation()).toContain("not linearizable");
 });
 
-test("due moments that passed during an operation are gone, and the others stay where they were", () => {
+test("the load generator skips slots missed during a slow operation, without shifting its schedule", () => {
   expect(nextDueMs(1_000, { periodMs: 50, nowMs: 1_004 })).toBe(1_050);
   expect(nextDueMs(1_000, { periodMs: 50, nowMs: 1_050 })).toBe(1_050);
   expect(nextDueMs(1_000, { periodMs: 50, nowMs: 3_026 })).toBe(3_050);

@@ -1,4 +1,4 @@
-/** A replica's configuration: what loads, and that everything wrong is one line which says what to do. */
+/** A replica's configuration: what loads, and that every error is one line that says what to do. */
 
 import {
   chmodSync,
@@ -66,8 +66,8 @@ const refuses = (action: () => unknown, code: ErrorCode, reason: RegExp): void =
   expect(error.message).not.toContain("\n");
 };
 
-describe("what loads", () => {
-  test("a configuration as kv init writes it, from anywhere", () => {
+describe("loading a replica's configuration", () => {
+  test("loads the files that kv init writes, resolving paths relative to node.yaml", () => {
     const config = load();
     expect(config).toMatchObject({
       file,
@@ -85,14 +85,14 @@ describe("what loads", () => {
     expect(Buffer.from(config.identity.signKey)).toEqual(Buffer.from(config.member.signKey));
   });
 
-  test("listen addresses other than the announced one", () => {
+  test("allows listen addresses that differ from the advertised one", () => {
     change({ listen: { host: "0.0.0.0", adminHost: "127.0.0.1" } });
     expect(load().listen).toMatchObject({ host: "0.0.0.0", adminHost: "127.0.0.1" });
     change({ listen: { host: "::" } });
     expect(load().listen).toMatchObject({ host: "::", adminHost: "::" });
   });
 
-  test("who may read the admin port; a file of the first release does not say it", () => {
+  test("reads the optional admin access settings, and rejects a world-readable, short or missing token file", () => {
     expect(load().admin).toEqual({ access: "local", token: null });
     const { admin: _, ...former } = parseYaml(readFileSync(file, "utf8")) as Record<string, unknown>;
     const token = join(dirname(file), "token");
@@ -110,7 +110,7 @@ describe("what loads", () => {
     refuses(load, "CONFIG_MISSING", /nowhere/);
   });
 
-  test("flag before environment before file before default", () => {
+  test("prefers flags to environment variables, and environment variables to the file", () => {
     const env = { QUORATE_LOG_LEVEL: "warn", QUORATE_DATA_DIR: "/env/data" };
     change({ logLevel: "debug", dataDir: "elsewhere" });
     expect(load()).toMatchObject({ logLevel: "debug", dataDir: join(folder, "replica-1", "elsewhere") });
@@ -119,7 +119,7 @@ describe("what loads", () => {
     expect(load(flags, env)).toMatchObject({ logLevel: "error", dataDir: "/flag/data" });
   });
 
-  test("stricter modes than needed", () => {
+  test("accepts a read-only key file and directory", () => {
     chmodSync(join(folder, "replica-1", "replica.key"), 0o400);
     chmodSync(join(folder, "replica-1"), 0o500);
     expect(load().replica).toBe(1);
@@ -141,7 +141,7 @@ describe("node.yaml", () => {
     ["format: 1\ndataDir: data\u00a0\n", /line 2 has a non-breaking space/],
     ["format: 1\nreplica: 0\u200b\n", /replica: must be of type number, not "0\\u200b"/],
     ["format: '1'\n", /format: must be 1, not "1"/],
-  ])("%j is refused", (text, reason) => {
+  ])("rejects the content %j", (text, reason) => {
     writeFileSync(file, text);
     refuses(load, "CONFIG_INVALID", reason);
   });
@@ -161,12 +161,12 @@ describe("node.yaml", () => {
     [{ requestTimeoutMs: 1 }, /requestTimeoutMs/],
     [{ checkpointPeriod: 127 }, /checkpointPeriod: .*128/],
     [{ batch: { requestsMax: 0 } }, /batch\.requestsMax/],
-  ])("%j is refused by name", (settings, reason) => {
+  ])("rejects %j and names the setting", (settings, reason) => {
     change(settings);
     refuses(load, "CONFIG_INVALID", reason);
   });
 
-  test("as editors and Windows save it; no setting may have lost a byte, a comment may", () => {
+  test("accepts UTF-16 and any line ending, and invalid UTF-8 in a comment but not in a setting", () => {
     const text = readFileSync(file, "utf8").replaceAll("\n", "\r\n");
     writeFileSync(file, Buffer.from(`\ufeff# Zoë\r\n${text}`, "utf16le"));
     const expected = load();
@@ -176,12 +176,12 @@ describe("node.yaml", () => {
     refuses(load, "CONFIG_INVALID", /a setting is not UTF-8; save the file as UTF-8/);
   });
 
-  test("defaults fill a minimal file", () => {
+  test("applies defaults to a minimal file", () => {
     const text = "{format: 1, replica: 0, cluster: c.json, keyFile: k, dataDir: d}";
     expect(parseNodeFile(text, "x")).toMatchObject({ logLevel: "info", listen: {}, requestTimeoutMs: 1_000 });
   });
 
-  test("a replica that is no member, a missing file, a directory", () => {
+  test("rejects a replica id that is not a member, a missing file and a directory", () => {
     change({ replica: 9 });
     refuses(load, "CONFIG_INVALID", /replica: 9 is not a member of .*cluster\.json, which has 0, 1, 2, 3/);
     refuses(
@@ -192,7 +192,7 @@ describe("node.yaml", () => {
     refuses(() => loadServerConfig(folder), "CONFIG_INVALID", /cannot be read \(EISDIR\)/);
   });
 
-  test("settings from outside are checked too", () => {
+  test("also validates settings from flags and environment variables", () => {
     refuses(
       () => load({}, { QUORATE_LOG_LEVEL: "loud" }),
       "CONFIG_INVALID",
@@ -206,7 +206,7 @@ describe("node.yaml", () => {
 describe("the cluster file", () => {
   const cluster = (): string => join(folder, "cluster.json");
 
-  test("missing, not JSON, wrong shape, impossible sizes", () => {
+  test("is rejected if it is missing, is not JSON, has an invalid field, or has too few replicas for f", () => {
     const text = readFileSync(cluster(), "utf8");
     writeFileSync(cluster(), "nope");
     refuses(load, "CONFIG_INVALID", /cluster\.json is not JSON/);
@@ -227,7 +227,7 @@ describe("the cluster file", () => {
   });
 });
 
-test("a list of addresses that proves nothing ends the start: it would be looked for elsewhere", () => {
+test("a replica refuses to start with an address list that its administrators did not sign", () => {
   const list = join(folder, "cluster.json.addresses");
   expect(load().addresses).toBe(null);
   writeFileSync(list, "not signed by anybody");
@@ -241,22 +241,28 @@ test("a list of addresses that proves nothing ends the start: it would be looked
 describe("key files", () => {
   const key = (): string => join(folder, "replica-1", "replica.key");
 
-  test.each([0o644, 0o640, 0o604, 0o660])("mode %o is refused with the command that mends it", (mode) => {
-    chmodSync(key(), mode);
-    refuses(load, "KEY_FILE_PERMISSIONS", new RegExp(`run: chmod 600 ${key()}$`));
-    chmodSync(key(), 0o600);
-    expect(load().replica).toBe(1);
-  });
-
-  test.each([0o600, 0o400, 0o700])("mode %o is private, in a folder of any mode", (mode) => {
-    chmodSync(key(), mode);
-    for (const folderMode of [0o755, 0o777, 0o1777]) {
-      chmodSync(dirname(key()), folderMode);
+  test.each([0o644, 0o640, 0o604, 0o660])(
+    "are rejected with permissions %o, and the error gives the chmod command",
+    (mode) => {
+      chmodSync(key(), mode);
+      refuses(load, "KEY_FILE_PERMISSIONS", new RegExp(`run: chmod 600 ${key()}$`));
+      chmodSync(key(), 0o600);
       expect(load().replica).toBe(1);
-    }
-  });
+    },
+  );
 
-  test("a symbolic link cannot dodge the check of the file it names", () => {
+  test.each([0o600, 0o400, 0o700])(
+    "are accepted with permissions %o, whatever the permissions of their directory",
+    (mode) => {
+      chmodSync(key(), mode);
+      for (const folderMode of [0o755, 0o777, 0o1777]) {
+        chmodSync(dirname(key()), folderMode);
+        expect(load().replica).toBe(1);
+      }
+    },
+  );
+
+  test("are checked for the permissions of a symbolic link's target", () => {
     const elsewhere = join(folder, "open");
     mkdirSync(elsewhere, { mode: 0o755 });
     cpSync(key(), join(elsewhere, "k"));
@@ -268,7 +274,7 @@ describe("key files", () => {
     expect(load().replica).toBe(1);
   });
 
-  test("missing, a directory, garbage, another role, another replica's", () => {
+  test("are rejected if missing, a directory, corrupt, or made for another role or replica", () => {
     const text = readFileSync(key(), "utf8");
     cpSync(join(folder, "replica-2", "replica.key"), key());
     refuses(load, "KEY_FILE_INVALID", /do not match those of replica 1 in .*cluster\.json/);
@@ -284,19 +290,19 @@ describe("key files", () => {
     refuses(load, "KEY_FILE_UNREADABLE", /is not a file/);
   });
 
-  test("erased when the replica was removed: the refusal says so, until other keys are put there", () => {
+  test("that were erased on a replica's removal give REPLICA_RETIRED until keys are put back", () => {
     const text = readFileSync(key(), "utf8");
     eraseKeys(key());
     expect([existsSync(key()), statSync(`${key()}.retired`).mode & 0o777]).toEqual([false, 0o600]);
     refuses(load, "REPLICA_RETIRED", /^replica 1 was removed from the cluster .* a new replica.*: kv init --join$/);
-    // A file that is mounted by itself stays, empty.
+    // A key file that is its own mount point cannot be deleted, only emptied.
     writeFileSync(key(), "", { mode: 0o600 });
     refuses(load, "REPLICA_RETIRED", /^replica 1 was removed/);
     writeFileSync(key(), text, { mode: 0o600 });
     expect(load().replica).toBe(1);
   });
 
-  test("administrator and client keys are read by role", () => {
+  test("are loaded only for the role that they were made for", () => {
     expect(readKeyFile(join(folder, "admin.key"), "admin").signKey.length).toBe(32);
     refuses(
       () => readKeyFile(join(folder, "admin.key"), "client"),

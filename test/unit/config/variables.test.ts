@@ -1,4 +1,4 @@
-/** Settings from environment variables: their names, what wins, and that every message names the variable. */
+/** Settings from environment variables: their names, their precedence, and that every error names the variable. */
 import { mkdtempSync, readFileSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join, relative } from "node:path";
@@ -26,8 +26,8 @@ beforeAll(async () => {
 });
 afterAll(() => rmSync(top, { recursive: true, force: true }));
 
-describe("variables", () => {
-  test("give every setting, and win over the file", () => {
+describe("server environment variables", () => {
+  test("cover every setting, and override node.yaml", () => {
     const env = {
       QUORATE_FORMAT: "1",
       QUORATE_REPLICA: "3",
@@ -63,20 +63,20 @@ describe("variables", () => {
     });
   });
 
-  test("leave the other settings of their group as the file has them", () => {
+  test("override one nested setting without resetting its siblings from node.yaml", () => {
     const other = join(folder, "replica-1", "other.yaml");
     writeFileSync(other, `${readFileSync(file, "utf8")}listen: { host: 10.0.0.1, adminHost: 127.0.0.1 }\n`);
     const { listen } = loadServerConfig(other, { env: { QUORATE_LISTEN_ADMIN_HOST: "0.0.0.0" } });
     expect(listen).toMatchObject({ host: "10.0.0.1", adminHost: "0.0.0.0" });
   });
 
-  test("name paths from the working directory, not from the file", () => {
+  test("resolve relative paths against the working directory, not node.yaml", () => {
     const env = { QUORATE_DATA_DIR: relative(process.cwd(), own.QUORATE_DATA_DIR), QUORATE_JOIN: "12" };
     const { node } = readSettings(file, { env });
     expect([node.dataDir, node.join]).toEqual([own.QUORATE_DATA_DIR, join(process.cwd(), "12")]);
   });
 
-  test("are enough without a file, and the admin port then asks others for a key", () => {
+  test("suffice without node.yaml, in which case admin access defaults to local", () => {
     expect(loadServerConfig(null, { env: own })).toMatchObject({
       file: "",
       replica: 2,
@@ -87,14 +87,14 @@ describe("variables", () => {
     expect([describesReplica(own), describesReplica({ ...own, QUORATE_CLUSTER: undefined })]).toEqual([true, false]);
   });
 
-  test("name the file, unless the command line does", () => {
+  test("QUORATE_CONFIG selects the configuration file unless the command line names one", () => {
     const env = { QUORATE_CONFIG: join(folder, "replica-3", "node.yaml") };
     expect([loadServerConfig(null, { env }).replica, loadServerConfig(file, { env }).replica]).toEqual([3, 1]);
     expect(describesReplica(env)).toBe(true);
     expect(() => loadServerConfig(null, { env: { QUORATE_CONFIG: "none" } })).toThrow(/^QUORATE_CONFIG: .*not exist/);
   });
 
-  test("tell kv init --rotate-key where the key is", () => {
+  test("tell kv init --rotate-key where the key file is", () => {
     expect(writeNextKeys(null, own)).toEqual({
       replica: 2,
       keyFile: `${own.QUORATE_KEY_FILE}.next`,
@@ -115,17 +115,17 @@ describe("variables", () => {
     ["QUORATE_CLUSTER", join(top, "none"), /does not exist/],
     ["QUORATE_KEY_FILE", join(top, "none"), /does not exist/],
     ["QUORATE_ADMIN_TOKEN_FILE", join(top, "none"), /does not exist/],
-  ])("%s=%j is refused by name", (variable, text, why) => {
+  ])("%s=%j is rejected with an error that names the variable", (variable, text, why) => {
     const load = () => loadServerConfig(file, { env: { [variable]: text } });
     expect(load).toThrow(new RegExp(`^${variable}\\b.*${why.source}`));
   });
 
-  test("that name a missing certificate are named", () => {
+  test("an error about a missing TLS key file names its variable", () => {
     const env = { QUORATE_TLS_CERT_FILE: file, QUORATE_TLS_KEY_FILE: join(top, "none") };
     expect(() => loadServerConfig(file, { env })).toThrow(/^QUORATE_TLS_KEY_FILE: .*none does not exist/);
   });
 
-  test("with a key in place of its path are refused without quoting it, also by kv and the SDK", async () => {
+  test("a secret key given instead of a path is rejected without being echoed, also by kv and the SDK", async () => {
     const key = readFileSync(own.QUORATE_KEY_FILE, "utf8");
     const why = "contains a secret key, not a path; specify the path of the key file instead";
     for (const env of [{ QUORATE_KEY_FILE: key }, { QUORATE_TLS_KEY_FILE: "-----BEGIN EC PRIVATE KEY-----\nMHcC" }]) {
@@ -136,7 +136,7 @@ describe("variables", () => {
     await expect(readIdentityFile(key)).rejects.toThrow(new RegExp(`^the name of the key file ${why}$`));
   });
 
-  test("that are missing are named, with the misspelt one", () => {
+  test("an error about a missing variable names it, along with a misspelled one that is set", () => {
     const { QUORATE_KEY_FILE, ...others } = own;
     expect(() => loadServerConfig(null, { env: { ...others, QUORATE_KEYFILE: QUORATE_KEY_FILE } })).toThrow(
       /^QUORATE_KEY_FILE is not set; .*QUORATE_KEYFILE is not a setting/,
@@ -153,7 +153,7 @@ describe("variables", () => {
     ["QOURATE_WORKERS", "did you mean QUORATE_WORKERS?"],
     ["quorate_workers", "did you mean QUORATE_WORKERS?"],
     ["QUORATE_PORT", "kv-server --help lists the variables"],
-  ])("%s gets a warning", (variable, todo) => {
+  ])("the unknown variable %s is ignored with a warning and a hint", (variable, todo) => {
     const { warnings, workers } = loadServerConfig(file, { env: { [variable]: "7" } });
     expect([warnings, workers]).toEqual([
       [`the variable ${variable} is not a setting and is ignored; ${todo}`],
@@ -161,7 +161,7 @@ describe("variables", () => {
     ]);
   });
 
-  test("of Kubernetes, kv and the launcher change nothing, and get no warning", () => {
+  test("variables set by Kubernetes, kv or the launcher are ignored without a warning", () => {
     const services = ["QUORATE", "QUORATE_CLUSTER", "QUORATE_LISTEN", "QUORATE_REPLICA_0"].flatMap((name) => [
       [`${name}_SERVICE_HOST`, "10.0.0.9"],
       [`${name}_SERVICE_PORT`, "7000"],

@@ -1,4 +1,4 @@
-/** An error of the system is named for what it is, and only a missing right leads to advice about owners. */
+/** System errors are explained by their cause; only a permission error leads to advice about ownership. */
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { expect, onTestFinished, test } from "vitest";
 import { systemCause } from "../../../files/system-cause.ts";
@@ -6,7 +6,7 @@ import { readKeyFile } from "../../../server/config.ts";
 import { listenError } from "../../../server/network/base/listening.ts";
 import { kv, temporaryFolder } from "../cli/streams.ts";
 
-test("the server and kv name the cause", async () => {
+test("the server and kv explain file errors such as a symlink loop, a directory or a missing parent", async () => {
   const folder = temporaryFolder();
   onTestFinished(folder.remove);
   symlinkSync("loop", folder.in("loop"));
@@ -24,7 +24,7 @@ test("the server and kv name the cause", async () => {
   }
 });
 
-test("an unknown error keeps its own words", () => {
+test("systemCause keeps the message of an unknown error", () => {
   expect(systemCause(new Error("run again with --allow-read"))).toContain("run again with --allow-read");
 });
 
@@ -33,7 +33,7 @@ test.each([
   ["EACCES", 7_000, "security policy"],
   ["EAFNOSUPPORT", 7_000, "RestrictAddressFamilies"],
   ["EMFILE", 7_000, "too many open files"],
-])("%s at port %d", (code, port, cause) => {
+])("explains the likely cause of %s when listening on port %d", (code, port, cause) => {
   const { message } = listenError({ listen: { host: "::1", port }, setting: "clientPort", cause: { code } });
   expect(message).toContain(`[::1]:${port}`);
   expect(message).toContain(cause);

@@ -1,8 +1,8 @@
-/** A replica that turns connections away says so, and why (docs/operating/sizing.md). */
+/** A replica that refuses connections reports it, with the cause (docs/operating/sizing.md). */
 import { expect, test } from "vitest";
 import { ConnectionAlarm } from "../../../server/health/connection-alarm.ts";
 
-test("said once while it lasts, and again when it happens a minute later", () => {
+test("CONNECTIONS_FULL is logged once while connections are refused, and clears a minute after the last", () => {
   const lines: string[] = [];
   const quiet = () => undefined;
   const logger = { info: quiet, warn: (_: object, message: string) => lines.push(message), error: quiet };

@@ -22,7 +22,7 @@ function watched(rotation = 0) {
   return { contact, at, lines, pass };
 }
 
-test("a deaf replica raises the alarm after 5 s, keeps it when its links time out, and clears it at once", () => {
+test("a replica that hears no peer raises CUT_OFF after 5 s, until it hears them again", () => {
   const { pass, lines } = watched();
   expect(pass(4, { hears: [] })).toBeNull();
   expect(pass(1, { hears: [] })).toContain("has lost contact with replicas 0, 1, 2");
@@ -31,7 +31,7 @@ test("a deaf replica raises the alarm after 5 s, keeps it when its links time ou
   expect(lines).toHaveLength(2);
 });
 
-test("a flapping link raises the alarm at its second outage, until it has been stable for 15 s", () => {
+test("a flapping link raises CUT_OFF at its second outage, until it has been stable for 15 s", () => {
   const { pass, lines } = watched();
   expect([pass(3, { hears: [] }), pass(2)]).toEqual([null, null]);
   for (let flap = 0; flap < 10; flap++) {
@@ -42,7 +42,7 @@ test("a flapping link raises the alarm at its second outage, until it has been s
   expect(lines).toHaveLength(2);
 });
 
-test("short outages that are far apart raise no alarm", () => {
+test("short link outages that are far apart do not raise CUT_OFF", () => {
   const { pass, lines } = watched();
   for (let outage = 0; outage < 5; outage++) {
     pass(3, { hears: [] });
@@ -51,14 +51,14 @@ test("short outages that are far apart raise no alarm", () => {
   expect(lines).toEqual([]);
 });
 
-test("a replica that does not hear the leader raises the alarm only while the others decide", () => {
+test("a replica that does not hear the leader raises CUT_OFF only while the others keep deciding", () => {
   const { pass } = watched();
   expect(pass(60, { hears: [1, 2] })).toBeNull();
   expect(pass(4, { hears: [1, 2], connected: [1, 2], deciding: true })).toContain("the leader, replica 0");
   expect(pass(16, { hears: [1, 2] })).toBeNull();
 });
 
-test("a silent follower, a replaced leader or a silent rotating leader raises no alarm here", () => {
+test("a silent follower, a replaced leader or a silent rotating leader does not raise CUT_OFF", () => {
   expect(watched().pass(60, { hears: [0, 1], deciding: true })).toBeNull();
   expect(watched(100).pass(60, { hears: [1, 2], deciding: true })).toBeNull();
   const { pass, at, lines } = watched();
@@ -68,11 +68,11 @@ test("a silent follower, a replaced leader or a silent rotating leader raises no
   expect(lines).toEqual([]);
 });
 
-test("members that have stopped raise no alarm, even if the rest are no quorum", () => {
+test("stopped members do not raise CUT_OFF, even if the rest are fewer than a quorum", () => {
   expect(watched().pass(60, { hears: [], connected: [] })).toBeNull();
 });
 
-test("the alarm ends when no vote is expected of the replica", () => {
+test("CUT_OFF clears when the replica is no longer expected to vote", () => {
   const { contact, pass } = watched();
   pass(10, { hears: [] });
   contact.look(null, 0);

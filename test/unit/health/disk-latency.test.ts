@@ -1,4 +1,4 @@
-/** A disk that hangs or is slow is named while the operation still runs. */
+/** A hanging or slow disk is reported while the operation is still running. */
 import { afterEach, beforeEach, expect, onTestFinished, test, vi } from "vitest";
 import { DiskLatency } from "../../../server/health/disk-latency.ts";
 import { type BareStore, type ByteSnapshot, WHOLE_STORE } from "../../../storage/base/byte-store.ts";
@@ -23,30 +23,33 @@ test.each<["journal" | "state", string, number, (store: BareStore) => Promise<un
   ["state", "read", 30, (store) => store.read(WHOLE_STORE, { entries: 1, bytes: 1 })],
   ["state", "checkpoint", 30, firstChunk],
   ["state", "stat", 30, (store) => store.present()],
-])("%s store: a hanging %s raises the alarm after %i s, until it ends", async (name, operation, seconds, use) => {
-  const { disk, logger } = watched();
-  const hang = taking(60_000);
-  const chunks = () => ({ [Symbol.asyncIterator]: () => ({ next: () => hang().then(() => ({ done: true })) }) });
-  const snapshot = async () => ({ chunks }) as unknown as ByteSnapshot;
-  void use(watchedStore(name, { write: hang, read: hang, present: hang, snapshot } as unknown as BareStore, disk));
-  await vi.advanceTimersByTimeAsync(seconds * 1_000);
-  expect(disk.alarm).toBeNull();
-  await vi.advanceTimersByTimeAsync(5_000);
-  expect(disk.stalled).toBe(true);
-  expect(disk.alarm?.detail).toContain(`/data has not completed a ${operation} of the ${name} store`);
-  expect(logger.error).toHaveBeenCalledOnce();
-  await vi.advanceTimersByTimeAsync(50_000);
-  expect(disk.alarm).toBeNull();
-});
+])(
+  "%s store: a hanging %s raises a disk alarm after %i s, until it completes",
+  async (name, operation, seconds, use) => {
+    const { disk, logger } = watched();
+    const hang = taking(60_000);
+    const chunks = () => ({ [Symbol.asyncIterator]: () => ({ next: () => hang().then(() => ({ done: true })) }) });
+    const snapshot = async () => ({ chunks }) as unknown as ByteSnapshot;
+    void use(watchedStore(name, { write: hang, read: hang, present: hang, snapshot } as unknown as BareStore, disk));
+    await vi.advanceTimersByTimeAsync(seconds * 1_000);
+    expect(disk.alarm).toBeNull();
+    await vi.advanceTimersByTimeAsync(5_000);
+    expect(disk.stalled).toBe(true);
+    expect(disk.alarm?.detail).toContain(`/data has not completed a ${operation} of the ${name} store`);
+    expect(logger.error).toHaveBeenCalledOnce();
+    await vi.advanceTimersByTimeAsync(50_000);
+    expect(disk.alarm).toBeNull();
+  },
+);
 
-test("an idle replica notices, too, and blocks only one thread", async () => {
+test("an idle replica detects a stalled disk with a single outstanding probe", async () => {
   const probe = vi.fn(taking(60_000));
   const { disk } = watched(probe);
   await vi.advanceTimersByTimeAsync(20_000);
   expect([disk.stalled, probe.mock.calls.length]).toEqual([true, 1]);
 });
 
-test("a slow disk is named but is not stalled, and excuses the leader", async () => {
+test("repeated slow journal writes raise DISK_SLOW and mark the journal as late, but not as stalled", async () => {
   const { disk } = watched();
   for (let write = 0; write < 3; write++) {
     expect([disk.alarm, disk.journalIsLate]).toEqual([null, false]);
@@ -61,7 +64,7 @@ test("a slow disk is named but is not stalled, and excuses the leader", async ()
   expect(disk.alarm).toBeNull();
 });
 
-test("a replica that lacks CPU time does not call its disk slow", async () => {
+test("a replica starved of CPU time does not report its disk as slow", async () => {
   const now = vi.spyOn(performance, "now").mockImplementation(() => 1.5 * Date.now());
   onTestFinished(() => now.mockRestore());
   const { disk } = watched();

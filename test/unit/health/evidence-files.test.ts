@@ -14,13 +14,13 @@ function started() {
   return { folder, lines, start, files: start() };
 }
 
-test("without evidence there is no alarm and no folder", async () => {
+test("without evidence, no CONTRADICTION alarm is raised and no evidence folder is created", async () => {
   const { folder, files } = started();
   await files.look();
   expect([files.alarm, files.accused, existsSync(folder.in("evidence"))]).toEqual([null, [], false]);
 });
 
-test("the alarm outlives a restart, and ends when the file is moved away", async () => {
+test("the CONTRADICTION alarm survives a restart, and clears when the evidence file is moved away", async () => {
   const { folder, files, start } = started();
   files.add({ view: 1, replica: 2 }, "the proof");
   expect(files.alarm).toMatchObject({ code: "CONTRADICTION", sinceMs: 5_000 });
@@ -38,7 +38,7 @@ test("the alarm outlives a restart, and ends when the file is moved away", async
   expect(readFileSync(folder.in("evidence/1-2"), "utf8")).toBe("another proof");
 });
 
-test("the first evidence against a member in a view stays", async () => {
+test("the first evidence file against a member in a view is never overwritten", async () => {
   const { folder, files, start, lines } = started();
   for (const text of ["first", "second"]) {
     files.add({ view: 0, replica: 2 }, text);
@@ -51,7 +51,7 @@ test("the first evidence against a member in a view stays", async () => {
   expect(readFileSync(folder.in("evidence/0-2"), "utf8")).toBe("first");
 });
 
-test("evidence that cannot be written raises the alarm, and is written later", async () => {
+test("evidence that cannot be written still raises the alarm, and the write is retried", async () => {
   const { folder, files, lines } = started();
   writeFileSync(folder.in("evidence"), "in the way");
   files.add({ view: 0, replica: 3 }, "the proof");
@@ -66,7 +66,7 @@ test("evidence that cannot be written raises the alarm, and is written later", a
   expect(files.alarm?.detail).not.toMatch(/able to write/);
 });
 
-test("many files make one short alarm", async () => {
+test("the CONTRADICTION alarm stays short with 200 evidence files", async () => {
   const { folder, files } = started();
   mkdirSync(folder.in("evidence"));
   for (let number = 0; number < 200; number++) writeFileSync(folder.in(`evidence/${number}-${number}`), "");

@@ -1,9 +1,9 @@
-/** A cluster whose data directories are missing says that it cannot begin (protocol section 4, "Lost journal"). */
+/** A cluster whose data directories are missing reports that it cannot start (protocol section 4, "Lost journal"). */
 import { expect, test } from "vitest";
 import { FoundingWatch, type Look } from "../../../server/health/founding-watch.ts";
 import { GENESIS, viewOfSize } from "../archive/fixture.ts";
 
-/** How replica 0 of four, without its journal, sees the others after so many milliseconds. */
+/** What replica 0 of four, which has lost its journal, knows of the others at `nowMs`. */
 const at = (nowMs: number, decided: readonly (number | undefined)[], core: Partial<Look["core"]> = {}): Look => ({
   core: { forgotten: true, heard: false, lastDecided: { instance: 0, digest: GENESIS, timestampMs: 0 }, ...core },
   view: viewOfSize(4),
@@ -13,7 +13,7 @@ const at = (nowMs: number, decided: readonly (number | undefined)[], core: Parti
 const ignored = (): void => undefined;
 const LOST = expect.objectContaining({ code: "STORAGE_UNFOUNDED" });
 
-test("nobody remembers anything: that is said when the others have been silent for a while", () => {
+test("fails with STORAGE_UNFOUNDED when reachable peers show no sign of a journal for 5 s", () => {
   const watch = new FoundingWatch(0, ignored);
   expect(watch.look(at(0, [0, undefined, undefined, undefined]))).toBe("unknown");
   expect(watch.look(at(20_000, [0, 0, 0, undefined]))).toBe("unknown");
@@ -24,7 +24,7 @@ test("nobody remembers anything: that is said when the others have been silent f
   });
 });
 
-test("one that remembers is too few, two are enough", () => {
+test("one peer with a journal does not prevent STORAGE_UNFOUNDED, but two do", () => {
   const watch = new FoundingWatch(0, ignored);
   watch.onOffer(1);
   watch.look(at(0, [0, 0, 0, 0]));
@@ -34,7 +34,7 @@ test("one that remembers is too few, two are enough", () => {
   expect(watch.look(at(9_000, [0, 0, 0, 0], { heard: true }))).toBe("begun");
 });
 
-test("where anybody has decided anything, the cluster has begun, and so it has for a replica with its journal", () => {
+test("the cluster counts as started if any peer has decided an instance, or this replica has its journal", () => {
   expect(new FoundingWatch(0, ignored).look(at(0, [0, undefined, 7, undefined]))).toBe("begun");
   expect(new FoundingWatch(0, ignored).look(at(0, [0], { forgotten: false }))).toBe("begun");
 });

@@ -8,7 +8,7 @@ afterEach(() => void vi.useRealTimers());
 
 const newLogger = () => ({ info: vi.fn(), warn: vi.fn(), error: vi.fn() });
 
-test("a clone is named once, with its addresses and the reporter; occasional reconnects are none", () => {
+test("reports a cloned replica once with both addresses, and ignores occasional reconnects", () => {
   const logger = newLogger();
   const duplicates = new DuplicateReplicas(2, logger);
   for (let time = 0; time < 20; time++) {
@@ -35,7 +35,7 @@ test.each([
   ["2001:db8::1", "0.0.0.0", "2001:db8::2", "only on IPv4"],
   ["192.0.2.1", "0.0.0.0", "192.0.2.2", null],
   ["127.0.0.1", "127.0.0.1", "127.0.0.1", null],
-])("address %s, listening on %s, others at %s: %s", (host, bound, others, fault) => {
+])("diagnoses advertised address %s, listening on %s, with peers at %s as: %s", (host, bound, others, fault) => {
   expect(addressFault(at(0, host, bound, others))).toEqual(fault && expect.stringContaining(fault));
 });
 
@@ -44,12 +44,15 @@ test.each([
   [1, "0.0.0.0", [0], false],
   [3, "0.0.0.0", [0, 1, 2], true],
   [3, "192.0.2.9", [0, 1], false],
-])("replica %i on %s without links from %j: alarm = %s, until a member connects", (id, bound, absent, alarmed) => {
-  const reachability = new Reachability(newLogger());
-  reachability.listening(at(id, "192.0.2.1", bound));
-  for (const peer of absent) reachability.absent(peer);
-  expect(reachability.alarm !== null).toBe(alarmed);
-  reachability.reached();
-  for (const peer of absent) reachability.absent(peer);
-  expect(reachability.alarm).toBeNull();
-});
+])(
+  "replica %i listening on %s without links from %j: unreachable alarm is %s, and clears on a connection",
+  (id, bound, absent, alarmed) => {
+    const reachability = new Reachability(newLogger());
+    reachability.listening(at(id, "192.0.2.1", bound));
+    for (const peer of absent) reachability.absent(peer);
+    expect(reachability.alarm !== null).toBe(alarmed);
+    reachability.reached();
+    for (const peer of absent) reachability.absent(peer);
+    expect(reachability.alarm).toBeNull();
+  },
+);

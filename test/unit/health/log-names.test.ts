@@ -32,7 +32,7 @@ test.each([
   [{ from: 1 }, "refused: link LINK_MAC replica 1", "replica 1 is bob (a1a1a1a1)"],
   [{ leader: 3, regency: 1 }, "another leader", undefined],
   [{ peer: 9 }, "run kv recover --replica 1", undefined],
-])("%j %s", (detail, msg, names) => {
+])("adds the known names of mentioned replicas to the log entry %j %s", (detail, msg, names) => {
   const { lines, logNames, logger } = logging();
   logger.info(detail, msg);
   logNames.use(STATE, { chain });
@@ -43,7 +43,7 @@ test.each([
   ]);
 });
 
-test("the fault of an authenticated client names it", () => {
+test("the log entry for an authenticated client's fault includes the client's name", () => {
   const { lines, logNames, logger } = logging();
   logNames.use(STATE, { chain });
   const faults = new FaultLog({ logger, count: () => undefined, now: () => 0 });
@@ -51,7 +51,7 @@ test("the fault of an authenticated client names it", () => {
   expect(lines).toMatchObject([{ client: "cc".repeat(32), names: "the client is bob/app (cccccccc)" }]);
 });
 
-test("an alarm ends with the names, unless kv would then refuse the status", () => {
+test("appends replica names to an alarm, unless that would exceed the length that kv accepts", () => {
   const { logNames } = logging();
   logNames.use(STATE, { chain });
   const detailOf = (detail: string) => logNames.alarm({ code: "ROOT_MISMATCH", detail, sinceMs: 1 }).detail;

@@ -1,4 +1,4 @@
-/** How often the regular checks of a replica's process are made (protocol sections 4, 6 and 8). */
+/** How often the periodic health checks run (protocol sections 4, 6 and 8). */
 import { afterEach, beforeEach, expect, it, vi } from "vitest";
 import type { Alarm } from "../../../protocol/status.ts";
 import { Contact } from "../../../server/health/contact.ts";
@@ -46,7 +46,7 @@ function monitored() {
   };
 }
 
-it("looks at the disk at once, at disk and heap twice a second, and at nothing after its end", async () => {
+it("the monitor checks the disk at startup, disk and heap twice a second, and nothing after it is closed", async () => {
   const { seen, founding, monitor } = monitored();
   await monitor.start();
   await founding.started;
@@ -58,7 +58,7 @@ it("looks at the disk at once, at disk and heap twice a second, and at nothing a
   expect([seen.disk, seen.heap]).toEqual([9, 8]);
 });
 
-it("looks at the stores every second, and waits for a look that takes long", async () => {
+it("the monitor checks the stores every second, but never while a check is still running", async () => {
   const { seen, monitor } = monitored();
   await monitor.start();
   await vi.advanceTimersByTimeAsync(3_500);
@@ -69,7 +69,7 @@ it("looks at the stores every second, and waits for a look that takes long", asy
   monitor.close();
 });
 
-it("reads the folder of evidence at the start, and every second while there is evidence", async () => {
+it("the monitor reads the evidence folder at startup, and every second while there is evidence", async () => {
   const { evidence, monitor } = monitored();
   await monitor.start();
   await vi.advanceTimersByTimeAsync(3_000);

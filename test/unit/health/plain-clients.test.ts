@@ -17,7 +17,7 @@ function memory() {
   return { clock, clients: new PlainClients(() => clock.nowMs) };
 }
 
-test("a client counts while it is connected, and for 7 days after that", () => {
+test("an unencrypted client is listed while it is connected, and for 7 days afterwards", () => {
   const { clock, clients } = memory();
   const startMs = clock.nowMs;
   for (const client of [1, 2, 1]) clients.connected(idOf(client));
@@ -43,7 +43,7 @@ test("a client counts while it is connected, and for 7 days after that", () => {
   expect(clock.nowMs).toBeGreaterThan(startMs);
 });
 
-test("clients that are refused are named, too, newest first; the memory has a limit", () => {
+test("refused unencrypted clients are listed too, newest first, up to a fixed limit", () => {
   const { clock, clients } = memory();
   clients.connected(idOf(0));
   for (let client = 1; client <= 1_500; client++) {

@@ -11,12 +11,12 @@ function detailOf(quotas: readonly (number | null)[], diskMib: number, heapMib: 
   return quotaAlarm(executor, { diskBytes: diskMib * MIB, heapBytes: heapMib * MIB, sinceMs: 1 })?.detail;
 }
 
-it("is raised if the quotas and twice the history exceed the disk, or an eighth of the quotas the heap", () => {
+it("raises the quota alarm if the quotas could exhaust the disk (with history) or the heap", () => {
   expect(detailOf([400, 400, 0], 1_000, 100)).toBeUndefined();
   expect(detailOf([400, 400, 0], 999, 100)).toContain("1000 MiB of this replica's disk, which has 999 MiB");
   expect(detailOf([400, 400, null], 1_000, 99)).toContain("100 MiB of this replica's heap, which has 99 MiB");
 });
 
-it("is never raised without quotas", () => {
+it("the quota alarm is never raised without quotas", () => {
   expect(detailOf([null, null], 1, 1)).toBeUndefined();
 });

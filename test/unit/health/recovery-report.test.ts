@@ -7,8 +7,8 @@ const LEARNED = { from: 100, instance: 350, to: 1_100, bytes: 5_000_000 };
 const PROGRESS = { sources: [0, 2], ...LEARNED, sinceUs: 2_000_000, secondsLeft: 6 };
 const NOW = { nowUs: 4_000_000, wallMs: 1_700_000_002_000 };
 
-describe("catching up by log", () => {
-  it("has a rate, and estimates what is to come by what came", () => {
+describe("progress of catching up from the log", () => {
+  it("includes the rate, and extrapolates the total bytes from those received", () => {
     expect(byLog(PROGRESS, NOW)).toEqual({
       phase: "log",
       donor: null,
@@ -22,13 +22,13 @@ describe("catching up by log", () => {
     });
   });
 
-  it("says of nothing learned neither a total nor how long it takes", () => {
+  it("has no total or time estimate before any batch has arrived", () => {
     const none = byLog({ ...PROGRESS, instance: 100, bytes: 0, sinceUs: NOW.nowUs, secondsLeft: null }, NOW);
     expect(none).toMatchObject({ bytes: 0, bytesTotal: 0, bytesPerSecond: 0, secondsLeft: null });
   });
 });
 
-describe("the log of a replica that catches up", () => {
+describe("log messages of a replica that is catching up", () => {
   beforeEach(() => {
     vi.useFakeTimers({ now: NOW.wallMs });
   });
@@ -36,7 +36,7 @@ describe("the log of a replica that catches up", () => {
     vi.useRealTimers();
   });
 
-  it("has a line at first, one every five seconds, and one at the end", () => {
+  it("appear at the start, every five seconds, and at the end", () => {
     let progress: TransferProgress | null = null;
     const lines: [string, object][] = [];
     const info = (detail: object, message: string) => lines.push([message, detail]);

@@ -1,11 +1,11 @@
-/** Round-trip times from probes that the other end returns at once. */
+/** Round-trip times, measured with probes that the peer echoes immediately. */
 import { expect, test } from "vitest";
 import { RoundTrips } from "../../../server/health/round-trips.ts";
 
 function measured() {
   const time = { ms: 0 };
   const trips = new RoundTrips(() => time.ms);
-  /** Looks twice a second, and returns how many probes were sent. `null`: the peer does not answer. */
+  /** Polls twice a second, and returns how many probes were sent. `null`: the peer does not answer. */
   const pass = (seconds: number, roundTripMs: number | null, peer = 1): number => {
     let probes = 0;
     for (const untilMs = time.ms + 1_000 * seconds; time.ms < untilMs; time.ms += 500 - (roundTripMs ?? 0)) {
@@ -19,7 +19,7 @@ function measured() {
   return { time, trips, pass };
 }
 
-test("a new link is measured at once, and then seldom", () => {
+test("a new link's round-trip time is probed twice a second at first, then every four seconds", () => {
   const { trips, pass } = measured();
   expect([trips.milliseconds(1), trips.leastMs(1)]).toEqual([null, null]);
   expect(pass(2.5, 40)).toBe(5);
@@ -27,7 +27,7 @@ test("a new link is measured at once, and then seldom", () => {
   expect(pass(40, 40)).toBe(10);
 });
 
-test("one slow sample does not show, a slower link does, and the least time follows after a minute", () => {
+test("the round-trip time ignores one outlier but tracks a slower link; its minimum follows within a minute", () => {
   const { trips, pass } = measured();
   pass(2, 2);
   pass(0.5, 300);
@@ -38,7 +38,7 @@ test("one slow sample does not show, a slower link does, and the least time foll
   expect(trips.leastMs(1)).toBe(60);
 });
 
-test("a link that is silent or lost has no figure", () => {
+test("a silent or disconnected link has no round-trip time", () => {
   const { trips, pass } = measured();
   pass(3, 5, 2);
   pass(3, 5);
@@ -48,7 +48,7 @@ test("a link that is silent or lost has no figure", () => {
   expect(trips.leastMs(2)).toBeNull();
 });
 
-test("a liar cannot make its link look faster: only the echo of its own probe counts, and only once", () => {
+test("a peer cannot fake a shorter round trip with guessed or replayed echoes", () => {
   const { time, trips } = measured();
   const [own, others] = [trips.probe(2) as number, trips.probe(1) as number];
   time.ms += 1;
@@ -62,7 +62,7 @@ test("a liar cannot make its link look faster: only the echo of its own probe co
   expect([trips.leastMs(2), trips.leastMs(1)]).toEqual([80, null]);
 });
 
-test("a flood of probes gets few echoes", () => {
+test("a flood of round-trip probes gets at most ten echoes a second", () => {
   const { time, trips } = measured();
   let echoes = 0;
   for (; time.ms < 1_000; time.ms++) if (trips.mayEcho(2)) echoes++;

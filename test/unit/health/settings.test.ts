@@ -19,7 +19,7 @@ function reported(change: Partial<ServerConfig & Surroundings & Circumstances>) 
   return settings.status;
 }
 
-test("the values are the effective ones", () => {
+test("the status reports the settings that are in effect, not the configured ones", () => {
   expect(reported({ tls: { certFile: "c", keyFile: "k" }, noUws: "tls is set" })).toMatchObject({
     batch: { bytesMax: 4 * MIB - 1024 },
     adminAccess: "all",
@@ -37,6 +37,6 @@ test.each<[string, Parameters<typeof reported>[0]]>([
   ["always reported as low", { diskBytes: 200 * MIB }],
   ["does not report its free space", { diskBytes: Number.POSITIVE_INFINITY }],
   ["that a compaction may need", { diskReserveBytes: MIB }],
-])("one warning: %s", (text, change) => {
+])("a problematic setting produces exactly one warning: %s", (text, change) => {
   expect(reported(change).warnings).toEqual([expect.stringContaining(text)]);
 });

@@ -1,4 +1,4 @@
-/** A hanging disk makes a replica unready, and does not block the reports that say so. */
+/** A hanging disk makes a replica unready, but does not block its status reports. */
 import { afterEach, beforeEach, expect, test, vi } from "vitest";
 import { Health, type HealthParts } from "../../../server/health/status.ts";
 
@@ -41,7 +41,7 @@ test("a stalled disk fails the readiness check, but not the liveness check", () 
   expect(health.livez().ok).toBe(true);
 });
 
-test("the status has the alarm and the last known sizes while the disk hangs, and asks the disk only once", async () => {
+test("while the disk hangs, the status shows the alarm and last known sizes, and queries the disk only once", async () => {
   const { host, health } = opening();
   const first = health.status();
   await vi.advanceTimersByTimeAsync(1_000);

@@ -1,4 +1,4 @@
-/** Who counts as a voter for /readyz. */
+/** Which replicas count as voting for /readyz. */
 import { expect, test, vi } from "vitest";
 import { decodeMessage } from "../../../protocol/ordering/messages.ts";
 import type { Alarm } from "../../../protocol/status.ts";
@@ -48,7 +48,7 @@ function watched() {
   return { voters, contact, links, state, replica, sent, pass, hear, voting };
 }
 
-test("a replica votes once it has told the others, and tells them when it cannot", () => {
+test("a replica counts as voting once it has announced that, and announces when its disk is full", () => {
   const { state, replica, sent, pass } = watched();
   expect(pass(0)).not.toBeNull();
   expect(pass(0.5)).toBeNull();
@@ -65,7 +65,7 @@ test("a replica votes once it has told the others, and tells them when it cannot
   expect(pass(0)).toContain("lost its journal");
 });
 
-test("a member counts while it says so and is not silent; one of an earlier release while it is connected", () => {
+test("a peer counts as voting while it reports so and is not silent; an older release while connected", () => {
   const { voters, pass, hear, voting } = watched();
   expect(voting()).toEqual([OLD]);
   hear(1, true);
@@ -79,7 +79,7 @@ test("a member counts while it says so and is not silent; one of an earlier rele
   expect(voting()).toEqual([OLD]);
 });
 
-test("a TIMING is measured or returned at once", () => {
+test("a TIMING probe is echoed immediately, and its echo yields a round-trip time", () => {
   const { voters, sent, pass } = watched();
   pass(0.5);
   const [, { nonce }] = sent[1] as [number, { nonce: number }];
@@ -91,7 +91,7 @@ test("a TIMING is measured or returned at once", () => {
   expect([1, 2].map((peer) => voters.roundTrips.milliseconds(peer))).toEqual([expect.any(Number), null]);
 });
 
-test("a change of the leader, or one request that waits, is no outage; leaders that decide nothing are", () => {
+test("readiness survives a short leader change or a waiting request, but not leaders that decide nothing", () => {
   const { state, pass } = watched();
   state.synchronized = false;
   expect(pass(5)).toBeNull();
@@ -106,7 +106,7 @@ test("a change of the leader, or one request that waits, is no outage; leaders t
   expect(pass(1)).toBeNull();
 });
 
-test("members with another cluster file do not count, and it takes a correct one for the alarm", () => {
+test("peers with a different cluster file do not count as voting, and f+1 of them raise CLUSTER_MISMATCH", () => {
   const { voters, pass, hear, voting } = watched();
   hear(1, true, 2 ** 32 - 1);
   pass(1);
@@ -118,7 +118,7 @@ test("members with another cluster file do not count, and it takes a correct one
   expect(voters.alarm).toBeNull();
 });
 
-test("news and probes leave at once, and a repeated HEALTH waits for the next STATUS", () => {
+test("health changes and probes are flushed immediately, but an unchanged HEALTH is not", () => {
   const { voters, links, replica, pass } = watched();
   const probe = vi.spyOn(voters.roundTrips, "probe").mockReturnValue(null);
   pass(3);
@@ -131,14 +131,14 @@ test("news and probes leave at once, and a repeated HEALTH waits for the next ST
   expect(links.flush).toHaveBeenCalledTimes(3);
 });
 
-test("a replica whose disk hangs does not count as voting, and tells the others", () => {
+test("a replica whose disk hangs does not count as voting, and tells its peers", () => {
   const { replica, sent, pass } = watched();
   replica.space.diskStalled = true;
   expect(pass(0.5)).toBe("its disk is not responding");
   expect(sent.at(-1)).toMatchObject([2, { votes: false }]);
 });
 
-test("a replica that is cut off does not count as voting, and tells the others", () => {
+test("a replica that is cut off does not count as voting, and tells its peers", () => {
   const { contact, sent, pass } = watched();
   contact.alarm = { code: "CUT_OFF", detail: "", sinceMs: 0 };
   expect(pass(0.5)).toBe("it is cut off from other members");

@@ -4,7 +4,7 @@ import { VotingWatch } from "../../../server/health/voting-watch.ts";
 
 const WALL_MS = 1_700_000_000_000;
 
-describe("the alarm of a replica that does not vote", () => {
+describe("the NOT_VOTING alarm", () => {
   let lines: string[];
   let watch: VotingWatch;
   const at = (seconds: number, state: string): string | null => {
@@ -18,7 +18,7 @@ describe("the alarm of a replica that does not vote", () => {
     watch = new VotingWatch({ info: say("info"), warn: say("warn"), error: say("error") });
   });
 
-  it("is raised after two minutes, says since when and as what, and ends with a vote", () => {
+  it("is raised after two minutes with the start time and state, and clears when voting resumes", () => {
     expect([at(0, "voting"), at(10, "synchronizing"), at(129, "synchronizing")]).toEqual([null, null, null]);
     expect(at(130, "synchronizing")).toBe("NOT_VOTING");
     expect(watch.alarm).toMatchObject({ detail: expect.stringContaining("synchronizing"), sinceMs: WALL_MS + 10_000 });
@@ -28,13 +28,13 @@ describe("the alarm of a replica that does not vote", () => {
     expect(lines).toEqual([expect.stringMatching(/^warn .*synchronizing/), "info NOT_VOTING alarm cleared"]);
   });
 
-  it("counts from the last vote, whatever it was in between", () => {
+  it("is not raised while the replica votes at least once every two minutes", () => {
     for (let second = 0; second < 600; second += 10)
       expect(at(second, second % 100 === 0 ? "voting" : "abstaining")).toBe(null);
     expect(lines).toEqual([]);
   });
 
-  it("is not raised where nobody waits for a vote", () => {
+  it("is not raised in states in which no vote is expected", () => {
     for (const state of ["following", "draining", "disk full", "halted"]) {
       for (let second = 0; second < 600; second += 60) expect(at(second, state)).toBe(null);
     }

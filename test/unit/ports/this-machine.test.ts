@@ -13,7 +13,7 @@ test.each([
   ["2001:db8::2", false],
   ["::c000:201", false],
   ["", false],
-])("%j belongs to this machine: %s", (address, expected) => {
+])("isThisMachine(%j) is %s", (address, expected) => {
   const own = ["192.0.2.1", "2001:db8::1", "fe80::1"].map((each) => ({
     address: each,
     family: each.includes(":") ? "IPv6" : "IPv4",
@@ -21,7 +21,7 @@ test.each([
   expect(isThisMachine(address, () => ({ eth0: own as NetworkInterfaceInfo[] }))).toBe(expected);
 });
 
-test("where the system hides its addresses, only loopback counts", () => {
+test("only loopback addresses count as local if the network interfaces cannot be listed", () => {
   const hidden = () => {
     throw new Error("EAFNOSUPPORT");
   };
@@ -34,7 +34,7 @@ test.each([
   ["::", ["IPv6"], "::"],
   ["::", ["IPv4"], "0.0.0.0"],
   ["::1", ["IPv4"], "::1"],
-])("%s on a machine with %j is bound as %s", (host, families, expected) => {
+])("listen host %s on a machine with %j is bound as %s", (host, families, expected) => {
   const own = families.map((family) => ({ family })) as NetworkInterfaceInfo[];
   expect(bindableHost(host, () => ({ lo: own }))).toBe(expected);
 });

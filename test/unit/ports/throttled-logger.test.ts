@@ -1,8 +1,8 @@
-/** No repeated line floods the log, and the log ends with the current state. */
+/** A repeated message cannot flood the log, and the log ends with the current state. */
 import { expect, onTestFinished, test, vi } from "vitest";
 import { ThrottledLogger } from "../../../server/ports/throttled-logger.ts";
 
-test("ten lines of a kind in a minute, and then the last one", () => {
+test("logs a repeated message ten times a minute, then its last occurrence with the suppressed count", () => {
   vi.useFakeTimers();
   onTestFinished(() => void vi.useRealTimers());
   const info = vi.fn();

@@ -1,4 +1,4 @@
-/** Data directories that no replica can use, and what people are told (docs/reference/errors.md). */
+/** Unusable data directories and their error messages (docs/reference/errors.md). */
 import { mkdirSync, symlinkSync, writeFileSync } from "node:fs";
 import { afterEach, beforeEach, expect, test } from "vitest";
 import { refuseUnusable } from "../../../server/process/data-place.ts";
@@ -20,7 +20,7 @@ function refusalOf(...at: Parameters<typeof refuseUnusable>): unknown {
   }
 }
 
-test("a file, and a link to a disk that is not mounted, which may be there at the next start", () => {
+test("rejects a data directory that is a file, and treats a dangling symlink as an unmounted disk", () => {
   writeFileSync(folder.in("file"), "");
   expect(refusalOf(folder.in("file"))).toMatchObject({
     code: "CONFIG_INVALID",
@@ -42,7 +42,7 @@ test.each([
   ],
   ["EROFS", 2, /mounted read-only$/],
   ["EIO", 1, /the disk reported an I\/O error$/],
-])("a file of a store that this user may not write: %s", (code, exitCode, message) => {
+])("explains a store file that cannot be written because of %s", (code, exitCode, message) => {
   mkdirSync(folder.in("data/journal"), { recursive: true });
   writeFileSync(folder.in("data/journal/LOCK"), "");
   const refused = refusalOf(folder.in("data"), (path) => {

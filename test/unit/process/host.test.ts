@@ -1,4 +1,4 @@
-/** What a host does about its disk, one replica of four whose peers are silent (protocol sections 6 and 8). */
+/** How a host handles disk problems, as one replica of four whose peers are silent (protocol sections 6 and 8). */
 import { afterEach, beforeEach, describe, expect, it, vi } from "vitest";
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -35,13 +35,13 @@ const options = {
   executionLagMax: 16,
   emptyLagMax: 64,
 };
-const nobody = (): never => {
+const unexpectedCall = (): never => {
   throw new Error("nobody is there");
 };
 const noLinks: Links = {
   send: () => undefined,
   flush: () => undefined,
-  punish: nobody,
+  punish: unexpectedCall,
   connected: () => [],
   knows: () => false,
   requireEncryption: () => undefined,
@@ -50,41 +50,41 @@ const noLinks: Links = {
 };
 const noGateway: Gateway = {
   port: 0,
-  connectionOf: nobody,
+  connectionOf: unexpectedCall,
   connections: 0,
   queuedBytes: 0,
   requireEncryption: () => undefined,
   close: async () => undefined,
 };
 
-/** One process after another on the same disk. */
+/** Runs successive server processes on the same disk. */
 class World {
   readonly clock = new FakeClock();
   readonly disk = new SimulatedDisk();
   readonly fatal: unknown[] = [];
-  readonly said: { level: string; detail: Record<string, unknown>; message: string }[] = [];
+  readonly logged: { level: string; detail: Record<string, unknown>; message: string }[] = [];
   readonly dismissed: number[] = [];
   repairs = 0;
-  /** So often the directory was opened, or tried to be. */
+  /** The number of attempts to open the data directory. */
   opened = 0;
-  /** Is there what the cluster begins with? */
+  /** Whether the cluster's initial state is available. */
   founding: "ready" | "gone" = "ready";
-  /** What opening it waits for. */
+  /** Opening the storage waits for this. */
   gate: Promise<void> | null = null;
-  /** What opening the gateway waits for, and the replica for which it was opened last. */
+  /** Opening the gateway waits for this. `driver` is the replica for which it was last opened. */
   gatewayGate: Promise<void> | null = null;
   driver: Driver | null = null;
-  /** Why it cannot be opened. */
+  /** If set, opening the storage throws it. */
   refusal: QuorateError | null = null;
-  /** What the disk says of itself. */
+  /** Whether the disk reports itself as full. */
   full = (): boolean => this.disk.full;
-  /** What the process has open. */
+  /** The storage that the process has open. */
   storage: Storage | null = null;
   host = this.#process();
 
   #process(): Host {
     const log = (level: string) => (detail: Record<string, unknown>, message: string) =>
-      void this.said.push({ level, detail, message });
+      void this.logged.push({ level, detail, message });
     const ignored = (): void => undefined;
     return new Host({
       cluster,
@@ -108,32 +108,31 @@ class World {
       options,
       checkpointPeriod: 128,
       clock: this.clock,
-      verifier: nobody,
+      verifier: unexpectedCall,
       logger: { info: log("info"), warn: log("warn"), error: log("error") },
       hasSpace: async () => !this.full(),
       found: async () => this.founding,
-      retired: nobody,
+      retired: unexpectedCall,
       fatal: (error) => this.fatal.push(error),
       observer: {
-        decided: nobody,
+        decided: unexpectedCall,
         phase: ignored,
-        fault: nobody,
-        clientFault: nobody,
-        equivocated: nobody,
-        suspected: nobody,
-        regencyInstalled: nobody,
-        moveOrdered: nobody,
+        fault: unexpectedCall,
+        clientFault: unexpectedCall,
+        equivocated: unexpectedCall,
+        suspected: unexpectedCall,
+        regencyInstalled: unexpectedCall,
+        moveOrdered: unexpectedCall,
         fetched: ignored,
         repaired: () => {
           this.repairs++;
         },
         checkpoint: ignored,
-        rootMismatch: nobody,
+        rootMismatch: unexpectedCall,
       },
     });
   }
 
-  /** @throws what the start throws */
   async start(): Promise<void> {
     const started = this.host.start();
     started.catch(() => undefined);
@@ -164,7 +163,7 @@ beforeEach(async () => {
 });
 afterEach(() => world.stop());
 
-it("a stop while the gateway opens also ends the replica", async () => {
+it("stopping the host while the gateway is opening also halts the replica", async () => {
   let open = (): void => undefined;
   world.gatewayGate = new Promise((resolve) => {
     open = resolve;
@@ -178,28 +177,28 @@ it("a stop while the gateway opens also ends the replica", async () => {
   expect([world.driver?.halted, world.fatal]).toEqual([true, []]);
 });
 
-/** The replica meets damage. */
+/** Halts the replica as if it had found this store damaged. */
 async function damage(store: "journal" | "state", why: string): Promise<void> {
   world.host.replica?.halt(new QuorateError("STORAGE_DAMAGED", why, { store }));
   await world.clock.run();
 }
 
-describe("damage at run time", () => {
-  it("is said once, with its cause and where the old store lies", async () => {
+describe("store corruption at run time", () => {
+  it("resets the store, and reports the cause and the location of the old files once", async () => {
     await world.start();
     await damage("state", "a bit has turned");
     expect(world.host.stage.type).toBe("replica");
     expect(world.alarms).toEqual([
       "REPAIRED: the state store was reset: a bit has turned; the old files are in aside/state-1",
     ]);
-    const warnings = world.said.filter(({ level }) => level === "warn");
+    const warnings = world.logged.filter(({ level }) => level === "warn");
     expect(warnings.map(({ detail }) => detail)).toEqual([
       { store: "state", reason: "a bit has turned", setAside: "aside/state-1" },
     ]);
     expect(world.repairs).toBe(1);
   });
 
-  it("of both stores: neither alarm hides the other", async () => {
+  it("raises a separate alarm for each of the two stores", async () => {
     await world.start();
     await damage("state", "a bit has turned");
     await damage("journal", "a record is missing");
@@ -210,7 +209,7 @@ describe("damage at run time", () => {
     expect(world.repairs).toBe(2);
   });
 
-  it("a store that is gone is damage", async () => {
+  it("treats a store whose files were moved or deleted as damaged", async () => {
     await world.start();
     await world.host.lookAtStores();
     await world.clock.run();
@@ -224,7 +223,7 @@ describe("damage at run time", () => {
 });
 
 describe("a full disk", () => {
-  it("at the start: stands, says so, looks every second, and goes on by itself", async () => {
+  it("at startup raises DISK_FULL, and the replica starts automatically once space is freed", async () => {
     world.disk.fill();
     await world.start();
     expect(world.host.stage.type).toBe("full");
@@ -240,10 +239,10 @@ describe("a full disk", () => {
     expect([world.alarms, world.host.diskLow, world.fatal]).toEqual([[], false, []]);
   });
 
-  it("met while a damaged store is begun anew: what was damaged is said all the same, once", async () => {
+  it("during the reset of a damaged store does not prevent the repair from being reported, once", async () => {
     await world.start();
     await world.stop();
-    // Where the state stands is the first record of an empty one.
+    // The first record of an empty state store is its applied position.
     world.disk.flipByte({ store: "state", record: 0, byte: 9 });
     world.disk.fill();
     await world.restart();
@@ -259,7 +258,7 @@ describe("a full disk", () => {
     expect([world.alarms, world.repairs]).toEqual([[repaired], 1]);
   });
 
-  it("that has room by its own account is tried once a second", async () => {
+  it("that still reports free space is retried once a second", async () => {
     world.full = () => false;
     world.disk.fill();
     await world.start();
@@ -269,7 +268,7 @@ describe("a full disk", () => {
     expect(world.host.stage.type).toBe("full");
   });
 
-  it("at run time: disk use stays what it was last", async () => {
+  it("at run time leaves the reported disk usage at its last known value", async () => {
     await world.start();
     const use = await world.host.diskUse();
     expect(use.journalBytes).toBeGreaterThan(0);
@@ -280,7 +279,7 @@ describe("a full disk", () => {
     expect(await world.host.diskUse()).toEqual(use);
   });
 
-  it("below the reserve: an alarm since then, until there is room", async () => {
+  it("is preceded by DISK_LOW, which keeps its start time and clears when there is space again", async () => {
     await world.start();
     const sinceMs = world.clock.wallMs();
     world.host.diskLow = true;
@@ -293,7 +292,7 @@ describe("a full disk", () => {
     expect([world.host.alarms, world.host.diskLow]).toEqual([[], false]);
   });
 
-  it("when a rollback was to be written down: the next replica knows of it, and writes it down", async () => {
+  it("does not lose an unrecorded journal rollback: the restarted replica still treats its votes as lost", async () => {
     await world.start();
     const core = world.host.replica?.core;
     if (!core) throw new Error("no replica runs");
@@ -311,7 +310,7 @@ describe("a full disk", () => {
     expect(world.host.replica?.core.forgotten).toEqual({ until: null, regency: 0 });
   });
 
-  it("after a rollback has ceased to matter: the next replica has forgotten nothing", async () => {
+  it("does not revive a journal rollback that the replica has already recovered from", async () => {
     await world.start();
     const core = world.host.replica?.core;
     if (!core) throw new Error("no replica runs");
@@ -329,7 +328,7 @@ describe("a full disk", () => {
     expect(world.host.replica?.core.forgotten).toBeNull();
   });
 
-  it("a stop does not wait for room", async () => {
+  it("does not block shutdown", async () => {
     world.disk.fill();
     await world.start();
     await world.stop();
@@ -337,8 +336,8 @@ describe("a full disk", () => {
   });
 });
 
-describe("a stop between two stages", () => {
-  it.each(["replica", "transfer"] as const)("is one all the same, though a %s would begin", async (next) => {
+describe("stopping the host while it reopens its storage", () => {
+  it.each(["replica", "transfer"] as const)("shuts down instead of starting the %s stage", async (next) => {
     await world.start();
     if (next === "transfer") world.founding = "gone";
     let opens: () => void = () => undefined;
@@ -354,16 +353,16 @@ describe("a stop between two stages", () => {
   });
 });
 
-describe("what cannot be mended", () => {
+describe("an unrecoverable storage error", () => {
   const LOCKED = new QuorateError("STORAGE_LOCKED", "another server has it");
 
-  it("before anything stands is the error of the start, and nobody else hears of it", async () => {
+  it("during startup rejects start() without calling the fatal handler", async () => {
     world.refusal = LOCKED;
     await expect(world.start()).rejects.toBe(LOCKED);
     expect([world.host.stage.type, world.fatal]).toEqual(["ended", []]);
   });
 
-  it("later ends the process", async () => {
+  it("after startup ends the process through the fatal handler", async () => {
     world.disk.fill();
     await world.start();
     world.disk.repair();
@@ -373,8 +372,8 @@ describe("what cannot be mended", () => {
   });
 });
 
-describe("damage found at the start", () => {
-  it("is counted and said", async () => {
+describe("store damage found at startup", () => {
+  it("is counted as a repair and reported in an alarm", async () => {
     await world.start();
     await world.stop();
     world.disk.lose();
@@ -386,8 +385,8 @@ describe("damage found at the start", () => {
   });
 });
 
-describe("a founder without what its cluster begins with", () => {
-  it("asks the others for the state, says so once, and no more when it has what it lacked", async () => {
+describe("a founding member without the cluster's initial state", () => {
+  it("starts a state transfer and raises SNAPSHOT_MISSING, which clears once the state is available", async () => {
     world.founding = "gone";
     await world.start();
     expect(world.host.stage.type).toBe("transfer");
@@ -400,7 +399,7 @@ describe("a founder without what its cluster begins with", () => {
 });
 
 describe("the link to an invited replica", () => {
-  it("ends with its newest invitation", async () => {
+  it("is closed only when its newest invitation expires", async () => {
     await world.start();
     const invite = (number: number): boolean => {
       const body = encodeInvitation(viewOfSize(5).members[4] as Member);

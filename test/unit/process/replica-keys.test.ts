@@ -1,4 +1,4 @@
-/** The keys of a replica from view to view (protocol section 7). */
+/** A replica's keys across key rotations (protocol section 7). */
 import { existsSync, mkdirSync, mkdtempSync, rmSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -23,7 +23,7 @@ beforeEach(() => {
 });
 afterEach(() => {
   rmSync(folder, { recursive: true });
-  said.length = 0;
+  warnings.length = 0;
 });
 
 function write(path: string, identity: Identity): void {
@@ -40,16 +40,16 @@ function viewWith({ signKey, boxKey }: Identity, id: number): View {
   };
 }
 
-const said: string[] = [];
+const warnings: string[] = [];
 const logger: DriverLogger = {
   info: () => undefined,
-  warn: (_detail, message) => said.push(message),
-  error: (_detail, message) => said.push(message),
+  warn: (_detail, message) => warnings.push(message),
+  error: (_detail, message) => warnings.push(message),
 };
 const keysFrom = (identity: Identity) => new ReplicaKeys({ keyPath, self: SELF, identity, logger });
 
-describe("the keys of a replica", () => {
-  it("are the next ones from the view on that has them, at a start after it as well", () => {
+describe("a replica's key rotation", () => {
+  it("switches to the next keys in the first view that lists them, and keeps them after a restart", () => {
     write(`${keyPath}.next`, NEW);
     const keys = keysFrom(OLD);
     expect(keys.of(viewWith(OLD, 0))).toBe(OLD);
@@ -58,27 +58,27 @@ describe("the keys of a replica", () => {
     expect(keysFrom(NEW).of(viewWith(NEW, 1))).toBe(NEW);
   });
 
-  it("are those of now in a view from before, and that is said once: whoever lost its data knows no newer one", () => {
+  it("uses the current keys for a view from before the rotation, and warns once", () => {
     write(`${keyPath}.next`, NEW);
     keysFrom(OLD).of(viewWith(NEW, 1));
-    expect(said).toEqual([]);
+    expect(warnings).toEqual([]);
     const keys = keysFrom(NEW);
     expect([keys.of(viewWith(OLD, 0)), keys.of(viewWith(OLD, 0))]).toEqual([NEW, NEW]);
-    expect(said).toEqual([expect.stringMatching(/^this replica's keys in view 0 do not match .*replica\.key: /)]);
+    expect(warnings).toEqual([expect.stringMatching(/^this replica's keys in view 0 do not match .*replica\.key: /)]);
   });
 
-  it("are the next ones at every start where the folder cannot be written, and that is said", () => {
+  it("loads the next keys with a warning at every start if the key files cannot be renamed", () => {
     write(`${keyPath}.next`, NEW);
-    // Stands for a mount that is read-only, which root could write as well.
+    // Simulates a read-only mount; permissions would not stop root.
     mkdirSync(`${keyPath}.rotated`);
     for (let start = 1; start <= 2; start++) {
       expect(keysFrom(OLD).of(viewWith(NEW, 1)).signKey).toEqual(NEW.signKey);
-      expect(said).toHaveLength(start);
+      expect(warnings).toHaveLength(start);
     }
-    expect(said[0]).toMatch(/replica\.key\.next contains the current keys/);
+    expect(warnings[0]).toMatch(/replica\.key\.next contains the current keys/);
   });
 
-  it("are refused where they are another replica's", () => {
+  it("rejects keys that belong to another replica", () => {
     expect(() => keysFrom(OTHER).of(viewWith(OLD, 0))).toThrow(expect.objectContaining({ code: "KEY_FILE_INVALID" }));
   });
 });

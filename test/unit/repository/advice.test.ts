@@ -1,4 +1,4 @@
-/** Every command of `kv` that a message advises exists, with the options that the message names. */
+/** Every `kv` command that a message suggests exists, with the options that the message names. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import type { Command } from "commander";
@@ -26,7 +26,7 @@ function faultIn(program: Command, words: readonly string[]): string | null {
   return null;
 }
 
-test("messages name only commands and options that exist", () => {
+test("messages in the source code suggest only kv commands and options that exist", () => {
   const program = buildProgram(testIo(), () => undefined);
   const faults: string[] = [];
   let advised = 0;
@@ -46,7 +46,7 @@ test("messages name only commands and options that exist", () => {
   expect(advised).toBeGreaterThan(100);
 });
 
-test("advice for parties adds --propose to the commands that need it", () => {
+test("commands suggested to parties get --propose wherever they need it", () => {
   const differing = buildProgram(testIo(), () => undefined).commands.flatMap((group) =>
     group.commands.flatMap((command) => {
       const words = `kv ${group.name()} ${command.name()}`;

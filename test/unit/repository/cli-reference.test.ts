@@ -25,7 +25,7 @@ function helpsOf(name: string, command: Command): Help[] {
   return [[name, text], ...command.commands.flatMap((verb) => helpsOf(`${name} ${verb.name()}`, verb))];
 }
 
-/** `kv-server` starts when it is imported, so it is asked as a process. */
+/** `kv-server` starts when it is imported, so it is run as a process. */
 async function serverHelp(): Promise<Help> {
   const { code, stdout, stderr } = await run(new URL("../../../server/main.ts", import.meta.url), ["--help"]);
   expect(code, stderr).toBe(0);
@@ -39,7 +39,7 @@ function section([name, text]: Help): string {
   return `## ${name}\n\n\`\`\`text\n${withoutHelp.trim()}\n\`\`\``;
 }
 
-test("docs/reference/cli.md is what `npm run docs` writes", async () => {
+test("docs/reference/cli.md matches the output of `npm run docs`", async () => {
   const kv = buildProgram(testIo(), () => {});
   const helps = [...helpsOf("kv", kv), await serverHelp()];
   const names = [...kv.commands.map((verb) => `kv ${verb.name()}`), "kv-server"];

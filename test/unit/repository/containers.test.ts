@@ -5,14 +5,14 @@ import { expect, test } from "vitest";
 const read = (path: string): string => readFileSync(new URL(`../../../${path}`, import.meta.url), "utf8");
 const containerfile = read("deploy/Containerfile");
 
-test("the image is built from every source folder", () => {
+test("the Containerfile copies every source folder", () => {
   const { include } = JSON.parse(read("tsconfig.json")) as { include: string[] };
   const sources = include.filter((name) => !["examples", "test", "vitest.config.ts"].includes(name));
   const copied = [...containerfile.matchAll(/^COPY (\w+) \1$/gm)].map(([, name]) => name);
   expect(copied.sort()).toEqual(sources.sort());
 });
 
-test("the image listens on both address families, and any user of group 0 can use its working directory", () => {
+test("the container image listens on IPv4 and IPv6, and its working directory is writable by group 0", () => {
   expect(containerfile).toMatch(/^ENV .*QUORATE_LISTEN_HOST=::$/m);
   expect(containerfile).toMatch(/install -d -m 0770 .*-g 0 \/var\/lib\/quorate$/m);
 });

@@ -2,15 +2,15 @@ import { runInNewContext } from "node:vm";
 import { describe, expect, it } from "vitest";
 import { withConstants, withPlainMembers } from "../../../build/faster-code.ts";
 
-describe("the changes that make the programs faster", () => {
-  it("replace private members, but not texts or comments that look like them", () => {
+describe("build-time optimisations", () => {
+  it("replace private members, but not strings or comments that look like them", () => {
     const source = `class A { #a = "#a"; /* #a */ #b() { return \`#b \${this.#a}\`; } c() { return this.#b() + /#c/.source; } } new A().c()`;
     const changed = withPlainMembers(source);
     expect(changed.match(/#\w/g)).toEqual(["#a", "#a", "#b", "#c"]);
     expect(runInNewContext(changed)).toBe("#b #a#c");
   });
 
-  it("keep the members of a class apart from those of its base class", () => {
+  it("keep a class's private members distinct from those of its base class", () => {
     const source = `class A { #x = 1; a() { return this.#x; } }
       class B extends A { #x = 2; b() { return this.#x; } }
       const b = new B(); b.a() + "," + b.b()`;
@@ -26,18 +26,18 @@ describe("the changes that make the programs faster", () => {
   });
 
   it.each([
-    ["computes", "class A { #n = 1; get x() { return this.#n + 1; } } new A().x"],
+    ["computes its value", "class A { #n = 1; get x() { return this.#n + 1; } } new A().x"],
     [
       "has a setter",
       "class A { #n = 0; get x() { return this.#n; } set x(n) { this.#n = 2 * n; } } a = new A(); a.x = 1; a.x",
     ],
     ["returns another getter", "class A { get #n() { return 2; } get x() { return this.#n; } } new A().x"],
     [
-      "shares its field",
+      "shares its field with another getter",
       "class A { #n = 1; get x() { return this.#n; } get y() { return this.#n; } } a = new A(); a.x + a.y",
     ],
     [
-      "overrides",
+      "overrides an inherited getter",
       "class A { get x() { return 1; } } class B extends A { #n = 2; get x() { return this.#n; } } new B().x",
     ],
   ])("keep a getter that %s", (_, source) => {
@@ -46,7 +46,7 @@ describe("the changes that make the programs faster", () => {
     expect(runInNewContext(changed)).toBe(2);
   });
 
-  it("make constants of variables that nothing changes", () => {
+  it("turn variables that are never reassigned into constants", () => {
     expect(withConstants("var a = {}, b, c = 1; a.c = c; a[c]++; let d = 1;")).toBe(
       "const a = {};var b;const c = 1; a.c = c; a[c]++; let d = 1;",
     );
@@ -62,7 +62,7 @@ describe("the changes that make the programs faster", () => {
     "({ a } = b)",
     "for (a of b);",
     "for (a in b);",
-  ])("leave a variable as it is if a function contains %s", (change) => {
+  ])("do not make a variable constant if a function contains %s", (change) => {
     expect(withConstants(`var a = 1; function f(b) { ${change} }`)).toMatch(/^var a = 1;/);
   });
 });

@@ -1,4 +1,4 @@
-/** The repository keeps its own rules: who may import whom, what the pure folders may not know, and how long a file may be. */
+/** Enforces the repository's rules: allowed imports, what the pure folders may use, and file length and names. */
 import { readdirSync, readFileSync } from "node:fs";
 import { builtinModules } from "node:module";
 import { dirname, join, normalize, relative } from "node:path";
@@ -142,7 +142,7 @@ function importedFiles(file: string, text: string): string[] {
 }
 
 describe("layering", () => {
-  it.each(Object.entries(subFolders))("the folders of %s import only downwards", (top, order) => {
+  it.each(Object.entries(subFolders))("the subfolders of %s import only from lower ones", (top, order) => {
     const folderOf = (file: string): string => dirname(relative(top, file)).split("/")[0] as string;
     const own = [...files].filter(([file]) => file.startsWith(`${top}/`));
     expect(new Set(own.map(([file]) => folderOf(file)).filter((folder) => folder !== "."))).toEqual(new Set(order));
@@ -156,7 +156,7 @@ describe("layering", () => {
     expect(upwards).toEqual([]);
   });
 
-  it("finds imports of every form", () => {
+  it("the checker finds every form of import, and flags sample violations", () => {
     const text =
       'import a from "./a.ts";\nimport type {\n  B,\n} from "../b.ts";\nexport { c } from "./c.ts";\nconst d = await import("./d.ts");\nimport "./e.ts";';
     expect(imports(text)).toEqual(["./a.ts", "../b.ts", "./c.ts", "./d.ts", "./e.ts"]);
@@ -170,16 +170,16 @@ describe("layering", () => {
     expect(violations('import { x } from "../replica/driver.ts";', "server/process/host.ts")).toEqual([]);
   });
 
-  it("knows every app and every folder of the server", () => {
+  it("has an import rule for every app and every server folder", () => {
     const found = new Set([...files.keys()].map(layerOf).filter((layer) => layer.includes("/")));
     expect([...found].filter((layer) => !(layer in allowed))).toEqual([]);
   });
 
-  it("every import stays within its layer's rights", () => {
+  it("every file imports only from the layers that its own layer may use", () => {
     expect([...files].flatMap(([file, text]) => violations(text, file))).toEqual([]);
   });
 
-  it("examples use the package as others do: by what it exports, and Node", () => {
+  it("examples import only the package's public exports, Node.js built-ins and each other", () => {
     const used = [...files]
       .filter(([file]) => file.startsWith("examples/"))
       .flatMap(([file, text]) => imports(text).map((specifier) => `${file} imports ${specifier}`));
@@ -191,7 +191,7 @@ describe("layering", () => {
     ).toEqual([]);
   });
 
-  it("no import cycles, also of types", () => {
+  it("there are no import cycles, including type-only ones", () => {
     const graph = new Map(
       [...files].filter(([file]) => !file.startsWith("test/")).map(([file, text]) => [file, importedFiles(file, text)]),
     );
@@ -208,7 +208,7 @@ describe("layering", () => {
   });
 });
 
-describe("the pure folders", () => {
+describe("runtime independence", () => {
   const forbidden = [
     [/\bDate\b/, "the clock"],
     [/\bMath\.random\b/, "randomness"],
@@ -220,7 +220,7 @@ describe("the pure folders", () => {
 
   const code = (text: string): string => text.replace(/\/\*[\s\S]*?\*\//g, "").replace(/\/\/.*$/gm, "");
 
-  it("know no clock, randomness, timers, asynchrony, process or Node", () => {
+  it("consensus, recovery and service code uses no clock, randomness, timers, async or Node.js APIs", () => {
     const found: string[] = [];
     for (const [file, text] of files) {
       if (!/^server\/(?:consensus|recovery|service)\//.test(file)) continue;
@@ -241,19 +241,19 @@ describe("the pure folders", () => {
 });
 
 describe("style", () => {
-  it("no file of the product is longer than 600 lines", () => {
+  it("no source file outside test/ is longer than 600 lines", () => {
     const long = [...files].filter(([file, text]) => !file.startsWith("test/") && text.split("\n").length > 600);
     expect(long.map(([file]) => file)).toEqual([]);
   });
 
-  it("every file of the product says first what it guarantees", () => {
+  it("every source file outside test/ starts with a doc comment", () => {
     const silent = [...files].filter(
       ([file, text]) => !file.startsWith("test/") && !/^(?:#![^\n]*\n)?\/\*\*/.test(text),
     );
     expect(silent.map(([file]) => file)).toEqual([]);
   });
 
-  it("files are kebab-case and named after what they hold", () => {
+  it("file names are kebab-case, and none is called utils, common, helpers or manager", () => {
     const odd = [...files.keys()].filter(
       (file) => !/^(?:[a-z0-9-]+\/)*[a-z0-9-]+(?:\.property)?(?:\.test)?\.(?:ts|mjs)$/.test(file),
     );

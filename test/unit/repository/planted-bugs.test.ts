@@ -1,4 +1,4 @@
-/** The list of planted bugs keeps up with the code: each of them still applies, so that none is hunted in vain. */
+/** The planted bugs stay in sync with the code: each of them still applies. */
 import { existsSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { transformSync } from "esbuild";
@@ -8,8 +8,8 @@ import { changed, planted } from "../../mutations/mutation.ts";
 
 const root = join(import.meta.dirname, "../../..");
 
-describe("planted bugs", () => {
-  it("each changes text that occurs exactly once in the tree as it is, and leaves code that compiles", () => {
+describe("planted bugs for mutation testing", () => {
+  it("each matches the current source exactly once, and leaves syntactically valid code", () => {
     const read = (file: string): string => readFileSync(join(root, file), "utf8");
     const problems: string[] = [];
     for (const bug of PLANTED_BUGS) {
@@ -25,18 +25,18 @@ describe("planted bugs", () => {
     expect(problems).toEqual([]);
   });
 
-  it("name test files that exist", () => {
+  it("refer only to test files that exist", () => {
     const files = PLANTED_BUGS.map(({ foundBy }) => foundBy).filter((finder) => typeof finder === "string");
     expect(files.filter((file) => !existsSync(join(root, file)))).toEqual([]);
   });
 
-  it("have names of their own, and are more than a few", () => {
+  it("have unique names, and number at least 30", () => {
     const names = PLANTED_BUGS.map(({ name }) => name);
     expect(new Set(names).size).toBe(names.length);
     expect(names.length).toBeGreaterThanOrEqual(30);
   });
 
-  it("a change that does not fit, or fits twice, is refused", () => {
+  it("fail to apply if their search text matches zero times or more than once", () => {
     const change = { file: "a.ts", find: "b", replace: "c" };
     expect(changed("abc", change)).toBe("acc");
     expect(changed("a(\n  b)", { ...change, find: "( b)" })).toBe("ac");

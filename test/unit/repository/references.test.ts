@@ -5,7 +5,7 @@ import { brokenReferences, filesIn } from "./references.ts";
 
 const root = join(import.meta.dirname, "../../..");
 
-test("links, anchors, paths, decisions, protocol sections and npm scripts exist", () => {
+test("every link, anchor, path, decision, protocol section and npm script cited in docs or code exists", () => {
   const files = new Map(filesIn(root));
   expect([...files.keys()]).toEqual(expect.arrayContaining(["README.md", "docs/start.md", "cli/main.ts"]));
   // The references of the tests below are made up.

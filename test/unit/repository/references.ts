@@ -1,4 +1,4 @@
-/** Finds references in the docs and the code that lead nowhere: links, anchors, paths, decisions, protocol sections and npm scripts. */
+/** Finds broken references in the docs and the code: links, anchors, paths, decisions, protocol sections and npm scripts. */
 import { readdirSync, readFileSync } from "node:fs";
 import { join, posix } from "node:path";
 import { BENCHMARKS } from "../../bench/benchmarks.ts";
@@ -38,7 +38,7 @@ export function filesIn(root: string): Files {
 export function brokenReferences(files: Files): string[] {
   const tree = new Tree(files);
   return [...files].flatMap(([file, text]) => {
-    // In code a reference may go on in the next line of its comment.
+    // In code, a reference may continue on the next line of its comment.
     const flowing = text.replace(/\s*\n\s*(?:\* |\/\/ )?/g, " ");
     const own = file.endsWith(".md") ? [...links(tree, file), ...quotedPaths(tree, text)] : [...pages(tree, flowing)];
     const broken = [...own, ...decisions(tree, flowing), ...sections(tree, flowing), ...commands(tree, flowing)];
@@ -76,7 +76,7 @@ class Tree {
 const withoutBlocks = (markdown: string): string => markdown.replace(/^ *```.*?^ *```$/gms, "");
 const headingsOf = (markdown: string): string[] => withoutBlocks(markdown).match(/(?<=^#+ ).+/gm) ?? [];
 
-/** As GitHub makes them: a repeated heading gets -1, -2 and so on. */
+/** GitHub's anchors: a repeated heading gets -1, -2 and so on. */
 function anchorsOf(markdown: string): string[] {
   const slugs = headingsOf(markdown).map((heading) =>
     heading
@@ -106,7 +106,7 @@ function* links(tree: Tree, file: string): Generator<string> {
   }
 }
 
-/** A path that begins with a folder of the root must be whole. Of other paths of source files, the end is enough. */
+/** A path that starts with a top-level folder must be complete. For other source files, a suffix is enough. */
 function* quotedPaths(tree: Tree, markdown: string): Generator<string> {
   for (const [, path = ""] of withoutBlocks(markdown).matchAll(/`([^`]+)`/g)) {
     if (!/^\.?[a-z][a-z\d./-]*$/.test(path) || tree.has(path)) continue;

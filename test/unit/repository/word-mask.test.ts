@@ -4,7 +4,7 @@ import { mask, unmask } from "../../../build/word-mask.ts";
 
 const offsets = fc.nat(7);
 
-test("masks like RFC 6455 at every alignment and length, and leaves the surrounding bytes alone", () => {
+test("WebSocket masking matches RFC 6455 at every alignment and length, and leaves surrounding bytes intact", () => {
   const keys = fc.uint8Array({ minLength: 4, maxLength: 4 });
   fc.assert(
     fc.property(fc.uint8Array({ maxLength: 70 }), keys, offsets, offsets, (source, key, start, offset) => {
