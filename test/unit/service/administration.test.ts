@@ -1,4 +1,4 @@
-/** Statements of administrators at execution: signatures, replays, lateness (protocol sections 2 and 7). */
+/** Executing administrators' statements: signatures, replays and deadlines (protocol sections 2 and 7). */
 import { describe, expect, test } from "vitest";
 import { EMPTY, hex, utf8 } from "../../../protocol/base/bytes.ts";
 import { STATEMENT_AHEAD_MS_MAX } from "../../../protocol/base/limits.ts";
@@ -25,7 +25,7 @@ function administrator() {
 }
 const [ANN, BEN] = [administrator(), administrator()] as const;
 
-/** Of a type that is never carried out: the rules before that are what counts here. */
+/** The default type is never executed, so INVALID_ARGUMENT means that all earlier checks passed. */
 function statement(
   change: Partial<Statement> = {},
   signers = [ANN],
@@ -47,29 +47,29 @@ const outcome = (reply: OrderedReply) => {
   const result = decodeAdministrationResult(reply.result ?? EMPTY);
   return result.type === "refused" ? result.code : result.type;
 };
-const judge = (at: Bench, value: Request, timestampMs?: number) => outcome(at.one(value, timestampMs));
+const execute = (at: Bench, value: Request, timestampMs?: number) => outcome(at.one(value, timestampMs));
 
-describe("who", () => {
-  test("strangers, too few, garbage: refused, and no number is used up", () => {
+describe("authorization of an administrator statement", () => {
+  test("rejects non-administrators, too few signatures and garbage without consuming the statement number", () => {
     const at = bench(2);
-    expect(judge(at, statement({}, [administrator()]))).toBe("NOT_ADMINISTRATOR");
-    expect(judge(at, statement())).toBe("NOT_ADMINISTRATOR");
-    expect(judge(at, request({ kind: "administer", commands: [utf8("garbage")] }))).toBe("INVALID_ARGUMENT");
+    expect(execute(at, statement({}, [administrator()]))).toBe("NOT_ADMINISTRATOR");
+    expect(execute(at, statement())).toBe("NOT_ADMINISTRATOR");
+    expect(execute(at, request({ kind: "administer", commands: [utf8("garbage")] }))).toBe("INVALID_ARGUMENT");
     at.write();
     expect(at.store.has(ADMINISTRATION_KEY)).toBe(false);
-    expect(judge(at, statement({}, [ANN, BEN]))).toBe("INVALID_ARGUMENT");
+    expect(execute(at, statement({}, [ANN, BEN]))).toBe("INVALID_ARGUMENT");
     at.write();
     expect(at.store.has(ADMINISTRATION_KEY)).toBe(true);
   });
 
-  test("whoever carries it, it opens no session and takes no place in the client table", () => {
+  test("opens no session and adds no client table entry for the submitting client", () => {
     const at = bench();
     at.one(statement({}, [ANN], { client: CAROL }));
     expect(at.executor.clients).toBe(0);
   });
 });
 
-test("administrators are those of the view in force at the instance: once replaced, a key signs nothing more (section 7)", () => {
+test("accepts statements only from the current view's administrators, not from a replaced key (section 7)", () => {
   const world = new Reconfigured();
   const { cluster, genesis } = world;
   const at = new Bench({ cluster, view: genesis });
@@ -81,17 +81,17 @@ test("administrators are those of the view in force at the instance: once replac
     const signed = signStatement(cluster, value, [{ signKey, sign: nodeCrypto.signer(signSeed) }]);
     return request({ cluster, kind: "administer", commands: [encodeSignedStatement(signed)] });
   };
-  const judged = () => [before, after].map((identity) => judge(at, listedBy(identity)));
+  const judged = () => [before, after].map((identity) => execute(at, listedBy(identity)));
   expect(judged()).toEqual(["listed", "NOT_ADMINISTRATOR"]);
   const command = world.command(genesis, { type: "administrators", keys: [after.signKey], threshold: 1 });
-  expect(judge(at, request({ cluster, kind: "administer", commands: [command] }))).toBe("executed");
+  expect(execute(at, request({ cluster, kind: "administer", commands: [command] }))).toBe("executed");
   expect(judged()).toEqual(["NOT_ADMINISTRATOR", "listed"]);
   at.restart();
   expect(judged()).toEqual(["NOT_ADMINISTRATOR", "listed"]);
 });
 
-describe("replays", () => {
-  test("the newest is answered as before, by anybody, also after a restart", () => {
+describe("replayed administrator statements", () => {
+  test("a replay of the newest statement gets the original result, from any client and after a restart", () => {
     const at = bench();
     const first = at.one(statement());
     at.restart();
@@ -101,32 +101,32 @@ describe("replays", () => {
     expect(hex(known?.result ?? EMPTY)).toBe(hex(first.result ?? utf8("-")));
   });
 
-  test("numbers rise: an earlier one, or another of the same number, is overtaken for ever", () => {
+  test("a statement whose number is not above the last one is overtaken, also after a restart", () => {
     const at = bench();
     at.one(statement({ number: 20 }));
     for (const number of [1, 19, 20]) {
       const other = statement({ number, body: utf8("other") });
-      expect(judge(at, other)).toBe("overtaken");
+      expect(execute(at, other)).toBe("overtaken");
       expect(at.executor.lookup(other)).not.toBeNull();
     }
     at.restart();
-    expect(judge(at, statement({ number: 20, body: utf8("other") }))).toBe("overtaken");
-    expect(judge(at, statement({ number: 21 }))).toBe("INVALID_ARGUMENT");
-    expect(judge(at, statement({ number: 20 }))).toBe("overtaken");
+    expect(execute(at, statement({ number: 20, body: utf8("other") }))).toBe("overtaken");
+    expect(execute(at, statement({ number: 21 }))).toBe("INVALID_ARGUMENT");
+    expect(execute(at, statement({ number: 20 }))).toBe("overtaken");
   });
 });
 
-describe("time", () => {
-  test("not after its time in batch time; on the millisecond it is", () => {
+describe("time limits of an administrator statement", () => {
+  test("rejects a statement after its not-after time, but not at exactly that time", () => {
     const at = bench();
-    expect(judge(at, statement({ notAfterMs: NOW - 1 }))).toBe("DEADLINE");
+    expect(execute(at, statement({ notAfterMs: NOW - 1 }))).toBe("DEADLINE");
     expect(at.executor.lookup(statement({ notAfterMs: NOW - 1 }))).toBeNull();
-    expect(judge(at, statement({ notAfterMs: NOW }))).toBe("INVALID_ARGUMENT");
-    // Judged before, so the answer stands although the time has passed.
+    expect(execute(at, statement({ notAfterMs: NOW }))).toBe("INVALID_ARGUMENT");
+    // It has a stored result, which remains valid after the deadline.
     expect(at.executor.lookup(statement({ notAfterMs: NOW }))).not.toBeNull();
   });
 
-  test("a number far ahead of batch time would lock the later ones out: refused, not used up", () => {
+  test("does not consume a number too far ahead of batch time, which would lock out later statements", () => {
     const at = bench();
     const ahead = (NOW + STATEMENT_AHEAD_MS_MAX) * 1000;
     at.one(statement({ number: ahead + 1, notAfterMs: NOW * 2 }));
@@ -138,7 +138,7 @@ describe("time", () => {
   });
 });
 
-test("execution is the same however its groups were cut", () => {
+test("administrator statements produce the same stored state with and without restarts", () => {
   const run = (restarts: boolean): string => {
     const at = bench();
     for (const number of [5, 3, 9, 9]) {

@@ -14,7 +14,7 @@ function order(at: Bench, body: Uint8Array, number: number): AdministrationResul
   return decodeAdministrationResult(reply.result ?? EMPTY);
 }
 
-test("clients need not encrypt until administrators say so; the rule is stored, and can be changed back", () => {
+test("client encryption is optional by default; administrators can turn it on and off, and the setting persists", () => {
   const at = benchAt(LEVEL_3);
   at.restart();
   expect([at.executor.clientsMustEncrypt, at.store.has(ENTRY)]).toEqual([false, false]);
@@ -26,7 +26,7 @@ test("clients need not encrypt until administrators say so; the rule is stored, 
   }
 });
 
-test("an old statement that arrives again does not change the rule back", () => {
+test("a replayed old statement does not turn required client encryption off again", () => {
   const at = benchAt(LEVEL_3);
   order(at, encodeClientEncryption(false), 10);
   order(at, encodeClientEncryption(true), 11);
@@ -34,7 +34,7 @@ test("an old statement that arrives again does not change the rule back", () => 
   expect(at.executor.clientsMustEncrypt).toBe(true);
 });
 
-test("other bytes are refused and change nothing", () => {
+test("a malformed client encryption statement is rejected and leaves the setting unchanged", () => {
   const at = benchAt(LEVEL_3);
   order(at, encodeClientEncryption(true), 10);
   for (const [index, body] of [EMPTY, Uint8Array.of(2), Uint8Array.of(0, 0)].entries()) {
@@ -43,7 +43,7 @@ test("other bytes are refused and change nothing", () => {
   expect(at.executor.clientsMustEncrypt).toBe(true);
 });
 
-test("below level 3 it is no statement, as for releases that do not know it", () => {
+test("below level 3, a client encryption statement is rejected as unknown, as in older releases", () => {
   const at = benchAt(LEVEL_3 - 1);
   const message = "the bytes are no statement";
   expect(order(at, encodeClientEncryption(true), 10)).toEqual({ type: "refused", code: "INVALID_ARGUMENT", message });

@@ -1,4 +1,4 @@
-/** protocol section 3, "Clients, sessions, exactly once": a test per sentence, through the executor. */
+/** The rules of protocol section 3, "Clients, sessions, exactly once", tested through the executor. */
 import { describe, expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { Reader } from "../../../protocol/base/layout.ts";
@@ -35,8 +35,8 @@ function reasonOf(reply: { status: string; result: Uint8Array | null }): string 
   return `${reply.status} ${Buffer.from(reply.result ?? EMPTY).toString()}`;
 }
 
-/** Runs the same checks on a table in memory and on one loaded from its stored form. */
-function both(name: string, run: (bench: Bench, settle: () => void) => void, options = {}): void {
+/** Defines two tests: in the first `maybeRestart` does nothing, and in the second it reloads the table from the store. */
+function testWithRestart(name: string, run: (bench: Bench, maybeRestart: () => void) => void, options = {}): void {
   test(name, () => run(new Bench(options), () => {}));
   test(`${name} (after a restart)`, () => {
     const bench = new Bench(options);
@@ -44,33 +44,33 @@ function both(name: string, run: (bench: Bench, settle: () => void) => void, opt
   });
 }
 
-describe("the same sequence again", () => {
-  both("the cached reply if the request digest is equal", (bench, settle) => {
+describe("a request with an already used sequence number", () => {
+  testWithRestart("gets the cached reply if it is identical", (bench, maybeRestart) => {
     const first = bench.one(request());
-    settle();
+    maybeRestart();
     const again = bench.one(request());
     expect(again).toMatchObject({ status: "OK", instance: first.instance, resultDigest: first.resultDigest });
     expect(hexOf(again.result)).toBe(hexOf(first.result));
     expect(bench.executor.revision).toBe(1);
   });
 
-  both("SEQUENCE_CONFLICT if not, and nothing executed", (bench, settle) => {
+  testWithRestart("gets SEQUENCE_CONFLICT and is not executed if its content differs", (bench, maybeRestart) => {
     bench.one(request({ commands: [put("a")] }));
-    settle();
+    maybeRestart();
     const conflict = bench.one(request({ commands: [put("b")] }));
     expect(conflict).toMatchObject({ status: "SEQUENCE_CONFLICT", result: EMPTY, instance: 2 });
     expect(conflict.resultDigest).toBe(nodeCrypto.sha256(EMPTY));
     expect(bench.executor.revision).toBe(1);
   });
 
-  test("twice in one batch: executed once", () => {
+  test("is executed once if it appears twice in one batch", () => {
     const bench = new Bench();
     const [first, again] = bench.batch([request(), request()]);
     expect([...(again?.result ?? [])]).toEqual([...(first?.result ?? [0])]);
     expect(bench.executor.revision).toBe(1);
   });
 
-  test("duplicates are judged by (client, session, sequence)", () => {
+  test("is not a duplicate if the client or the session differs", () => {
     const bench = new Bench();
     const replies = bench.batch([
       request(),
@@ -82,35 +82,35 @@ describe("the same sequence again", () => {
     expect(bench.executor.revision).toBe(4);
   });
 
-  both("a result above the bound keeps digest and status only", (bench, settle) => {
+  testWithRestart("gets only the status and digest if the result was too large to cache", (bench, maybeRestart) => {
     const noop = (replyBytes: number) => [command({ type: "noop", payload: EMPTY, replyBytes })];
     const large = bench.one(request({ sequence: 1, commands: noop(64 * 1024) }));
     const small = bench.one(request({ sequence: 2, commands: noop(60 * 1024) }));
     expect(large.result?.length).toBeGreaterThan(64 * 1024);
-    settle();
+    maybeRestart();
     const again = bench.one(request({ sequence: 1, commands: noop(64 * 1024) }));
     expect(again).toMatchObject({ status: "OK", result: null, resultDigest: large.resultDigest, instance: 1 });
     expect(hexOf(bench.one(request({ sequence: 2, commands: noop(60 * 1024) })).result)).toBe(hexOf(small.result));
     expect(bench.one(request({ sequence: 1, commands: noop(3) })).status).toBe("SEQUENCE_CONFLICT");
   });
 
-  both(
-    "above the bytes per client the oldest first, over all its sessions",
-    (bench, settle) => {
+  testWithRestart(
+    "finds the client's oldest results evicted, across sessions, once its cache limit is exceeded",
+    (bench, maybeRestart) => {
       const reply = [command({ type: "noop", payload: EMPTY, replyBytes: 100 })];
       const bytes = bench.one(request({ sequence: 1, session: 2000, commands: reply })).result?.length ?? 0;
       expect(bytes).toBeLessThan(150);
       bench.one(request({ sequence: 7, session: 1000, commands: reply }));
       bench.one(request({ sequence: 5, session: 2000, commands: reply }));
       bench.one(request({ client: BOB, sequence: 1, session: 2000, commands: reply }));
-      settle();
+      maybeRestart();
       bench.one(request({ sequence: 6, session: 1000, commands: reply }));
       const held = (session: number, sequence: number): boolean =>
         bench.executor.lookup(request({ session, sequence, commands: reply }))?.result !== null;
       expect([held(2000, 1), held(1000, 7), held(2000, 5), held(1000, 6)]).toEqual([false, false, true, true]);
-      // Another client's bytes are its own.
+      // The limit is per client.
       expect(bench.executor.lookup(request({ client: BOB, session: 2000, commands: reply }))?.result).not.toBeNull();
-      // A finished reply gives its bytes back.
+      // An acknowledged reply frees its bytes.
       bench.one(request({ session: 1000, sequence: 8, ackedBelow: 7, commands: reply }));
       expect([held(2000, 5), held(1000, 8)]).toEqual([true, true]);
     },
@@ -118,32 +118,35 @@ describe("the same sequence again", () => {
   );
 });
 
-describe("the window", () => {
-  both("below base ACKED, never executed", (bench, settle) => {
+describe("a session's sequence window", () => {
+  testWithRestart("answers ACKED without executing a sequence below the window", (bench, maybeRestart) => {
     bench.one(request({ sequence: 5, ackedBelow: 4 }));
-    settle();
+    maybeRestart();
     expect(bench.one(request({ sequence: 3 }))).toMatchObject({ status: "ACKED", result: EMPTY });
     expect(bench.one(request({ sequence: 4 })).status).toBe("OK");
     expect(bench.executor.revision).toBe(2);
   });
 
-  test("an executed reply below base is gone too", () => {
+  test("drops the cached reply of an acknowledged sequence", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 1 }));
     bench.one(request({ sequence: 2, ackedBelow: 2 }));
     expect(bench.one(request({ sequence: 1 })).status).toBe("ACKED");
   });
 
-  both("at or above base + 1024 WINDOW_FULL, not consumed", (bench, settle) => {
-    const beyond = request({ sequence: 1 + SESSION_WINDOW });
-    expect(bench.one(beyond)).toMatchObject({ status: "WINDOW_FULL", result: EMPTY });
-    expect(bench.one(request({ sequence: SESSION_WINDOW })).status).toBe("OK");
-    settle();
-    expect(bench.one(request({ sequence: 2, ackedBelow: 2 })).status).toBe("OK");
-    expect(bench.one(beyond).status).toBe("OK");
-  });
+  testWithRestart(
+    "answers WINDOW_FULL for a sequence beyond the window, and executes it once the window advances",
+    (bench, maybeRestart) => {
+      const beyond = request({ sequence: 1 + SESSION_WINDOW });
+      expect(bench.one(beyond)).toMatchObject({ status: "WINDOW_FULL", result: EMPTY });
+      expect(bench.one(request({ sequence: SESSION_WINDOW })).status).toBe("OK");
+      maybeRestart();
+      expect(bench.one(request({ sequence: 2, ackedBelow: 2 })).status).toBe("OK");
+      expect(bench.one(beyond).status).toBe("OK");
+    },
+  );
 
-  test("a request's own ackedBelow counts before it is judged", () => {
+  test("advances by a request's own ackedBelow before that request is checked", () => {
     const bench = new Bench();
     for (let sequence = 1; sequence <= SESSION_WINDOW; sequence++) bench.one(request({ sequence }));
     const next = SESSION_WINDOW + 1;
@@ -153,14 +156,14 @@ describe("the window", () => {
     expect([...bench.store.keys()].filter((key) => key.startsWith("q"))).toHaveLength(1);
   });
 
-  test("the base never falls", () => {
+  test("never moves backwards", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 9, ackedBelow: 9 }));
     bench.one(request({ sequence: 10, ackedBelow: 2 }));
     expect(bench.one(request({ sequence: 8, ackedBelow: 1 })).status).toBe("ACKED");
   });
 
-  test("raising the base over a gap far larger than the window costs what is remembered", () => {
+  test("can jump far ahead without iterating over the skipped sequences", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 1 }));
     const far = Number.MAX_SAFE_INTEGER;
@@ -169,17 +172,20 @@ describe("the window", () => {
   });
 });
 
-describe("the deadline", () => {
-  both("past its deadline DEADLINE, not consumed; at it, executed", (bench, settle) => {
-    const late = request({ sequence: 1, deadlineMs: 500 });
-    expect(bench.one(late, 501)).toMatchObject({ status: "DEADLINE", result: EMPTY });
-    settle();
-    expect(bench.executor.lookup(late)).toBeNull();
-    expect(bench.one(request({ sequence: 1, deadlineMs: 600 }), 600).status).toBe("OK");
-    expect(bench.executor.revision).toBe(1);
-  });
+describe("a request's deadline", () => {
+  testWithRestart(
+    "rejects a late request without consuming its sequence, and accepts one exactly on time",
+    (bench, maybeRestart) => {
+      const late = request({ sequence: 1, deadlineMs: 500 });
+      expect(bench.one(late, 501)).toMatchObject({ status: "DEADLINE", result: EMPTY });
+      maybeRestart();
+      expect(bench.executor.lookup(late)).toBeNull();
+      expect(bench.one(request({ sequence: 1, deadlineMs: 600 }), 600).status).toBe("OK");
+      expect(bench.executor.revision).toBe(1);
+    },
+  );
 
-  test("executed before is decided before the deadline, the window before the deadline", () => {
+  test("is checked after the reply cache and the sequence window", () => {
     const bench = new Bench();
     const early = request({ sequence: 1, deadlineMs: 500 });
     bench.one(early, 400);
@@ -188,14 +194,14 @@ describe("the deadline", () => {
   });
 });
 
-describe("sessions", () => {
-  both(
-    "above the bound the one whose last execution is oldest is evicted, the watermark rises to it",
-    (bench, settle) => {
+describe("sessions in the client table", () => {
+  testWithRestart(
+    "evicts the least recently used session above the limit and raises the watermark to its number",
+    (bench, maybeRestart) => {
       bench.one(request({ session: 30, sequence: 1 }));
       bench.one(request({ session: 10, sequence: 1 }));
       bench.one(request({ session: 30, sequence: 2 }));
-      settle();
+      maybeRestart();
       bench.one(request({ session: 20, sequence: 1 }));
       const expired = bench.one(request({ session: 10, sequence: 2 }));
       expect([expired.status, watermarkOf(expired)]).toEqual(["SESSION_EXPIRED", 10]);
@@ -209,14 +215,14 @@ describe("sessions", () => {
     { limits: { sessionsMax: 2 } },
   );
 
-  test("ties of the instance go by number, and never the one just opened", () => {
+  test("breaks an eviction tie by session number, and never evicts the session just opened", () => {
     const bench = new Bench({ limits: { sessionsMax: 2 } });
     bench.batch([request({ session: 30 }), request({ session: 20 }), request({ session: 10 })]);
     const statuses = [30, 20, 10].map((session) => bench.executor.lookup(request({ session }))?.status);
     expect(statuses).toEqual(["OK", "SESSION_EXPIRED", "OK"]);
   });
 
-  test("a live session below the watermark goes on", () => {
+  test("keeps serving a live session whose number is below the watermark", () => {
     const bench = new Bench({ limits: { sessionsMax: 2 } });
     bench.one(request({ session: 30 }));
     bench.one(request({ session: 10 }));
@@ -225,7 +231,7 @@ describe("sessions", () => {
     expect(bench.one(request({ session: 10, sequence: 2 })).status).toBe("OK");
   });
 
-  test("at most 1,024 by default", () => {
+  test("keeps at most 1,024 sessions per client by default", () => {
     const bench = new Bench();
     const open = (session: number) => request({ session, commands: [get("k")] });
     for (let session = 1; session <= SESSIONS_MAX; session++) bench.one(open(session));
@@ -235,7 +241,7 @@ describe("sessions", () => {
     expect(bench.executor.lookup(open(2))?.status).toBe("OK");
   });
 
-  test("more than an hour ahead of batch time refused, and nothing kept", () => {
+  test("rejects a session number more than an hour ahead of batch time and stores nothing", () => {
     const bench = new Bench();
     const edge = (NOW + SESSION_AHEAD_MS_MAX) * 1000;
     expect(reasonOf(bench.one(request({ session: edge + 1 }), NOW))).toBe("REFUSED SESSION_AHEAD");
@@ -245,29 +251,34 @@ describe("sessions", () => {
   });
 });
 
-describe("clients", () => {
-  both("idle for 30 days of batch time: dropped, the floor rises to its highest number", (bench, settle) => {
-    bench.one(request({ session: 500 }), NOW);
-    bench.one(request({ session: 700 }), NOW);
-    bench.one(request({ client: BOB, session: 300 }), NOW + 5);
-    settle();
-    bench.batch([], NOW + CLIENT_IDLE_MS_MAX);
-    expect(bench.executor.clients).toBe(2);
-    bench.batch([], NOW + CLIENT_IDLE_MS_MAX + 1);
-    expect(bench.executor.clients).toBe(1);
-    settle();
-    const replayed = bench.one(request({ session: 700 }));
-    expect([replayed.status, watermarkOf(replayed)]).toEqual(["SESSION_EXPIRED", 700]);
-    // New clients open above the floor; a live session below it goes on, a new one does not.
-    expect(watermarkOf(bench.one(request({ client: CAROL, session: 699 })))).toBe(700);
-    expect(bench.one(request({ client: CAROL, session: 701 })).status).toBe("OK");
-    expect(bench.one(request({ client: BOB, session: 300, sequence: 2 })).status).toBe("OK");
-    expect(watermarkOf(bench.one(request({ client: BOB, session: 600 })))).toBe(700);
-    bench.write();
-    expect(dump(bench.store).filter((line) => line.includes(Buffer.from(ALICE, "latin1").toString("hex")))).toEqual([]);
-  });
+describe("clients in the client table", () => {
+  testWithRestart(
+    "drops a client after 30 idle days and raises the session floor to its highest session",
+    (bench, maybeRestart) => {
+      bench.one(request({ session: 500 }), NOW);
+      bench.one(request({ session: 700 }), NOW);
+      bench.one(request({ client: BOB, session: 300 }), NOW + 5);
+      maybeRestart();
+      bench.batch([], NOW + CLIENT_IDLE_MS_MAX);
+      expect(bench.executor.clients).toBe(2);
+      bench.batch([], NOW + CLIENT_IDLE_MS_MAX + 1);
+      expect(bench.executor.clients).toBe(1);
+      maybeRestart();
+      const replayed = bench.one(request({ session: 700 }));
+      expect([replayed.status, watermarkOf(replayed)]).toEqual(["SESSION_EXPIRED", 700]);
+      // New sessions must be above the floor. A live session below it continues.
+      expect(watermarkOf(bench.one(request({ client: CAROL, session: 699 })))).toBe(700);
+      expect(bench.one(request({ client: CAROL, session: 701 })).status).toBe("OK");
+      expect(bench.one(request({ client: BOB, session: 300, sequence: 2 })).status).toBe("OK");
+      expect(watermarkOf(bench.one(request({ client: BOB, session: 600 })))).toBe(700);
+      bench.write();
+      expect(dump(bench.store).filter((line) => line.includes(Buffer.from(ALICE, "latin1").toString("hex")))).toEqual(
+        [],
+      );
+    },
+  );
 
-  test("any request in a live session keeps its client", () => {
+  test("counts even a duplicate request as activity that keeps a client from being dropped", () => {
     const bench = new Bench({ limits: { clientIdleMsMax: 10 } });
     bench.one(request(), 100);
     bench.one(request(), 110);
@@ -277,12 +288,12 @@ describe("clients", () => {
     expect(bench.executor.clients).toBe(0);
   });
 
-  both(
-    "maxClients: a new one is refused until idle ones are dropped",
-    (bench, settle) => {
+  testWithRestart(
+    "rejects a new client at maxClients until an idle one is dropped",
+    (bench, maybeRestart) => {
       bench.one(request(), 100);
       bench.one(request({ client: BOB }), 105);
-      settle();
+      maybeRestart();
       expect(reasonOf(bench.one(request({ client: CAROL, session: 2000 }), 110))).toBe("REFUSED CLIENTS_FULL");
       expect(bench.one(request({ session: 2000 }), 110).status).toBe("OK");
       expect(bench.one(request({ client: CAROL, session: 2000 }), 116).status).toBe("OK");
@@ -292,26 +303,29 @@ describe("clients", () => {
   );
 });
 
-describe("RESOLVE", () => {
-  both("executed: the reply; consumes no sequence", (bench, settle) => {
-    const done = bench.one(request({ sequence: 1 }));
-    settle();
-    const resolution = resolutionOf(bench.one(resolve({ sequence: 1 }, { sequence: 2 })));
-    expect(resolution).toMatchObject({ type: "replied", status: 0 });
-    expect(resolution.type === "replied" ? hexOf(resolution.results) : null).toBe(hexOf(done.result));
-    expect(bench.one(request({ sequence: 2 })).status).toBe("OK");
-  });
+describe("a RESOLVE request", () => {
+  testWithRestart(
+    "returns the reply of an executed request without consuming a sequence number",
+    (bench, maybeRestart) => {
+      const done = bench.one(request({ sequence: 1 }));
+      maybeRestart();
+      const resolution = resolutionOf(bench.one(resolve({ sequence: 1 }, { sequence: 2 })));
+      expect(resolution).toMatchObject({ type: "replied", status: 0 });
+      expect(resolution.type === "replied" ? hexOf(resolution.results) : null).toBe(hexOf(done.result));
+      expect(bench.one(request({ sequence: 2 })).status).toBe("OK");
+    },
+  );
 
-  both("executed, reply gone", (bench, settle) => {
+  testWithRestart("reports only 'executed' if the reply is no longer cached", (bench, maybeRestart) => {
     bench.one(request({ commands: [command({ type: "noop", payload: EMPTY, replyBytes: 70_000 })] }));
-    settle();
+    maybeRestart();
     expect(resolutionOf(bench.one(resolve({ sequence: 1 })))).toEqual({ type: "executed" });
   });
 
-  both("a sequence not executed is cancelled for ever", (bench, settle) => {
+  testWithRestart("permanently cancels a sequence that was not executed", (bench, maybeRestart) => {
     bench.one(request({ sequence: 2 }));
     expect(resolutionOf(bench.one(resolve({ sequence: 1 })))).toEqual({ type: "cancelled" });
-    settle();
+    maybeRestart();
     const late = request({ sequence: 1 });
     expect(bench.executor.lookup(late)).toMatchObject({ status: "CANCELLED", result: EMPTY });
     expect(bench.one(late)).toMatchObject({ status: "CANCELLED", result: EMPTY, instance: 2 });
@@ -322,24 +336,24 @@ describe("RESOLVE", () => {
     expect(bench.one(late).status).toBe("ACKED");
   });
 
-  test("is judged outside the window: when it is full, and up to two windows from the base", () => {
+  test("can cancel a sequence up to two windows above the base, and reports 'unknown' beyond that", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 1 }));
     expect(resolutionOf(bench.one(resolve({ sequence: 2 * SESSION_WINDOW })))).toEqual({ type: "cancelled" });
     expect(resolutionOf(bench.one(resolve({ sequence: 2 * SESSION_WINDOW + 1 })))).toEqual({ type: "unknown" });
-    // Its own ackedBelow counts, so whoever keeps its window gets an answer.
+    // Its own ackedBelow applies first, so a client that respects its window always gets an outcome.
     const acked = resolve({ sequence: 2 * SESSION_WINDOW + 1 }, { sequence: 5000, ackedBelow: 2 });
     expect(resolutionOf(bench.one(acked))).toEqual({ type: "cancelled" });
     expect(bench.one(request({ sequence: 1 })).status).toBe("ACKED");
   });
 
-  test("below the base unknown: whether it was executed is forgotten", () => {
+  test("reports 'unknown' for a sequence that was already acknowledged", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 5, ackedBelow: 5 }));
     expect(resolutionOf(bench.one(resolve({ sequence: 4 })))).toEqual({ type: "unknown" });
   });
 
-  test("session gone: unknown", () => {
+  test("reports 'unknown' for an expired session", () => {
     const bench = new Bench({ limits: { sessionsMax: 1 } });
     bench.one(request({ session: 10 }));
     bench.one(request({ session: 20 }));
@@ -349,20 +363,17 @@ describe("RESOLVE", () => {
     expect(resolutionOf(bench.one(resolve({ session: 9, sequence: 1 }, { session: 20 })))).toEqual({ type: "unknown" });
   });
 
-  both(
-    "a session never seen: opened for the mark, so that a delayed request of it is not executed",
-    (bench, settle) => {
-      expect(resolutionOf(bench.one(resolve({ session: 50, sequence: 3 }, { session: 60 })))).toEqual({
-        type: "cancelled",
-      });
-      settle();
-      expect(bench.one(request({ session: 50, sequence: 3 })).status).toBe("CANCELLED");
-      expect(bench.one(request({ session: 50, sequence: 4 })).status).toBe("OK");
-      expect(bench.executor.revision).toBe(1);
-    },
-  );
+  testWithRestart("opens an unseen target session so that a delayed request stays cancelled", (bench, maybeRestart) => {
+    expect(resolutionOf(bench.one(resolve({ session: 50, sequence: 3 }, { session: 60 })))).toEqual({
+      type: "cancelled",
+    });
+    maybeRestart();
+    expect(bench.one(request({ session: 50, sequence: 3 })).status).toBe("CANCELLED");
+    expect(bench.one(request({ session: 50, sequence: 4 })).status).toBe("OK");
+    expect(bench.executor.revision).toBe(1);
+  });
 
-  test("its own session is not opened", () => {
+  test("does not open the session that it is sent in", () => {
     const bench = new Bench({ limits: { sessionsMax: 1 } });
     bench.one(request({ session: 10 }));
     expect(resolutionOf(bench.one(resolve({ session: 10, sequence: 2 }, { session: 20 })))).toEqual({
@@ -371,14 +382,14 @@ describe("RESOLVE", () => {
     expect(bench.one(request({ session: 10, sequence: 3 })).status).toBe("OK");
   });
 
-  test("of another client's session it learns and changes nothing", () => {
+  test("neither sees nor changes another client's session with the same number", () => {
     const bench = new Bench();
     bench.one(request({ client: BOB, session: 10 }));
     expect(resolutionOf(bench.one(resolve({ session: 10, sequence: 1 })))).toEqual({ type: "cancelled" });
     expect(bench.executor.lookup(request({ client: BOB, session: 10 }))?.status).toBe("OK");
   });
 
-  test("a target that may not be opened: refused, nothing kept", () => {
+  test("is refused if the target session is too far ahead or the client table is full", () => {
     const bench = new Bench({ maxClients: 1 });
     bench.one(request(), NOW);
     const ahead = (NOW + 2 * SESSION_AHEAD_MS_MAX) * 1000;
@@ -386,7 +397,7 @@ describe("RESOLVE", () => {
     expect(reasonOf(bench.one(resolve({ sequence: 1 }, { client: BOB })))).toBe("REFUSED CLIENTS_FULL");
   });
 
-  test("past its deadline it changes nothing", () => {
+  test("cancels nothing after its deadline", () => {
     const bench = new Bench();
     bench.one(request({ sequence: 2 }), 100);
     expect(bench.one(resolve({ sequence: 1 }, { deadlineMs: 99 })).status).toBe("DEADLINE");
@@ -395,19 +406,19 @@ describe("RESOLVE", () => {
 
   test.each([
     ["no target", EMPTY],
-    ["a target cut short", new Uint8Array(15)],
+    ["a truncated target", new Uint8Array(15)],
     ["session and sequence 0", new Uint8Array(16)],
     ["numbers out of range", new Uint8Array(16).fill(255)],
     ["trailing bytes", new Uint8Array(17).fill(1)],
-  ])("malformed (%s): refused", (_name, bytes) => {
+  ])("is refused as malformed if it has %s", (_name, bytes) => {
     const bench = new Bench();
     expect(reasonOf(bench.one(request({ kind: "resolve", commands: [bytes] })))).toBe("REFUSED INVALID_ARGUMENT");
     expect(bench.executor.clients).toBe(0);
   });
 });
 
-describe("lookup at intake", () => {
-  test("changes nothing and opens nothing: what is new must be ordered", () => {
+describe("client table lookup before ordering", () => {
+  test("returns nothing for requests that must be ordered, and never changes the state", () => {
     const bench = new Bench();
     expect(bench.executor.lookup(request())).toBeNull();
     expect(bench.executor.clients).toBe(0);
@@ -426,7 +437,7 @@ describe("lookup at intake", () => {
     expect(dump(bench.store)).toEqual(before);
   });
 
-  test("finished, conflicting and expired are answered at once", () => {
+  test("answers acknowledged, conflicting and expired requests immediately", () => {
     const bench = new Bench({ limits: { sessionsMax: 1 } });
     bench.one(request({ session: 10 }));
     bench.one(request({ session: 20, sequence: 3, ackedBelow: 2 }));
@@ -440,14 +451,14 @@ describe("lookup at intake", () => {
   });
 });
 
-test("a request of another cluster, or of a kind that is not ordered, is refused and changes nothing", () => {
+test("the executor refuses a request for another cluster or an unordered one, and changes nothing", () => {
   const bench = new Bench();
   expect(reasonOf(bench.one(request({ cluster: BOB })))).toBe("REFUSED CLUSTER_MISMATCH");
   expect(reasonOf(bench.one(request({ kind: "unordered" })))).toBe("REFUSED INVALID_ARGUMENT");
   expect([bench.executor.clients, bench.executor.revision]).toEqual([0, 0]);
 });
 
-test("a bundle is no transaction: each command has its own result", () => {
+test("a request with several commands is not a transaction: each command succeeds or fails separately", () => {
   const bench = new Bench();
   const commands = [put("a"), put("a", "x", 7), utf8("garbage"), put("b")];
   expect(resultsOf(bench.one(request({ commands }))).map((result) => result.type)).toEqual([

@@ -1,8 +1,8 @@
-/** A second, tiny service: proves that the Service contract does without the key-value store. */
+/** A minimal second service, which shows that the Service contract does not depend on the key-value store. */
 import { bytesOf, latin1 } from "../../../protocol/base/bytes.ts";
 import type { ExecutionContext, Service, ServiceState } from "../../../server/service/contract.ts";
 
-/** Counters by name: the command `+name` adds one, `?name` reads; anything else is answered with nothing. */
+/** Named counters: `+name` adds one, `?name` reads, and anything else gets an empty result. */
 export class CounterService implements Service {
   readonly #state: ServiceState;
   #revision = 0;

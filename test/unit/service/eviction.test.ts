@@ -20,7 +20,7 @@ function stranger(): Digest {
   return nodeCrypto.sha256(utf8(`stranger ${strangers++}`));
 }
 
-/** So many new identities write once each, in sessions so far ahead of batch time. */
+/** `count` new clients write once each, with session numbers `aheadMs` ahead of batch time. */
 function flood(bench: Bench, count: number, { atMs, aheadMs = 0 }: { atMs: number; aheadMs?: number }): OrderedReply[] {
   const session = (atMs + aheadMs) * 1000;
   return bench.batch(
@@ -33,20 +33,20 @@ const reasonOf = ({ status, result }: OrderedReply) =>
   `${status} ${status === "REFUSED" ? latin1(result ?? utf8("")) : ""}`;
 
 describe("3: eviction of clients", () => {
-  test("identities that each wrote once do not lock the cluster", () => {
+  test("admits a new client when the table is full of one-time clients", () => {
     const bench = benchAt(1);
     flood(bench, 3, { atMs: START_MS });
     expect(bench.one(request({ session: START_MS * 1000 }), START_MS + 1).status).toBe("OK");
     expect(bench.executor.clients).toBe(3);
   });
 
-  test("at level 0 they do, as ever", () => {
+  test("does not happen at level 0, where a full table refuses new clients", () => {
     const bench = benchAt(0);
     flood(bench, 3, { atMs: START_MS });
     expect(reasonOf(bench.one(request({ session: START_MS * 1000 }), START_MS + 1))).toBe("REFUSED CLIENTS_FULL");
   });
 
-  test("who was used recently stays with all it had", () => {
+  test("keeps a recently active client and its cached replies", () => {
     const bench = benchAt(1);
     const session = START_MS * 1000;
     const first = bench.one(request({ session }), START_MS);
@@ -57,7 +57,7 @@ describe("3: eviction of clients", () => {
     expect(bench.one(request({ session })).instance).toBe(first.instance);
   });
 
-  test("an evicted client goes on in its session; what was executed is not executed again", () => {
+  test("lets an evicted client continue its session without executing a request twice", () => {
     const bench = benchAt(1);
     const session = START_MS * 1000;
     bench.one(request({ session }), START_MS);
@@ -73,7 +73,7 @@ describe("3: eviction of clients", () => {
     expect(bench.one(request({ session, sequence: 3 })).status).toBe("OK");
   });
 
-  test("it is remembered until it is a client again, though another one is evicted for it", () => {
+  test("does not re-execute a returning client's request when its return evicts another client", () => {
     const bench = benchAt(1, { maxClients: 1, limits: { formerClientsMax: 1 } });
     const session = START_MS * 1000;
     bench.one(request({ session }), START_MS);
@@ -83,7 +83,7 @@ describe("3: eviction of clients", () => {
     expect(bench.executor.revision).toBe(executed);
   });
 
-  test("what a forgotten client had executed is never executed again", () => {
+  test("answers SESSION_EXPIRED to a replay from an evicted client that is no longer remembered", () => {
     const bench = benchAt(1, { maxClients: 1, limits: { formerClientsMax: 1 } });
     const session = START_MS * 1000;
     bench.one(request({ session }), START_MS);
@@ -94,7 +94,7 @@ describe("3: eviction of clients", () => {
     expect(bench.executor.revision).toBe(executed);
   });
 
-  test("that sessions lie an hour ahead expires nobody's new one", () => {
+  test("does not expire new sessions after evicting clients whose session numbers are an hour ahead", () => {
     const bench = benchAt(1, { limits: { formerClientsMax: 2 } });
     flood(bench, 3, { atMs: START_MS, aheadMs: HOUR_MS });
     for (let second = 1; second < 20; second++) {
@@ -103,7 +103,7 @@ describe("3: eviction of clients", () => {
     }
   });
 
-  test("with every place taken no session begins more than 70 seconds ahead", () => {
+  test("rejects a session number more than 70 seconds ahead while the table is full", () => {
     const bench = benchAt(1);
     const ahead = (aheadMs: number) =>
       reasonOf(bench.one(request({ client: stranger(), session: (START_MS + aheadMs) * 1000 }), START_MS));
@@ -116,22 +116,22 @@ describe("3: eviction of clients", () => {
     ]);
   });
 
-  test("who writes once an hour goes on in its session, however many others come", () => {
+  test("keeps the session of a client that writes hourly, however many other clients arrive", () => {
     const bench = benchAt(1, { limits: { formerClientsMax: 2, regularClientsMax: 1 } });
     const session = START_MS * 1000;
     const hourly = (hour: number, client = ALICE) =>
       bench.one(request({ client, session, sequence: 1 + hour }), START_MS + hour * HOUR_MS).status;
-    // Before the others come it is a client for an hour.
+    // An hour of activity before the flood makes it a regular client.
     expect([hourly(0), hourly(1)]).toEqual(["OK", "OK"]);
     for (let hour = 1; hour < 30; hour++) {
       flood(bench, 10, { atMs: START_MS + hour * HOUR_MS + MINUTE_MS });
       expect(hourly(hour + 1)).toBe("OK");
     }
-    // The place is taken: another one is served, but in new sessions.
+    // The only slot for a regular client is taken, so BOB has to open a new session.
     expect(hourly(31, BOB)).toBe("SESSION_EXPIRED");
   });
 
-  test("a regular one that is not used for a day gives its place to another", () => {
+  test("gives the slot of a regular client that was idle for over a day to another client", () => {
     const bench = benchAt(1, { limits: { formerClientsMax: 2, regularClientsMax: 1 } });
     const uses = (client: Digest, hour: number) => {
       const session = (START_MS + Math.floor(hour / 48) * 48 * HOUR_MS) * 1000;
@@ -146,13 +146,13 @@ describe("3: eviction of clients", () => {
     expect(bench.one(request({ session: START_MS * 1000, sequence: 9 })).status).toBe("SESSION_EXPIRED");
   });
 
-  test("a client that leaves much behind gives up its oldest sessions; if all together have too much, some are evicted", () => {
+  test("drops a client's oldest sessions above its record limit, and evicts clients above the total limit", () => {
     const bench = benchAt(1, { maxClients: 2, limits: { clientRecordsMax: 6, recordsMax: 0 } });
     const session = START_MS * 1000;
     for (let index = 0; index < 12; index++) {
       bench.one(request({ session: session + Math.floor(index / 4), sequence: 1 + (index % 4) }), START_MS + index);
     }
-    // Of three sessions with four sequences each one fits.
+    // Only one of the three sessions, with four sequences each, fits.
     expect(bench.one(request({ session, sequence: 9 })).status).toBe("SESSION_EXPIRED");
     expect(bench.one(request({ session: session + 2, sequence: 5 })).status).toBe("OK");
     for (let sequence = 1; sequence < 6; sequence++)
@@ -162,7 +162,7 @@ describe("3: eviction of clients", () => {
     expect(bench.one(request({ session: session + 2, sequence: 6 })).status).toBe("OK");
   });
 
-  test("others that leave much behind do not cost a client what it had", () => {
+  test("evicts clients with many records and keeps the cached reply of a client with few", () => {
     const bench = benchAt(1, { maxClients: 20, limits: { clientRecordsMax: 9, recordsMax: 9, lightRecordsMax: 4 } });
     const session = START_MS * 1000;
     const first = bench.one(request({ session }), START_MS);
@@ -179,9 +179,9 @@ describe("3: eviction of clients", () => {
     expect(bench.one(request({ session })).instance).toBe(first.instance);
   });
 
-  test("no session begins far ahead while as many evicted clients are remembered as may be", () => {
+  test("rejects a session number far ahead while the list of evicted clients is full", () => {
     const bench = benchAt(1, { limits: { formerClientsMax: 2, recordsMax: 0, lightRecordsMax: 1 } });
-    // Each has more than a light client, so that there is always a place.
+    // Each client exceeds the limit for light clients and is evicted, so the table itself never fills.
     for (let second = 0; second < 9; second++) {
       flood(bench, 2, { atMs: START_MS + second * 1_000 });
     }
@@ -193,7 +193,7 @@ describe("3: eviction of clients", () => {
     expect([ahead(HOUR_MS), ahead(70_000)]).toEqual(["REFUSED SESSION_AHEAD", "OK "]);
   });
 
-  test("what is remembered of evicted clients is bounded", () => {
+  test("bounds the number of evicted clients that are remembered", () => {
     const bench = benchAt(1, { limits: { formerClientsMax: 5 } });
     for (let second = 0; second < 50; second++) flood(bench, 4, { atMs: START_MS + second * 1_000 });
     bench.write();
@@ -202,13 +202,13 @@ describe("3: eviction of clients", () => {
   });
 });
 
-describe("3: sessions that have ended", () => {
-  const living = START_MS * 1000;
+describe("3: closed sessions", () => {
+  const live = START_MS * 1000;
   const end = (client: Digest, session: number) =>
     resolve({ session, sequence: SESSION_END }, { client, session, sequence: 2, ackedBelow: 2 });
 
-  /** Programs that write once and close, with a restart of the replica now and then. */
-  function visit(bench: Bench, count: number, clientOf: (at: number) => Digest): void {
+  /** Simulates programs that write once and close their session, with occasional replica restarts. */
+  function runShortSessions(bench: Bench, count: number, clientOf: (at: number) => Digest): void {
     for (let at = 1; at <= count; at++) {
       const [client, session] = [clientOf(at), (START_MS + at) * 1000];
       expect(bench.one(request({ client, session }), START_MS + at).status).toBe("OK");
@@ -219,48 +219,48 @@ describe("3: sessions that have ended", () => {
 
   const others = [stranger(), stranger()];
   test.each([
-    ["sessions of its client", { sessionsMax: 4 }, () => ALICE],
-    ["records of its client", { clientRecordsMax: 6 }, () => ALICE],
+    ["sessions per client", { sessionsMax: 4 }, () => ALICE],
+    ["records per client", { clientRecordsMax: 6 }, () => ALICE],
     ["clients", {}, stranger],
-    ["records of all clients", { recordsMax: 6, lightRecordsMax: 1 }, (at: number) => others[at % 2] as Digest],
-  ])("leave a living session its reply when there are too many %s", (_, limits, clientOf) => {
+    ["records in total", { recordsMax: 6, lightRecordsMax: 1 }, (at: number) => others[at % 2] as Digest],
+  ])("are evicted before a live session from level 6 on, when there are too many %s", (_, limits, clientOf) => {
     for (const level of [5, 6]) {
       const bench = benchAt(level, { limits });
-      const first = bench.one(request({ session: living }), START_MS);
-      visit(bench, 30, clientOf);
-      const again = bench.one(request({ session: living }));
+      const first = bench.one(request({ session: live }), START_MS);
+      runShortSessions(bench, 30, clientOf);
+      const again = bench.one(request({ session: live }));
       expect([level, again.status === "OK" && again.instance === first.instance]).toEqual([level, level === 6]);
     }
   });
 
-  test("execute nothing again, and do not expire a session that has not written yet", () => {
+  test("do not re-execute a replay, and do not expire an older session that has not written yet", () => {
     const bench = benchAt(6);
-    visit(bench, 3, () => ALICE);
-    expect(bench.one(request({ session: living + 1000 })).status).toBe("ACKED");
-    expect(bench.one(request({ session: living })).status).toBe("OK");
+    runShortSessions(bench, 3, () => ALICE);
+    expect(bench.one(request({ session: live + 1000 })).status).toBe("ACKED");
+    expect(bench.one(request({ session: live })).status).toBe("OK");
   });
 
-  test("the end of a session is settled once the session has ended", () => {
+  test("make a repeated close request count as settled", () => {
     const bench = benchAt(6);
-    bench.one(request({ session: living }), START_MS);
-    expect(bench.executor.settled(end(ALICE, living))).toBe(false);
-    bench.one(end(ALICE, living), START_MS);
-    expect(bench.executor.settled(end(ALICE, living))).toBe(true);
+    bench.one(request({ session: live }), START_MS);
+    expect(bench.executor.settled(end(ALICE, live))).toBe(false);
+    bench.one(end(ALICE, live), START_MS);
+    expect(bench.executor.settled(end(ALICE, live))).toBe(true);
   });
 
-  test("only a session can end itself, and below level 6 none can", () => {
+  test("reject a close request from another session, and any close request below level 6", () => {
     const bench = benchAt(6);
-    const foreign = resolve({ session: living, sequence: SESSION_END }, { session: living + 1 });
+    const foreign = resolve({ session: live, sequence: SESSION_END }, { session: live + 1 });
     expect(reasonOf(bench.one(foreign, START_MS))).toBe("REFUSED INVALID_ARGUMENT");
-    expect(reasonOf(benchAt(5).one(end(ALICE, living), START_MS))).toBe("REFUSED INVALID_ARGUMENT");
+    expect(reasonOf(benchAt(5).one(end(ALICE, live), START_MS))).toBe("REFUSED INVALID_ARGUMENT");
   });
 });
 
-describe.each([1, 6])("3: the largest sequence, at level %i", (level) => {
+describe.each([1, 6])("3: a request with the maximum sequence number, at level %i", (level) => {
   const last = Number.MAX_SAFE_INTEGER;
   const lastRequest = request({ session: START_MS * 1000, sequence: last, ackedBelow: last });
 
-  test("survives eviction and restarts, and is never executed again", () => {
+  test("is not executed again after eviction and restarts", () => {
     const bench = benchAt(level);
     expect(bench.one(lastRequest, START_MS).status).toBe("OK");
     flood(bench, 3, { atMs: START_MS + 1 });

@@ -1,6 +1,7 @@
 /**
- * Random request streams against the slow model, with restarts and groups cut anywhere (protocol section 3; section
- * 6, "The state root"). Limits are small, so that evictions, full windows, dropped clients and dropped replies abound.
+ * Random request streams compared with the reference model, with restarts and state writes at random points (protocol
+ * section 3; section 6, "The state root"). Limits are small, so evictions, full windows and dropped replies are
+ * frequent.
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -63,10 +64,10 @@ const commandOf: fc.Arbitrary<Command> = fc.oneof(
   },
 );
 
-/** A request to be built when its batch's time is known: sessions and deadlines lie around it. */
+/** A request that is built once its batch's time is known, because sessions and deadlines are relative to it. */
 const specOf = fc.record({
   client: fc.constantFrom(ALICE, ALICE, ALICE, ALICE, ALICE, BOB, BOB, CAROL),
-  /** From level 1 on, where clients are evicted, there are more of them. */
+  /** Extra clients from level 1 on, where clients are evicted. */
   another: fc.constantFrom(null, null, null, DAVE, ERIN, FRANK),
   slot: fc.constantFrom(0, 0, 0, 0, 0, 0, 1, 1, 2, 3),
   sequence: fc.constantFrom(1, 1, 2, 2, 3, 3, 4, 5, 6, 7),
@@ -87,7 +88,7 @@ const specOf = fc.record({
 });
 type Spec = typeof specOf extends fc.Arbitrary<infer T> ? T : never;
 
-/** A new request, or the one that came so many requests earlier once more. */
+/** A new request, or a repeat of the nth most recent one. */
 const step = fc.oneof({ weight: 6, arbitrary: specOf }, { weight: 2, arbitrary: fc.integer({ min: 1, max: 12 }) });
 const batchOf = fc.record({
   elapsedMs: fc.constantFrom(0, 0, 0, 0, 1, 1, 1, 1, 2, 2, 2, 3, 30, 31),
@@ -141,77 +142,80 @@ function newBench(level: 0 | 1 | 6): Bench {
   return new Bench({ maxClients: MAX_CLIENTS[level], limits, store });
 }
 
-test.each(LEVELS)("every answer, lookup and restart as the model has it, at level %i", (level) => {
-  const seen = new Map<string, number>();
-  fc.assert(
-    fc.property(scripts, (script) => {
-      const bench = newBench(level);
-      const model = new Model({ ...limits, maxClients: MAX_CLIENTS[level] }, level);
-      const sent: Request[] = [];
-      let inFlight = 0;
-      for (const { now, requests, afterwards } of batchesOf(script, level)) {
-        const replies = bench.batch(requests, now);
-        expect(replies.map(shape)).toEqual(model.execute(requests, now).map(shape));
-        for (const reply of replies) {
-          const kind =
-            reply.request.kind === "resolve" && reply.status === "OK" ? resolutionOf(reply).type : reply.status;
-          const met = reply.result === null ? "GONE" : kind;
-          seen.set(met, (seen.get(met) ?? 0) + 1);
-          if (reply.result) expect(reply.resultDigest).toBe(nodeCrypto.sha256(reply.result));
+test.each(LEVELS)(
+  "replies and lookups match the reference model for random requests and restarts, at level %i",
+  (level) => {
+    const seen = new Map<string, number>();
+    fc.assert(
+      fc.property(scripts, (script) => {
+        const bench = newBench(level);
+        const model = new Model({ ...limits, maxClients: MAX_CLIENTS[level] }, level);
+        const sent: Request[] = [];
+        let inFlight = 0;
+        for (const { now, requests, afterwards } of batchesOf(script, level)) {
+          const replies = bench.batch(requests, now);
+          expect(replies.map(shape)).toEqual(model.execute(requests, now).map(shape));
+          for (const reply of replies) {
+            const kind =
+              reply.request.kind === "resolve" && reply.status === "OK" ? resolutionOf(reply).type : reply.status;
+            const met = reply.result === null ? "GONE" : kind;
+            seen.set(met, (seen.get(met) ?? 0) + 1);
+            if (reply.result) expect(reply.resultDigest).toBe(nodeCrypto.sha256(reply.result));
+          }
+          sent.push(...requests);
+          if (afterwards === "write" && bench.write()) inFlight += 1;
+          if (afterwards === "take" && inFlight > 0) {
+            bench.executor.groupDurable();
+            inFlight -= 1;
+          }
+          if (afterwards === "restart") {
+            bench.restart();
+            inFlight = 0;
+          }
+          for (const one of sent.slice(-20)) {
+            if (one.kind === "ordered") expect(shape(bench.executor.lookup(one))).toEqual(shape(model.lookup(one)));
+          }
+          expect([bench.executor.revision, bench.executor.clients]).toEqual([model.revision, model.clients.length]);
         }
-        sent.push(...requests);
-        if (afterwards === "write" && bench.write()) inFlight += 1;
-        if (afterwards === "take" && inFlight > 0) {
-          bench.executor.groupDurable();
-          inFlight -= 1;
-        }
-        if (afterwards === "restart") {
-          bench.restart();
-          inFlight = 0;
-        }
-        for (const one of sent.slice(-20)) {
-          if (one.kind === "ordered") expect(shape(bench.executor.lookup(one))).toEqual(shape(model.lookup(one)));
-        }
-        expect([bench.executor.revision, bench.executor.clients]).toEqual([model.revision, model.clients.length]);
-      }
-    }),
-    { numRuns: 300 },
-  );
-  // The stream met every rule; else the property says less than it seems to.
-  const rules =
-    "OK GONE SEQUENCE_CONFLICT DEADLINE WINDOW_FULL ACKED CANCELLED SESSION_EXPIRED REFUSED replied executed cancelled unknown";
-  for (const rule of rules.split(" ")) expect([rule, (seen.get(rule) ?? 0) > 3]).toEqual([rule, true]);
-});
+      }),
+      { numRuns: 300 },
+    );
+    // Checks that the random streams reached every outcome.
+    const rules =
+      "OK GONE SEQUENCE_CONFLICT DEADLINE WINDOW_FULL ACKED CANCELLED SESSION_EXPIRED REFUSED replied executed cancelled unknown";
+    for (const rule of rules.split(" ")) expect([rule, (seen.get(rule) ?? 0) > 3]).toEqual([rule, true]);
+  },
+);
 
 test.each([...LEVELS, 6] as const)(
-  "the stored state is a function of the history, wherever groups were cut, at level %i",
+  "the stored state does not depend on when the replica flushes or restarts, at level %i",
   (level) => {
     fc.assert(
       fc.property(scripts, (script) => {
         const steady = newBench(level);
-        const cut = newBench(level);
+        const interrupted = newBench(level);
         const executedIn = new Map<string, number>();
         for (const { now, requests, afterwards } of batchesOf(script, level)) {
           const replies = steady.batch(requests, now);
-          expect(cut.batch(requests, now).map(shape)).toEqual(replies.map(shape));
+          expect(interrupted.batch(requests, now).map(shape)).toEqual(replies.map(shape));
           for (const { request: one, status, instance } of replies) {
             if (one.kind !== "ordered" || status !== "OK") continue;
             expect(instance).toBe(executedIn.get(one.key) ?? instance);
             executedIn.set(one.key, instance);
           }
-          if (afterwards === "write" || afterwards === "take") cut.write();
-          if (afterwards === "restart") cut.restart();
+          if (afterwards === "write" || afterwards === "take") interrupted.write();
+          if (afterwards === "restart") interrupted.restart();
         }
         steady.write();
-        cut.write();
-        expect(dump(cut.store)).toEqual(dump(steady.store));
+        interrupted.write();
+        expect(dump(interrupted.store)).toEqual(dump(steady.store));
       }),
       { numRuns: searched(300) },
     );
   },
 );
 
-test("level 1: nothing is executed twice, and a new client whose clock is right is always served", () => {
+test("level 1: no request is executed twice, and a new client with a correct clock is always served", () => {
   fc.assert(
     fc.property(scripts, (script) => {
       const bench = newBench(1);

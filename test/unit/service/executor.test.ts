@@ -10,8 +10,8 @@ import { BATCH_RESULTS_BYTES_MAX } from "../../../server/service/executor.ts";
 import { CounterService } from "./counter-service.ts";
 import { ALICE, Bench, command, dump, GENESIS, get, only, put, request, resultsOf } from "./fixtures.ts";
 
-describe("execute", () => {
-  test("only the next instance, and batch time never goes back", () => {
+describe("Executor.execute", () => {
+  test("accepts only the next instance, with a batch time that does not decrease", () => {
     const { executor } = new Bench();
     const batch = (instance: number, timestampMs: number) => () =>
       executor.execute({ instance, timestampMs, requests: [] }, GENESIS);
@@ -23,7 +23,7 @@ describe("execute", () => {
     expect(executor.applied).toEqual({ instance: 2, digest: GENESIS, timestampMs: 5 });
   });
 
-  test("answers in the order of the requests, with the digest of the result", () => {
+  test("returns replies in request order, each with the digest of its result", () => {
     const bench = new Bench();
     const requests = [3, 1, 2].map((sequence) => request({ sequence }));
     const replies = bench.batch(requests);
@@ -31,7 +31,7 @@ describe("execute", () => {
     for (const reply of replies) expect(reply.resultDigest).toBe(nodeCrypto.sha256(reply.result ?? EMPTY));
   });
 
-  test("nothing kept aliases the batch", () => {
+  test("keeps no reference to the request's buffer", () => {
     const bench = new Bench();
     const network = request({ commands: [put("key", "value")] });
     bench.one(network);
@@ -43,7 +43,7 @@ describe("execute", () => {
     expect(found?.type === "found" ? textOf(found.value) : null).toBe("value");
   });
 
-  test("a bundle of large reads stops where its reply would outgrow a frame; its writes go on", () => {
+  test("answers reads with BUSY once the reply would exceed a frame, but still executes writes", () => {
     const bench = new Bench();
     bench.one(
       request({
@@ -64,7 +64,7 @@ describe("execute", () => {
     expect(types.slice(-3)).toEqual(["BUSY", "written", "deleted"]);
   });
 
-  test("the reads of a batch together are bounded", () => {
+  test("bounds the total size of the results in one batch", () => {
     const bench = new Bench();
     const replyBytes = 2 * 1024 * 1024;
     const noop = command({ type: "noop", payload: EMPTY, replyBytes });
@@ -78,8 +78,8 @@ describe("execute", () => {
   });
 });
 
-describe("groups", () => {
-  test("hold everything since the last one, and where the state then stands", () => {
+describe("groups of state changes", () => {
+  test("contain all changes since the previous group, and the last applied instance", () => {
     const bench = new Bench();
     expect(bench.executor.takeGroup()).toBeNull();
     bench.one(request({ commands: [put("a")] }));
@@ -92,7 +92,7 @@ describe("groups", () => {
     expect(bench.executor.takeGroup()).toMatchObject({ changes: new Map(), applied: { instance: 3 } });
   });
 
-  test("reads see changes while collected, in flight and on disk", () => {
+  test("are visible to reads while buffered, while being written and once durable", () => {
     const bench = new Bench();
     let sequence = 0;
     const read = (): string => {
@@ -122,14 +122,14 @@ describe("groups", () => {
     expect(() => bench.executor.groupDurable()).toThrow(InvariantViolation);
   });
 
-  test("a sequence finished before its group is taken is never written", () => {
+  test("omit replies that were acknowledged before the group was taken", () => {
     const bench = new Bench();
     for (let sequence = 1; sequence <= 50; sequence++) bench.one(request({ sequence, ackedBelow: sequence }));
     const sequences = [...(bench.executor.takeGroup()?.changes.keys() ?? [])].filter((key) => key.startsWith("q"));
     expect(sequences).toHaveLength(1);
   });
 
-  test("only what changed is written again", () => {
+  test("contain only the client table entries that changed", () => {
     const bench = new Bench();
     bench.batch([request(), request({ client: nodeCrypto.sha256(utf8("another")) })], 10);
     bench.write();
@@ -141,23 +141,23 @@ describe("groups", () => {
   });
 });
 
-describe("load", () => {
+describe("Executor.load", () => {
   test.each([
-    ["an unknown name space", "zebra", EMPTY],
-    ["another meta value", "mother", EMPTY],
-    ["a client cut short", `c${ALICE}`, new Uint8Array(15)],
-    ["a client key cut short", "cabc", new Uint8Array(16)],
+    ["an unknown namespace", "zebra", EMPTY],
+    ["an unknown metadata key", "mother", EMPTY],
+    ["a truncated client entry", `c${ALICE}`, new Uint8Array(15)],
+    ["a truncated client key", "cabc", new Uint8Array(16)],
     ["a session without its client", `c${ALICE}12345678`, new Uint8Array(16)],
     ["a sequence without its session", `q${ALICE}1234567812345678`, new Uint8Array(80)],
-    ["an entry cut short", "kkey", new Uint8Array(23)],
-    ["a revision too long", "k", new Uint8Array(9)],
-  ])("%s is damage", (_name, key, value) => {
+    ["a truncated key-value entry", "kkey", new Uint8Array(23)],
+    ["an oversized revision", "k", new Uint8Array(9)],
+  ])("rejects %s as corrupt", (_name, key, value) => {
     expect(() => new Bench().executor.load(key, value)).toThrow(QuorateError);
   });
 });
 
-describe("query", () => {
-  test("results of all commands and the store revision, or null when one is no query", () => {
+describe("Executor.query", () => {
+  test("returns all results and the store revision, or null if a command is not read-only", () => {
     const bench = new Bench();
     bench.one(request({ commands: [put("a"), put("b")] }));
     const answer = bench.executor.query(request({ kind: "unordered", commands: [get("a"), get("x")] }));
@@ -167,23 +167,23 @@ describe("query", () => {
     expect(bench.executor.revision).toBe(2);
   });
 
-  test("null when the results would not fit one reply", () => {
+  test("returns null if the results would not fit in one reply", () => {
     const bench = new Bench();
     const noop = command({ type: "noop", payload: EMPTY, replyBytes: 2 * 1024 * 1024 });
     expect(bench.executor.query(request({ commands: [noop, noop] }))).not.toBeNull();
     expect(bench.executor.query(request({ commands: [noop, noop, noop] }))).toBeNull();
   });
 
-  test("must be ordered if its commands cause too much work, although their results are small", () => {
-    const laborious: Service = { load: () => {}, execute: () => EMPTY, query: () => EMPTY, queryCost: 600_000 };
-    const { executor } = new Bench({ service: () => laborious });
+  test("returns null if the commands cost too much, even if their results are small", () => {
+    const expensive: Service = { load: () => {}, execute: () => EMPTY, query: () => EMPTY, queryCost: 600_000 };
+    const { executor } = new Bench({ service: () => expensive });
     expect(executor.query(request({ commands: [EMPTY, EMPTY] }))).not.toBeNull();
     expect(executor.query(request({ commands: [EMPTY, EMPTY, EMPTY] }))).toBeNull();
     expect(executor.queryCost).toBe(1_200_000);
   });
 });
 
-test("a second service runs on the same contract, across a restart", () => {
+test("a custom service runs on the executor and keeps its state across a restart", () => {
   const bench = new Bench({ service: (state) => new CounterService(state) });
   const run = (sequence: number, ...texts: string[]): string[] => {
     const reply = bench.one(request({ sequence, commands: texts.map(utf8) }));

@@ -1,4 +1,4 @@
-/** Clients' rights at execution (protocol section 2, "Rights"): who, which keys, until when, and how many. */
+/** Client rights during execution (protocol section 2, "Rights"). */
 import { describe, expect, test } from "vitest";
 import { type Digest, EMPTY, hex, latin1, textOf, utf8 } from "../../../protocol/base/bytes.ts";
 import { clientIdOf, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
@@ -44,15 +44,15 @@ const NOW = 1_700_000_000_000;
 const admin = newIdentity(nodeCrypto);
 const sign = nodeCrypto.signer(admin.signSeed);
 
-function somebody() {
+function newClient() {
   const keys = publicKeysBytes(newIdentity(nodeCrypto));
   const id: Digest = clientIdOf(nodeCrypto, { signKey: keys.subarray(0, 32), boxKey: keys.subarray(32) });
   return { keys, id };
 }
-const [CAROL, DAVE, EVE] = [somebody(), somebody(), somebody()] as const;
+const [CAROL, DAVE, EVE] = [newClient(), newClient(), newClient()] as const;
 
 /** ALICE and BOB are founding clients. */
-class Court extends Bench {
+class Replica extends Bench {
   #number = 0;
 
   constructor(options: BenchOptions = {}) {
@@ -93,8 +93,8 @@ class Court extends Bench {
 
 const typeOf = (result: AdministrationResult) => (result.type === "refused" ? result.code : result.type);
 
-/** How each command went, or how the whole request was answered. */
-function fates(reply: OrderedReply): string[] {
+/** The outcome of each command, or the status and reason if the whole request failed. */
+function outcomes(reply: OrderedReply): string[] {
   if (reply.status !== "OK") return [reply.status, textOf(reply.result ?? EMPTY) ?? ""];
   return resultsOf(reply).map((result) => (result.type === "refused" ? result.code : result.type));
 }
@@ -111,90 +111,90 @@ const range = (from: string, to: string | null) =>
 const remove = (key: string) => command({ type: "delete", key: utf8(key), ifRevision: null });
 const swap = (key: string) => command({ type: "cas", key: utf8(key), expect: 0, value: utf8("v") });
 
-describe("who may be a client", () => {
-  test("open: everybody, and nothing can be granted or revoked", () => {
-    const court = new Court({ clients: "open" });
-    expect(fates(court.one(request({ client: CAROL.id })))).toEqual(["written"]);
-    expect(court.grant(CAROL, { read: [""] })).toBe("INVALID_ARGUMENT");
-    expect(court.revoke(CAROL.id)).toBe("INVALID_ARGUMENT");
+describe("client authorization", () => {
+  test("an open cluster serves every client and rejects GRANT and REVOKE", () => {
+    const replica = new Replica({ clients: "open" });
+    expect(outcomes(replica.one(request({ client: CAROL.id })))).toEqual(["written"]);
+    expect(replica.grant(CAROL, { read: [""] })).toBe("INVALID_ARGUMENT");
+    expect(replica.revoke(CAROL.id)).toBe("INVALID_ARGUMENT");
   });
 
-  test("else founding clients with all rights, and whoever is granted; strangers open no session", () => {
-    const court = new Court();
-    expect(fates(court.one(request({ client: CAROL.id })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
-    expect(fates(court.one(resolve({ sequence: 1 }, { client: CAROL.id })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
-    expect(court.executor.clients).toBe(0);
-    expect(fates(court.one(request()))).toEqual(["written"]);
-    expect(court.grant(CAROL, { write: ["key"] })).toBe("executed");
-    expect(fates(court.one(request({ client: CAROL.id })))).toEqual(["written"]);
+  test("a cluster with listed clients serves founding and granted clients, and opens no session for others", () => {
+    const replica = new Replica();
+    expect(outcomes(replica.one(request({ client: CAROL.id })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
+    expect(outcomes(replica.one(resolve({ sequence: 1 }, { client: CAROL.id })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
+    expect(replica.executor.clients).toBe(0);
+    expect(outcomes(replica.one(request()))).toEqual(["written"]);
+    expect(replica.grant(CAROL, { write: ["key"] })).toBe("executed");
+    expect(outcomes(replica.one(request({ client: CAROL.id })))).toEqual(["written"]);
   });
 
-  test("revoked: nothing any more, session gone for ever, its place in the table free", () => {
-    const court = new Court({ maxClients: 3 });
-    court.grant(CAROL, { write: [""] });
-    court.one(request({ client: CAROL.id, session: 2000 }));
-    expect(court.executor.clients).toBe(1);
-    expect(court.revoke(CAROL.id)).toBe("executed");
-    expect(court.executor.clients).toBe(0);
-    expect(fates(court.one(request({ client: CAROL.id, session: 2000 })))[0]).toBe("SESSION_EXPIRED");
-    expect(fates(court.one(request({ client: CAROL.id, session: 2001 })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
-    expect(court.revoke(CAROL.id)).toBe("INVALID_ARGUMENT");
-    court.grant(CAROL, { write: [""] });
-    expect(fates(court.one(request({ client: CAROL.id, session: 2000 })))[0]).toBe("SESSION_EXPIRED");
-    expect(fates(court.one(request({ client: CAROL.id, session: 2001 })))).toEqual(["written"]);
+  test("a revoked client loses its access, its sessions and its client table entry", () => {
+    const replica = new Replica({ maxClients: 3 });
+    replica.grant(CAROL, { write: [""] });
+    replica.one(request({ client: CAROL.id, session: 2000 }));
+    expect(replica.executor.clients).toBe(1);
+    expect(replica.revoke(CAROL.id)).toBe("executed");
+    expect(replica.executor.clients).toBe(0);
+    expect(outcomes(replica.one(request({ client: CAROL.id, session: 2000 })))[0]).toBe("SESSION_EXPIRED");
+    expect(outcomes(replica.one(request({ client: CAROL.id, session: 2001 })))).toEqual(["REFUSED", "NOT_PERMITTED"]);
+    expect(replica.revoke(CAROL.id)).toBe("INVALID_ARGUMENT");
+    replica.grant(CAROL, { write: [""] });
+    expect(outcomes(replica.one(request({ client: CAROL.id, session: 2000 })))[0]).toBe("SESSION_EXPIRED");
+    expect(outcomes(replica.one(request({ client: CAROL.id, session: 2001 })))).toEqual(["written"]);
   });
 
-  test("revoked within the batch that carries its requests: those behind are not executed", () => {
-    const court = new Court();
-    court.grant(CAROL, { write: [""] });
+  test("a REVOKE stops the client's later requests in the same batch", () => {
+    const replica = new Replica();
+    replica.grant(CAROL, { write: [""] });
     const at = (sequence: number) => request({ client: CAROL.id, session: 2000, sequence });
-    const replies = court.batch([at(1), court.statement("revoke", encodeRevocation(CAROL.id)), at(2)]);
-    expect([fates(replies[0] as OrderedReply), fates(replies[2] as OrderedReply)[0]]).toEqual([
+    const replies = replica.batch([at(1), replica.statement("revoke", encodeRevocation(CAROL.id)), at(2)]);
+    expect([outcomes(replies[0] as OrderedReply), outcomes(replies[2] as OrderedReply)[0]]).toEqual([
       ["written"],
       "SESSION_EXPIRED",
     ]);
   });
 
-  test("founding clients can be revoked, for good, and granted less", () => {
-    const court = new Court();
-    expect(court.revoke(ALICE)).toBe("executed");
-    court.restart();
-    expect(fates(court.one(request()))).toEqual(["REFUSED", "NOT_PERMITTED"]);
-    expect(court.revoke(ALICE)).toBe("INVALID_ARGUMENT");
-    expect(fates(court.one(request({ client: BOB })))).toEqual(["written"]);
-    const founder = somebody();
-    const smaller = new Court({ clients: new Set([founder.id]) });
+  test("a founding client can be revoked permanently or given fewer rights", () => {
+    const replica = new Replica();
+    expect(replica.revoke(ALICE)).toBe("executed");
+    replica.restart();
+    expect(outcomes(replica.one(request()))).toEqual(["REFUSED", "NOT_PERMITTED"]);
+    expect(replica.revoke(ALICE)).toBe("INVALID_ARGUMENT");
+    expect(outcomes(replica.one(request({ client: BOB })))).toEqual(["written"]);
+    const founder = newClient();
+    const smaller = new Replica({ clients: new Set([founder.id]) });
     smaller.grant(founder, { write: ["a"] });
-    expect(fates(smaller.one(request({ client: founder.id, commands: [put("a"), put("b"), get("a")] })))).toEqual([
+    expect(outcomes(smaller.one(request({ client: founder.id, commands: [put("a"), put("b"), get("a")] })))).toEqual([
       "written",
       "NOT_PERMITTED",
       "NOT_PERMITTED",
     ]);
   });
 
-  test("until it expires in batch time: on the millisecond it has", () => {
-    const court = new Court();
-    court.grant(CAROL, { write: [""], expiresMs: NOW + 10 });
-    expect(fates(court.one(request({ client: CAROL.id, sequence: 1 }), NOW + 9))).toEqual(["written"]);
-    expect(court.executor.permits(CAROL.id)).toBe(true);
-    expect(court.executor.permits(CAROL.id, NOW + 10)).toBe(false);
+  test("a grant expires exactly at its expiry time, measured in batch time", () => {
+    const replica = new Replica();
+    replica.grant(CAROL, { write: [""], expiresMs: NOW + 10 });
+    expect(outcomes(replica.one(request({ client: CAROL.id, sequence: 1 }), NOW + 9))).toEqual(["written"]);
+    expect(replica.executor.permits(CAROL.id)).toBe(true);
+    expect(replica.executor.permits(CAROL.id, NOW + 10)).toBe(false);
     const late = request({ client: CAROL.id, sequence: 2 });
-    expect(fates(court.one(late, NOW + 10))).toEqual(["REFUSED", "NOT_PERMITTED"]);
-    // What was executed in time is told for as long as it is remembered.
-    expect(fates(court.one(request({ client: CAROL.id, sequence: 1 })))).toEqual(["written"]);
-    expect(court.grant(DAVE, { write: [""], expiresMs: NOW + 10 })).toBe("INVALID_ARGUMENT");
+    expect(outcomes(replica.one(late, NOW + 10))).toEqual(["REFUSED", "NOT_PERMITTED"]);
+    // A request executed before the expiry still gets its cached reply.
+    expect(outcomes(replica.one(request({ client: CAROL.id, sequence: 1 })))).toEqual(["written"]);
+    expect(replica.grant(DAVE, { write: [""], expiresMs: NOW + 10 })).toBe("INVALID_ARGUMENT");
   });
 });
 
-describe("which keys", () => {
-  const court = new Court();
-  court.one(request({ commands: [put("a/1"), put("b/1"), put("c/1")] }));
-  court.grant(CAROL, { read: ["a/", "b/"], write: ["b/"] });
+describe("access control by key prefix", () => {
+  const replica = new Replica();
+  replica.one(request({ commands: [put("a/1"), put("b/1"), put("c/1")] }));
+  replica.grant(CAROL, { read: ["a/", "b/"], write: ["b/"] });
   let sequence = 0;
   const ordered = (...commands: Uint8Array[]) =>
-    fates(court.one(request({ client: CAROL.id, session: 3000, sequence: ++sequence, commands })));
+    outcomes(replica.one(request({ client: CAROL.id, session: 3000, sequence: ++sequence, commands })));
 
-  test("each command of a bundle by itself", () => {
+  test("checks each command of a request separately", () => {
     expect(
       ordered(get("a/1"), get("c/1"), put("b/2"), put("a/2"), remove("b/2"), remove("c/1"), swap("b/3"), swap("a/3")),
     ).toEqual([
@@ -207,41 +207,44 @@ describe("which keys", () => {
       "written",
       "NOT_PERMITTED",
     ]);
-    // The right to write is none to read.
-    court.grant(DAVE, { write: ["x"] });
-    const replies = court.one(request({ client: DAVE.id, commands: [put("x"), get("x"), put("w")] }));
-    expect(fates(replies)).toEqual(["written", "NOT_PERMITTED", "NOT_PERMITTED"]);
+    // Write access does not imply read access.
+    replica.grant(DAVE, { write: ["x"] });
+    const replies = replica.one(request({ client: DAVE.id, commands: [put("x"), get("x"), put("w")] }));
+    expect(outcomes(replies)).toEqual(["written", "NOT_PERMITTED", "NOT_PERMITTED"]);
   });
 
-  test("a refused command changes nothing and tells nothing", () => {
-    const before = court.executor.revision;
-    const absent = court.one(
+  test("a forbidden command changes nothing and does not reveal whether the key exists", () => {
+    const before = replica.executor.revision;
+    const absent = replica.one(
       request({ client: CAROL.id, session: 3000, sequence: ++sequence, commands: [get("c/none")] }),
     );
-    const present = court.one(
+    const present = replica.one(
       request({ client: CAROL.id, session: 3000, sequence: ++sequence, commands: [get("c/1")] }),
     );
     expect(hex(absent.result ?? EMPTY)).toBe(hex(present.result ?? utf8("-")));
     ordered(put("c/9"), remove("a/1"));
-    expect(court.executor.revision).toBe(before);
+    expect(replica.executor.revision).toBe(before);
   });
 
-  test("a range needs every key between its ends", () => {
+  test("a range read needs access to every key in the range", () => {
     expect(ordered(range("a/", "a0"), range("b/", "b0"))).toEqual(["page", "page"]);
     expect(ordered(range("a/", "b0"), range("a/", null), range("", "a0"), range("b/", "b1"))).toEqual(
       new Array(4).fill("NOT_PERMITTED"),
     );
     expect(ordered(range("b", "a"))).toEqual(["page"]);
-    court.grant(DAVE, { read: ["m", "n"] });
+    replica.grant(DAVE, { read: ["m", "n"] });
     const commands = [range("m", "o"), range("m", "o\0")];
-    expect(fates(court.one(request({ client: DAVE.id, session: 4000, commands })))).toEqual(["page", "NOT_PERMITTED"]);
+    expect(outcomes(replica.one(request({ client: DAVE.id, session: 4000, commands })))).toEqual([
+      "page",
+      "NOT_PERMITTED",
+    ]);
   });
 
-  test("reads that are not ordered are judged alike", () => {
+  test("applies the same checks to unordered reads", () => {
     const query = (client: Digest, ...commands: Uint8Array[]) =>
-      court.executor.query(request({ client, kind: "unordered", commands }));
+      replica.executor.query(request({ client, kind: "unordered", commands }));
     const answer = query(CAROL.id, get("a/1"), get("c/1"), range("a/", null));
-    expect(fates({ status: "OK", result: answer?.result ?? EMPTY } as OrderedReply)).toEqual([
+    expect(outcomes({ status: "OK", result: answer?.result ?? EMPTY } as OrderedReply)).toEqual([
       "found",
       "NOT_PERMITTED",
       "NOT_PERMITTED",
@@ -250,19 +253,19 @@ describe("which keys", () => {
     expect(query(BOB, get("c/1"))).not.toBeNull();
   });
 
-  test("malformed commands are the service's to refuse; a no-op touches nothing", () => {
+  test("passes malformed commands on to the service and always permits a no-op", () => {
     expect(ordered(utf8("garbage"), command({ type: "noop", payload: EMPTY, replyBytes: 1 }))).toEqual([
       "INVALID_ARGUMENT",
       "noop",
     ]);
   });
 
-  test("a service that does not name its keys is for clients with all rights", () => {
-    const counter = new Court({ service: (state) => new CounterService(state) });
+  test("requires all rights for a service that does not declare which keys it accesses", () => {
+    const counter = new Replica({ service: (state) => new CounterService(state) });
     counter.grant(CAROL, { read: ["a"], write: ["a"] });
     counter.grant(DAVE, { read: [""], write: [""] });
     const add = (client: Digest) => counter.one(request({ client, commands: [utf8("add")] }));
-    expect(fates(add(CAROL.id))).toEqual(["REFUSED", "NOT_PERMITTED"]);
+    expect(outcomes(add(CAROL.id))).toEqual(["REFUSED", "NOT_PERMITTED"]);
     for (const client of [DAVE.id, ALICE]) {
       const reply = add(client);
       expect([reply.status, decodeResults(reply.result ?? EMPTY).length]).toEqual(["OK", 1]);
@@ -270,7 +273,7 @@ describe("which keys", () => {
   });
 });
 
-describe("a service in memory", () => {
+describe("an in-memory service wrapped by snapshotted()", () => {
   /** Echoes; every command touches the key "text". */
   class RuledEcho implements SnapshottedService {
     readonly accessRules: AccessRules = {
@@ -292,12 +295,12 @@ describe("a service in memory", () => {
     }
   }
 
-  test("keeps its access rules behind its snapshots", () => {
-    const court = new Court({ service: snapshotted(() => new RuledEcho()) });
-    court.grant(CAROL, { read: ["te"] });
+  test("has its access rules enforced for ordered and unordered requests", () => {
+    const replica = new Replica({ service: snapshotted(() => new RuledEcho()) });
+    replica.grant(CAROL, { read: ["te"] });
     const commands = [utf8("?"), utf8("=")];
-    const ordered = court.one(request({ client: CAROL.id, commands }));
-    const unordered = court.executor.query(request({ client: CAROL.id, kind: "unordered", commands }));
+    const ordered = replica.one(request({ client: CAROL.id, commands }));
+    const unordered = replica.executor.query(request({ client: CAROL.id, kind: "unordered", commands }));
     for (const answer of [ordered, unordered]) {
       expect(decodeResults(answer?.result ?? EMPTY).map(textOf)).toEqual(["?", "not permitted"]);
     }
@@ -305,108 +308,111 @@ describe("a service in memory", () => {
 });
 
 describe("maxClients", () => {
-  test("bounds the granted together with the founding; revoked and expired ones make room", () => {
-    const court = new Court({ maxClients: 3 });
-    expect(court.grant(CAROL, { read: ["a"], expiresMs: NOW + 10 })).toBe("executed");
+  test("limits granted plus founding clients, not counting revoked and expired ones", () => {
+    const replica = new Replica({ maxClients: 3 });
+    expect(replica.grant(CAROL, { read: ["a"], expiresMs: NOW + 10 })).toBe("executed");
     const one = encodeGrant({ keys: DAVE.keys, expiresMs: 0, read: canonicalPrefixes(["a"]), write: [] });
-    expect(court.order("grant", one)).toMatchObject({
+    expect(replica.order("grant", one)).toMatchObject({
       code: "REFUSED",
       message: expect.stringMatching(/^3 clients have rights, those that cluster\.json lists included: /),
     });
-    // Whoever is in already may get other rights.
-    expect(court.grant(CAROL, { read: ["b"], expiresMs: NOW + 10 })).toBe("executed");
-    expect(court.revoke(ALICE)).toBe("executed");
-    expect(court.grant(DAVE, { read: ["a"] })).toBe("executed");
-    expect(court.grant(EVE, { read: ["a"] })).toBe("REFUSED");
-    court.restart();
-    expect(court.grant(EVE, { read: ["a"] })).toBe("REFUSED");
-    court.batch([], NOW + 10);
-    expect(court.grant(EVE, { read: ["a"] })).toBe("executed");
-    expect(court.list().clients.filter((client) => client.type !== "revoked").length).toBe(3);
+    // An existing client can still get different rights.
+    expect(replica.grant(CAROL, { read: ["b"], expiresMs: NOW + 10 })).toBe("executed");
+    expect(replica.revoke(ALICE)).toBe("executed");
+    expect(replica.grant(DAVE, { read: ["a"] })).toBe("executed");
+    expect(replica.grant(EVE, { read: ["a"] })).toBe("REFUSED");
+    replica.restart();
+    expect(replica.grant(EVE, { read: ["a"] })).toBe("REFUSED");
+    replica.batch([], NOW + 10);
+    expect(replica.grant(EVE, { read: ["a"] })).toBe("executed");
+    expect(replica.list().clients.filter((client) => client.type !== "revoked").length).toBe(3);
   });
 
-  test("bounds the client table, whoever is granted", () => {
-    const court = new Court({ clients: "open", maxClients: 1 });
-    court.one(request());
-    expect(fates(court.one(request({ client: BOB })))).toEqual(["REFUSED", "CLIENTS_FULL"]);
+  test("limits the client table of an open cluster", () => {
+    const replica = new Replica({ clients: "open", maxClients: 1 });
+    replica.one(request());
+    expect(outcomes(replica.one(request({ client: BOB })))).toEqual(["REFUSED", "CLIENTS_FULL"]);
   });
 });
 
-describe("LIMIT", () => {
+describe("a LIMIT statement", () => {
   const level1 = () => new Map([["mlevel", Uint8Array.of(0, 0, 0, 1)]]);
-  const limit = (court: Court, maxClients: number) => typeOf(court.order("limit", encodeClientLimit(maxClients)));
+  const limit = (replica: Replica, maxClients: number) => typeOf(replica.order("limit", encodeClientLimit(maxClients)));
 
   test("changes how many clients can be granted rights, also after a restart", () => {
-    const court = new Court({ maxClients: 2, store: level1() });
-    expect(court.grant(CAROL, { read: ["a"] })).toBe("REFUSED");
-    expect(limit(court, 3)).toBe("executed");
-    court.restart();
-    expect([court.grant(CAROL, { read: ["a"] }), court.grant(DAVE, { read: ["a"] })]).toEqual(["executed", "REFUSED"]);
+    const replica = new Replica({ maxClients: 2, store: level1() });
+    expect(replica.grant(CAROL, { read: ["a"] })).toBe("REFUSED");
+    expect(limit(replica, 3)).toBe("executed");
+    replica.restart();
+    expect([replica.grant(CAROL, { read: ["a"] }), replica.grant(DAVE, { read: ["a"] })]).toEqual([
+      "executed",
+      "REFUSED",
+    ]);
   });
 
-  test("lowered, it takes rights from nobody, and those who were not used for longest are evicted from the client table", () => {
-    const court = new Court({ clients: "open", maxClients: 9, store: level1() });
+  test("evicts clients down to a lowered limit, and an evicted client can continue its session", () => {
+    const replica = new Replica({ clients: "open", maxClients: 9, store: level1() });
     const session = NOW * 1000;
     for (const [index, { id }] of [CAROL, DAVE, EVE].entries()) {
-      court.batch([request({ client: id, session })], NOW + index);
+      replica.batch([request({ client: id, session })], NOW + index);
     }
-    expect(limit(court, 1)).toBe("executed");
-    court.batch([], NOW + 9);
-    expect([court.executor.clients, court.executor.maxClients]).toEqual([1, 1]);
-    expect(court.one(request({ client: CAROL.id, session, sequence: 2 })).status).toBe("OK");
+    expect(limit(replica, 1)).toBe("executed");
+    replica.batch([], NOW + 9);
+    expect([replica.executor.clients, replica.executor.maxClients]).toEqual([1, 1]);
+    expect(replica.one(request({ client: CAROL.id, session, sequence: 2 })).status).toBe("OK");
   });
 
-  test("lowered by much, at most 1,000 clients are evicted in a batch", () => {
-    const court = new Court({ clients: "open", maxClients: 2_000, store: level1() });
+  test("evicts at most 1,000 clients per batch after a large reduction", () => {
+    const replica = new Replica({ clients: "open", maxClients: 2_000, store: level1() });
     const requests = Array.from({ length: 1_500 }, (_, index) =>
       request({ client: nodeCrypto.sha256(utf8(`client ${index}`)), session: NOW * 1000 }),
     );
-    court.batch(requests, NOW);
-    expect(limit(court, 1)).toBe("executed");
-    court.batch([], NOW + 1);
-    expect(court.executor.clients).toBe(500);
-    court.batch([], NOW + 2);
-    expect(court.executor.clients).toBe(1);
+    replica.batch(requests, NOW);
+    expect(limit(replica, 1)).toBe("executed");
+    replica.batch([], NOW + 1);
+    expect(replica.executor.clients).toBe(500);
+    replica.batch([], NOW + 2);
+    expect(replica.executor.clients).toBe(1);
   });
 
-  test("is none of 0 or of more than a million", () => {
-    const court = new Court({ store: level1() });
-    expect([limit(court, 0), limit(court, 1_000_001)]).toEqual(["INVALID_ARGUMENT", "INVALID_ARGUMENT"]);
-    expect(court.executor.maxClients).toBe(100);
+  test("is rejected for a limit of 0 or above one million", () => {
+    const replica = new Replica({ store: level1() });
+    expect([limit(replica, 0), limit(replica, 1_000_001)]).toEqual(["INVALID_ARGUMENT", "INVALID_ARGUMENT"]);
+    expect(replica.executor.maxClients).toBe(100);
   });
 
-  test("at level 0 it is no statement, as in release 0.1.0, and nobody queues it", () => {
-    const court = new Court();
-    const statement = court.statement("limit", encodeClientLimit(5));
-    expect(court.executor.proven(statement)).toBe(false);
+  test("is rejected as unknown at level 0, as in release 0.1.0, and is not queued", () => {
+    const replica = new Replica();
+    const statement = replica.statement("limit", encodeClientLimit(5));
+    expect(replica.executor.proven(statement)).toBe(false);
     const refused = { type: "refused", code: "INVALID_ARGUMENT", message: "the bytes are no statement" };
-    expect(decodeAdministrationResult(court.one(statement).result ?? EMPTY)).toEqual(refused);
-    expect(court.grant(CAROL, { read: ["a"] })).toBe("executed");
-    expect(court.executor.lookup(statement)).toBeNull();
+    expect(decodeAdministrationResult(replica.one(statement).result ?? EMPTY)).toEqual(refused);
+    expect(replica.grant(CAROL, { read: ["a"] })).toBe("executed");
+    expect(replica.executor.lookup(statement)).toBeNull();
   });
 });
 
-test("level 1: the sessions of a revoked client never go on, and expire nobody's new one", () => {
-  const court = new Court({ store: new Map([["mlevel", Uint8Array.of(0, 0, 0, 1)]]) });
+test("level 1: revoking a client permanently expires its sessions, but not other clients' new sessions", () => {
+  const replica = new Replica({ store: new Map([["mlevel", Uint8Array.of(0, 0, 0, 1)]]) });
   const ahead = (NOW + 1_000) * 1000;
-  court.grant(CAROL, { write: [""], read: [""] });
-  court.one(request({ client: CAROL.id, session: ahead }));
-  court.revoke(CAROL.id);
-  court.restart();
-  expect(court.one(request({ session: NOW * 1000 })).status).toBe("OK");
-  court.grant(CAROL, { write: [""], read: [""] });
-  expect(court.one(request({ client: CAROL.id, session: ahead, sequence: 2 })).status).toBe("SESSION_EXPIRED");
-  expect(court.one(request({ client: CAROL.id, session: ahead + 1 })).status).toBe("OK");
+  replica.grant(CAROL, { write: [""], read: [""] });
+  replica.one(request({ client: CAROL.id, session: ahead }));
+  replica.revoke(CAROL.id);
+  replica.restart();
+  expect(replica.one(request({ session: NOW * 1000 })).status).toBe("OK");
+  replica.grant(CAROL, { write: [""], read: [""] });
+  expect(replica.one(request({ client: CAROL.id, session: ahead, sequence: 2 })).status).toBe("SESSION_EXPIRED");
+  expect(replica.one(request({ client: CAROL.id, session: ahead + 1 })).status).toBe("OK");
 });
 
-describe("the list", () => {
-  test("shows everybody with his rights, in pages, and changes nothing", () => {
-    const court = new Court({ maxClients: 2_000 });
-    court.grant(CAROL, { read: ["a", "b"], write: ["\xff"], expiresMs: NOW + 5 });
-    court.revoke(BOB);
-    court.write();
-    const before = dump(court.store);
-    const { clients, open, nowMs, number, next } = court.list();
+describe("a LIST statement", () => {
+  test("returns every client with its rights and does not change the state", () => {
+    const replica = new Replica({ maxClients: 2_000 });
+    replica.grant(CAROL, { read: ["a", "b"], write: ["\xff"], expiresMs: NOW + 5 });
+    replica.revoke(BOB);
+    replica.write();
+    const before = dump(replica.store);
+    const { clients, open, nowMs, number, next } = replica.list();
     expect({ open, nowMs, number, next }).toEqual({ open: false, nowMs: NOW, number: 2, next: null });
     const byId = new Map(clients.map((client) => [latin1(client.id), client]));
     expect(byId.get(ALICE)?.type).toBe("founding");
@@ -415,15 +421,18 @@ describe("the list", () => {
     if (carol?.type !== "granted") throw new Error("CAROL is granted");
     expect([carol.read.map(latin1), carol.write.map(latin1), carol.expiresMs]).toEqual([["a", "b"], ["\xff"], NOW + 5]);
     expect(hex(carol.keys)).toBe(hex(CAROL.keys));
-    court.write();
-    expect(dump(court.store)).toEqual(before);
+    replica.write();
+    expect(dump(replica.store)).toEqual(before);
   });
 
-  test("pages lead through all of them in order", () => {
-    const court = new Court({ maxClients: 1_000, clients: new Set(Array.from({ length: 700 }, () => somebody().id)) });
+  test("pages through all clients in id order", () => {
+    const replica = new Replica({
+      maxClients: 1_000,
+      clients: new Set(Array.from({ length: 700 }, () => newClient().id)),
+    });
     const seen: string[] = [];
     for (let after: Digest | null = null; ; ) {
-      const page = court.list(after);
+      const page = replica.list(after);
       seen.push(...page.clients.map((client) => latin1(client.id)));
       if (page.next === null) break;
       after = latin1(page.next);
@@ -433,31 +442,31 @@ describe("the list", () => {
   });
 });
 
-test("the table is the same after a restart, whatever groups were cut", () => {
+test("grants and revocations produce the same stored state with and without restarts", () => {
   const run = (restarts: boolean): string[] => {
-    const court = new Court();
+    const replica = new Replica();
     const step = (work: () => void): void => {
       work();
-      if (restarts) court.restart();
+      if (restarts) replica.restart();
     };
-    step(() => court.grant(CAROL, { read: ["a"], write: ["b"] }));
-    step(() => court.revoke(BOB));
-    step(() => court.grant(DAVE, { read: [""], expiresMs: NOW + 50 }));
-    step(() => court.revoke(CAROL.id));
-    step(() => court.grant(CAROL, { read: ["z"] }));
-    court.write();
-    return dump(court.store);
+    step(() => replica.grant(CAROL, { read: ["a"], write: ["b"] }));
+    step(() => replica.revoke(BOB));
+    step(() => replica.grant(DAVE, { read: [""], expiresMs: NOW + 50 }));
+    step(() => replica.revoke(CAROL.id));
+    step(() => replica.grant(CAROL, { read: ["z"] }));
+    replica.write();
+    return dump(replica.store);
   };
   expect(run(true)).toEqual(run(false));
 });
 
-test("keys of granted clients come from the state; those of revoked ones are known for a while", () => {
-  const court = new Court();
-  court.grant(CAROL, { read: ["a"] });
-  court.restart();
-  const { grants } = court.executor;
+test("a granted client's public keys survive a restart and are still known right after its revocation", () => {
+  const replica = new Replica();
+  replica.grant(CAROL, { read: ["a"] });
+  replica.restart();
+  const { grants } = replica.executor;
   expect(hex(grants.keysOf(CAROL.id) ?? EMPTY)).toBe(hex(CAROL.keys));
   expect([grants.knows(CAROL.id), grants.knows(ALICE), grants.knows(EVE.id)]).toEqual([true, true, false]);
-  court.revoke(CAROL.id);
+  replica.revoke(CAROL.id);
   expect(hex(grants.keysOf(CAROL.id) ?? EMPTY)).toBe(hex(CAROL.keys));
 });

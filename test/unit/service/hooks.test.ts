@@ -1,4 +1,4 @@
-/** What a service hears of a batch as a whole, and services that keep their state in memory (docs/guides/own-service.md). */
+/** The batch hooks of a service, and services that keep their state in memory (docs/guides/own-service.md). */
 import { describe, expect, test } from "vitest";
 import { textOf, utf8 } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -12,9 +12,9 @@ const run = (bench: Bench, sequence: number, ...texts: string[]): string[] => {
   return decodeResults(reply.result ?? new Uint8Array(0)).map((bytes) => textOf(bytes) ?? "");
 };
 
-describe("a batch", () => {
-  /** Writes down what it hears. */
-  class Diary implements Service {
+describe("a custom service", () => {
+  /** Logs the calls that it gets. */
+  class Recorder implements Service {
     readonly lines: string[] = [];
     readonly #state: ServiceState;
     constructor(state: ServiceState) {
@@ -38,28 +38,28 @@ describe("a batch", () => {
     }
   }
 
-  test("is shown as a whole, executed one by one, and ended; also an empty one", () => {
-    let diary: Diary | undefined;
+  test("gets beginBatch, each new command and endBatch in order, even for an empty batch", () => {
+    let recorder: Recorder | undefined;
     const bench = new Bench({
       service: (state) => {
-        diary = new Diary(state);
-        return diary;
+        recorder = new Recorder(state);
+        return recorder;
       },
     });
     const first = request({ sequence: 1, commands: [utf8("x"), utf8("y")] });
     bench.batch([first, request({ client: BOB, commands: [utf8("z")] })], 7);
-    expect(diary?.lines.splice(0)).toEqual(["begin 1 @7 a:x,y b:z", "x", "y", "z", "end"]);
-    // What was executed before is shown and not executed; a RESOLVE is nothing of the service's.
+    expect(recorder?.lines.splice(0)).toEqual(["begin 1 @7 a:x,y b:z", "x", "y", "z", "end"]);
+    // A duplicate is passed to beginBatch but not executed. The service never sees a RESOLVE.
     bench.batch([first, resolve({ sequence: 5 }), request({ sequence: 2, commands: [utf8("w")] })], 8);
-    expect(diary?.lines.splice(0)).toEqual(["begin 2 @8 a:x,y a:w", "w", "end"]);
+    expect(recorder?.lines.splice(0)).toEqual(["begin 2 @8 a:x,y a:w", "w", "end"]);
     bench.batch([], 9);
-    expect(diary?.lines).toEqual(["begin 3 @9 ", "end"]);
+    expect(recorder?.lines).toEqual(["begin 3 @9 ", "end"]);
     bench.write();
     expect(bench.store.get("klines")).toEqual(utf8("2"));
   });
 
-  test("a service that names no revision answers with the instance, and every command of it may add to the state", () => {
-    const bench = new Bench({ service: (state) => new Diary(state) });
+  test("by default uses the instance as its revision and treats every command as growing the state", () => {
+    const bench = new Bench({ service: (state) => new Recorder(state) });
     bench.one(request());
     expect(bench.executor.revision).toBe(1);
     expect(bench.executor.grows(request())).toBe(true);
@@ -94,15 +94,18 @@ describe("a service with snapshots", () => {
   const service = snapshotted(() => new Text());
   const keys = (bench: Bench): string[] => [...bench.store.keys()].filter((key) => key.startsWith("k"));
 
-  test.each([0, 1, 16 * KIB - 1, 16 * KIB, 16 * KIB + 1, 100_000])("a state of %d bytes comes back", (size) => {
-    const bench = new Bench({ service });
-    const text = "abcdefgh".repeat(size / 8 + 1).slice(0, size);
-    run(bench, 1, `=${text}`);
-    bench.restart();
-    expect(run(bench, 2, "?")).toEqual([text]);
-  });
+  test.each([0, 1, 16 * KIB - 1, 16 * KIB, 16 * KIB + 1, 100_000])(
+    "restores a state of %d bytes after a restart",
+    (size) => {
+      const bench = new Bench({ service });
+      const text = "abcdefgh".repeat(size / 8 + 1).slice(0, size);
+      run(bench, 1, `=${text}`);
+      bench.restart();
+      expect(run(bench, 2, "?")).toEqual([text]);
+    },
+  );
 
-  test("what is stored is a function of the state: growing and shrinking leave nothing behind", () => {
+  test("leaves no stale chunks after its state grows and shrinks", () => {
     const grown = new Bench({ service });
     run(grown, 1, `=${"x".repeat(70_000)}`);
     grown.restart();
@@ -119,7 +122,7 @@ describe("a service with snapshots", () => {
     expect(entries(grown)).toEqual(entries(fresh));
   });
 
-  test("only chunks that changed are written, and nothing for a batch that executed nothing", () => {
+  test("writes only the chunks that changed, and none for empty or read-only batches", () => {
     const bench = new Bench({ service });
     run(bench, 1, `=${"x".repeat(100_000)}`);
     bench.write();
@@ -133,20 +136,20 @@ describe("a service with snapshots", () => {
   });
 
   test.each([
-    ["a chunk missing", (store: Map<string, Uint8Array>) => store.delete("k\0\0\0\u0000")],
-    ["a chunk cut short", (store: Map<string, Uint8Array>) => store.set("k\0\0\0\u0001", utf8("short"))],
-    ["a chunk too many", (store: Map<string, Uint8Array>) => store.set("k\0\0\0\u0007", utf8("more"))],
-    ["a length that is none", (store: Map<string, Uint8Array>) => store.set("k", utf8("?"))],
-  ])("%s is damage", (_what, harm) => {
+    ["a missing chunk", (store: Map<string, Uint8Array>) => store.delete("k\0\0\0\u0000")],
+    ["a truncated chunk", (store: Map<string, Uint8Array>) => store.set("k\0\0\0\u0001", utf8("short"))],
+    ["an extra chunk", (store: Map<string, Uint8Array>) => store.set("k\0\0\0\u0007", utf8("more"))],
+    ["a malformed length entry", (store: Map<string, Uint8Array>) => store.set("k", utf8("?"))],
+  ])("fails to load with %s", (_what, corrupt) => {
     const bench = new Bench({ service });
     run(bench, 1, `=${"x".repeat(40_000)}`);
     bench.write();
     expect(keys(bench)).toHaveLength(4);
-    harm(bench.store);
+    corrupt(bench.store);
     expect(() => bench.restart()).toThrow("the stored state contains an invalid entry");
   });
 
-  test("the last chunk missing is damage of the state, found before anything is executed or answered", () => {
+  test("reports a missing last chunk as STORAGE_DAMAGED before executing or answering anything", () => {
     const bench = new Bench({ service });
     run(bench, 1, `=${"x".repeat(40_000)}`);
     bench.write();
@@ -160,7 +163,7 @@ describe("a service with snapshots", () => {
     expect(() => bench.executor.query(request({ kind: "unordered", commands: [utf8("?")] }))).toThrow(damaged);
   });
 
-  test("equal histories give equal entries", () => {
+  test("stores identical entries for identical command histories", () => {
     const [one, other] = [new Bench({ service }), new Bench({ service })];
     for (const bench of [one, other]) for (let at = 1; at <= 30; at++) run(bench, at, `>${"n".repeat(at * 97)}`);
     one.write();

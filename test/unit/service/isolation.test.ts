@@ -62,28 +62,31 @@ class Replica extends Bench {
   }
 }
 
-describe("space", () => {
+describe("space shortages reported by members", () => {
   test.each([
     [LOW_DISK | LOW_MEMORY, 0, ["written"], ["written"]],
     [LOW_DISK, LOW_DISK, "STORAGE_FULL", "STORAGE_FULL"],
     [LOW_MEMORY, LOW_MEMORY, "MEMORY_FULL", ["written"]],
     [LOW_MEMORY, LOW_DISK, "MEMORY_FULL", ["written"]],
-  ])("with the shortages %i and %i, a new key gets %j and a new value %j", (first, second, newKey, newValue) => {
-    const replica = new Replica();
-    replica.run(ALICE, put("old"));
-    replica.batch([report(3, 1, first), report(1, 1, second)]);
-    replica.restart();
-    expect(replica.run(ALICE, put("new"))).toEqual(newKey);
-    expect(replica.run(ALICE, put("old"))).toEqual(newValue);
-    const compact = encoded({ type: "compact", revision: 1 });
-    expect(replica.run(ALICE, get("old"), remove("old"), compact)).toEqual(["found", "deleted", "compacted"]);
-    replica.revokeApp();
-    expect(replica.executor.permits(APP)).toBe(false);
-    replica.one(report(3, 2, 0));
-    expect(replica.run(ALICE, put("new"))).toEqual(["written"]);
-  });
+  ])(
+    "with shortage flags %i and %i from two members, a new key gets %j and an overwrite %j",
+    (first, second, newKey, newValue) => {
+      const replica = new Replica();
+      replica.run(ALICE, put("old"));
+      replica.batch([report(3, 1, first), report(1, 1, second)]);
+      replica.restart();
+      expect(replica.run(ALICE, put("new"))).toEqual(newKey);
+      expect(replica.run(ALICE, put("old"))).toEqual(newValue);
+      const compact = encoded({ type: "compact", revision: 1 });
+      expect(replica.run(ALICE, get("old"), remove("old"), compact)).toEqual(["found", "deleted", "compacted"]);
+      replica.revokeApp();
+      expect(replica.executor.permits(APP)).toBe(false);
+      replica.one(report(3, 2, 0));
+      expect(replica.run(ALICE, put("new"))).toEqual(["written"]);
+    },
+  );
 
-  test("a refused request is settled, and an executed one keeps its result", () => {
+  test("refuse a new request without ordering it, and keep the result of an executed one", () => {
     const replica = new Replica();
     const { resultDigest } = replica.one(request());
     replica.batch([report(0, 1, LOW_DISK), report(1, 1, LOW_DISK)]);
@@ -91,7 +94,7 @@ describe("space", () => {
     expect(replica.executor.settled(request({ sequence: 2 }))).toBe(true);
   });
 
-  test("attaching a lease needs memory, and padding is throttled on low disks", () => {
+  test("refuse attaching a lease when memory is low, and throttle padded no-ops when disks are low", () => {
     const replica = new Replica();
     replica.run(ALICE, put("old"), grantLease(1));
     replica.batch([report(0, 1, LOW_MEMORY), report(1, 1, LOW_MEMORY)]);
@@ -101,7 +104,7 @@ describe("space", () => {
     expect(replica.executor.pausesMs?.get(APP)).toBeGreaterThan(500);
   });
 
-  test("only a member's next report counts", () => {
+  test("are ignored unless the report comes from a member and has its next sequence number", () => {
     const replica = new Replica();
     replica.batch([report(0, 1, LOW_DISK), report(1, 1, LOW_DISK), report(1, 2, 0)]);
     const stale = [report(1, 1, LOW_DISK), report(1, 4, LOW_DISK), report(2, Number.MAX_SAFE_INTEGER, LOW_DISK)];
@@ -111,7 +114,7 @@ describe("space", () => {
     expect(replica.run(ALICE, put("new"))).toEqual(["written"]);
   });
 
-  test("level 6 knows no reports", () => {
+  test("are ignored at level 6", () => {
     const replica = new Replica(6);
     replica.batch([report(0, 1, LOW_DISK), report(1, 1, LOW_DISK)]);
     replica.restart();
@@ -120,8 +123,8 @@ describe("space", () => {
   });
 });
 
-describe("metering", () => {
-  test("a service that declares no cost pays for its state accesses", () => {
+describe("metering of execution cost", () => {
+  test("charges for state accesses if the service declares no cost", () => {
     const service: BenchOptions["service"] = (state) => {
       const query = () => Uint8Array.of(state.get("large")?.[0] ?? 0);
       const execute = () => {
@@ -138,13 +141,13 @@ describe("metering", () => {
     expect(old.executor.queryCost).toBeGreaterThan(60_000);
   });
 
-  test("plain writes are covered by the cost of their request", () => {
+  test("charges nothing extra for plain writes", () => {
     const replica = new Replica();
     replica.run(ALICE, put("a"), put("b", "x".repeat(1_000_000)), remove("a"));
     expect(replica.executor.work).toBeNull();
   });
 
-  test("pages pay for the large value before which they end, up to the limit of a batch", () => {
+  test("charges a range page for the large value that it stops at, and answers BUSY above the batch limit", () => {
     const replica = new Replica();
     replica.run(ALICE, put("a"), put("b", "x".repeat(1_000_000)));
     const page = encoded({ type: "range", from: utf8(""), to: null, limit: 0, reverse: false, keysOnly: false });
@@ -154,14 +157,14 @@ describe("metering", () => {
     expect(replica.executor.work?.get(ALICE)).toBeGreaterThan(2_000_000);
   });
 
-  test("renewals are charged and limited", () => {
+  test("charges for lease renewals and limits their number", () => {
     const replica = new Replica();
     const keep = encoded({ type: "keepLeases", ids: Array.from({ length: 10_000 }, (_, id) => leaseId(id)) });
     expect(replica.run(APP, keep, keep)).toEqual(["leasesKept", "BUSY"]);
     expect(replica.executor.work?.get(APP)).toBeGreaterThan(RESULTS_FREE_COST);
   });
 
-  test("a RESOLVE of a large result needs no ordering; if it is ordered, it is charged once", () => {
+  test("answers a RESOLVE of a large result without ordering, and charges only once if it is ordered", () => {
     const replica = new Replica();
     replica.run(ALICE, encoded({ type: "noop", payload: new Uint8Array(), replyBytes: 60_000 }));
     const known = replica.executor.lookup(resolve({ sequence: 1 }));
@@ -175,11 +178,19 @@ describe("metering", () => {
 
 describe("replays and forbidden requests", () => {
   test.each([
-    ["a large forbidden put", [put("other", LARGE)], "NOT_PERMITTED"],
-    ["one with a permitted read", [get("app/a"), put("other", LARGE)], "NOT_PERMITTED"],
-    ["one with a permitted write", [put("other", LARGE), put("app/a")], ["NOT_PERMITTED", "written"]],
-    ["a small one", [put("other")], ["NOT_PERMITTED"]],
-  ])("%s is either never ordered or throttled", (_, commands, outcome) => {
+    ["a large forbidden put is refused without ordering", [put("other", LARGE)], "NOT_PERMITTED"],
+    [
+      "a large forbidden put with a permitted read is refused without ordering",
+      [get("app/a"), put("other", LARGE)],
+      "NOT_PERMITTED",
+    ],
+    [
+      "a large forbidden put with a permitted write is ordered, and its client throttled",
+      [put("other", LARGE), put("app/a")],
+      ["NOT_PERMITTED", "written"],
+    ],
+    ["a small forbidden put is ordered, and its client throttled", [put("other")], ["NOT_PERMITTED"]],
+  ])("%s", (_, commands, outcome) => {
     const replica = new Replica();
     const whole = typeof outcome === "string";
     expect(replica.executor.settled(request({ client: APP, commands }))).toBe(whole);
@@ -195,7 +206,7 @@ describe("replays and forbidden requests", () => {
     ["an expired RECONFIGURE", statement("reconfigure", setF(view.digest), { notAfterMs: NOW - 1 })],
     ["an expired REVOKE", statement("revoke", encodeRevocation(ALICE), { notAfterMs: NOW - 1 })],
     ["an expired LIST", statement("list", encodeListing(null), { notAfterMs: NOW - 1 })],
-  ])("%s gets its answer without being ordered", (_, stale) => {
+  ])("%s is answered without being ordered", (_, stale) => {
     const replica = new Replica();
     expect(replica.executor.lookup(stale)?.resultDigest).toBe(replica.one(stale).resultDigest);
     expect(new Replica(6).executor.settled(stale)).toBe(false);
@@ -204,17 +215,20 @@ describe("replays and forbidden requests", () => {
   test.each([
     [6, "LEASE_EXISTS"],
     [7, "leaseGranted"],
-  ])("at level %i, the id of a revoked client's empty lease gets %s; other leases stay", (level, outcome) => {
-    const replica = new Replica(level);
-    replica.run(APP, grantLease(1), grantLease(2), attach("app/lock", 2));
-    replica.run(ALICE, grantLease(3));
-    replica.revokeApp();
-    replica.restart();
-    expect(replica.run(ALICE, ...[1, 2, 3].map(grantLease), get("app/lock"))).toEqual([
-      outcome,
-      "LEASE_EXISTS",
-      "LEASE_EXISTS",
-      "found",
-    ]);
-  });
+  ])(
+    "at level %i, reusing the id of a revoked client's empty lease gets %s, and other leases remain",
+    (level, outcome) => {
+      const replica = new Replica(level);
+      replica.run(APP, grantLease(1), grantLease(2), attach("app/lock", 2));
+      replica.run(ALICE, grantLease(3));
+      replica.revokeApp();
+      replica.restart();
+      expect(replica.run(ALICE, ...[1, 2, 3].map(grantLease), get("app/lock"))).toEqual([
+        outcome,
+        "LEASE_EXISTS",
+        "LEASE_EXISTS",
+        "found",
+      ]);
+    },
+  );
 });

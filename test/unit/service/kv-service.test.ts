@@ -82,7 +82,7 @@ function written(createRevision: number, modRevision: number, version: number): 
 }
 
 describe("revisions", () => {
-  test("the store revision rises by one per mutation, entries carry theirs", () => {
+  test("each write increments the store revision and updates the key's revisions and version", () => {
     const kv = new Kv();
     expect(kv.put("a", "1")).toEqual(written(1, 1, 1));
     expect(kv.put("b", "2")).toEqual(written(2, 2, 1));
@@ -91,7 +91,7 @@ describe("revisions", () => {
     expect(kv.service.revision).toBe(3);
   });
 
-  test("a deleted key is absent; recreated it starts again with version 1", () => {
+  test("a deleted key is absent, and starts again at version 1 when recreated", () => {
     const kv = new Kv();
     kv.put("a");
     expect(kv.delete("a")).toEqual({ type: "deleted", revision: 2 });
@@ -100,7 +100,7 @@ describe("revisions", () => {
     expect(kv.put("a")).toEqual(written(3, 3, 1));
   });
 
-  test("what changes nothing leaves the revision", () => {
+  test("reads, failed writes and no-ops do not change the store revision", () => {
     const kv = new Kv();
     kv.put("a");
     expect(kv.delete("missing")).toEqual({ type: "absent", revision: 1 });
@@ -113,8 +113,8 @@ describe("revisions", () => {
   });
 });
 
-describe("conditions", () => {
-  test("put: 0 must be absent, R must equal modRevision; a failed one returns revisions only", () => {
+describe("conditional writes", () => {
+  test("put requires a matching modRevision, or an absent key for 0, and a conflict returns the modRevision", () => {
     const kv = new Kv();
     expect(kv.put("a", "1", 5)).toEqual({ type: "conflict", modRevision: 0 });
     expect(kv.put("a", "1", 0)).toEqual(written(1, 1, 1));
@@ -124,7 +124,7 @@ describe("conditions", () => {
     expect(kv.get("a")).toMatchObject({ value: Buffer.from("2") });
   });
 
-  test("cas: the same, its condition always stands", () => {
+  test("cas succeeds only if the expected revision matches, where 0 means absent", () => {
     const kv = new Kv();
     const cas = (expected: number): Result =>
       kv.run({ type: "cas", key: utf8("a"), expect: expected, value: utf8("v") });
@@ -134,7 +134,7 @@ describe("conditions", () => {
     expect(cas(1)).toEqual(written(1, 2, 2));
   });
 
-  test("delete", () => {
+  test("delete succeeds only if ifRevision matches the key's modRevision", () => {
     const kv = new Kv();
     kv.put("a");
     expect(kv.delete("a", 2)).toEqual({ type: "conflict", modRevision: 1 });
@@ -145,7 +145,7 @@ describe("conditions", () => {
   });
 });
 
-describe("range", () => {
+describe("a range read", () => {
   function filled(): Kv {
     const kv = new Kv();
     for (const key of ["d", "b", "a", "c", "ab"]) kv.put(key, `value ${key}`);
@@ -153,26 +153,26 @@ describe("range", () => {
   }
 
   test.each([
-    ["everything", {}, "a ab b c d"],
-    ["[from, to)", { from: utf8("ab"), to: utf8("c") }, "ab b"],
-    ["from between keys", { from: utf8("aa") }, "ab b c d"],
-    ["to between keys", { to: utf8("bb") }, "a ab b"],
-    ["empty", { from: utf8("x") }, ""],
-    ["to below from", { from: utf8("c"), to: utf8("b") }, ""],
-    ["to the empty key", { to: EMPTY }, ""],
-    ["reverse", { reverse: true }, "d c b ab a"],
-    ["reverse [from, to)", { from: utf8("ab"), to: utf8("c"), reverse: true }, "b ab"],
-    ["reverse, to between keys", { to: utf8("bb"), reverse: true }, "b ab a"],
-    ["reverse, to beyond all", { to: utf8("zz"), reverse: true }, "d c b ab a"],
-    ["reverse, to the empty key", { to: EMPTY, reverse: true }, ""],
-    ["reverse, to below from", { from: utf8("c"), to: utf8("b"), reverse: true }, ""],
+    ["returns all keys if it has no bounds", {}, "a ab b c d"],
+    ["includes its start and excludes its end", { from: utf8("ab"), to: utf8("c") }, "ab b"],
+    ["can start between two keys", { from: utf8("aa") }, "ab b c d"],
+    ["can end between two keys", { to: utf8("bb") }, "a ab b"],
+    ["is empty if it starts after the last key", { from: utf8("x") }, ""],
+    ["is empty if its end is below its start", { from: utf8("c"), to: utf8("b") }, ""],
+    ["is empty if its end is the empty key", { to: EMPTY }, ""],
+    ["in reverse returns all keys in descending order", { reverse: true }, "d c b ab a"],
+    ["in reverse includes its start and excludes its end", { from: utf8("ab"), to: utf8("c"), reverse: true }, "b ab"],
+    ["in reverse can end between two keys", { to: utf8("bb"), reverse: true }, "b ab a"],
+    ["in reverse can end after the last key", { to: utf8("zz"), reverse: true }, "d c b ab a"],
+    ["in reverse is empty if its end is the empty key", { to: EMPTY, reverse: true }, ""],
+    ["in reverse is empty if its end is below its start", { from: utf8("c"), to: utf8("b"), reverse: true }, ""],
   ])("%s", (_name, options, keys) => {
     const kv = filled();
     expect(kv.keys(options)).toBe(keys);
     expect(kv.page(options).more).toBe(false);
   });
 
-  test("limit: `more` only when entries of the range are left", () => {
+  test("with a limit sets `more` only if entries remain in the range", () => {
     const kv = filled();
     const page = (limit: number, reverse: boolean): string =>
       `${kv.keys({ limit, reverse, to: utf8("c") })} ${kv.page({ limit, reverse, to: utf8("c") }).more}`;
@@ -182,7 +182,7 @@ describe("range", () => {
     expect(page(3, true)).toBe("b ab a false");
   });
 
-  test("entries carry value and revisions, keysOnly none of the value; the page names the store revision", () => {
+  test("returns values, key revisions and the store revision, and omits values with keysOnly", () => {
     const kv = filled();
     kv.put("a", "new");
     const revisions = { key: Buffer.from("a"), createRevision: 3, modRevision: 6, version: 2 };
@@ -193,14 +193,14 @@ describe("range", () => {
     expect(kv.page({ limit: 1, keysOnly: true })).toMatchObject({ entries: [{ ...revisions, value: null }] });
   });
 
-  test("of an empty store, in both directions", () => {
+  test("returns an empty page for an empty store, in both directions", () => {
     const kv = new Kv();
     for (const reverse of [false, true]) {
       expect(kv.page({ reverse, to: utf8("k") })).toEqual({ type: "page", revision: 0, more: false, entries: [] });
     }
   });
 
-  test("binary keys are ordered by bytes", () => {
+  test("orders binary keys bytewise", () => {
     const kv = new Kv();
     for (const byte of [255, 0, 128, 127]) kv.put(new Uint8Array([byte]));
     kv.put(new Uint8Array([0, 0]));
@@ -215,7 +215,7 @@ describe("range", () => {
     expect(reversed.entries.map((entry) => Buffer.from(entry.key).toString("hex"))).toEqual(["80", "7f", "0000"]);
   });
 
-  test("pages are bounded by bytes, with at least one entry", () => {
+  test("limits a page by bytes, but returns at least one entry", () => {
     const kv = new Kv();
     for (const key of ["a", "b", "c"]) kv.put(key, new Uint8Array(RANGE_BYTES_MAX / 2 - 1));
     kv.put("d", new Uint8Array(EARLIER_LIMITS.valueBytes));
@@ -225,7 +225,7 @@ describe("range", () => {
     expect(kv.keys({ keysOnly: true })).toBe("a b c d");
   });
 
-  test("pages are bounded by entries, whatever the limit says", () => {
+  test("caps the entries per page, even if a higher limit is requested", () => {
     const kv = new Kv();
     for (let index = 0; index <= RANGE_ENTRIES_MAX; index++) kv.put(`${index}`, EMPTY);
     for (const limit of [0, 0xffff_ffff]) {
@@ -235,10 +235,10 @@ describe("range", () => {
   });
 });
 
-describe("refusals", () => {
+describe("command validation in the key-value service", () => {
   const code = (result: Result): string => (result.type === "refused" ? result.code : result.type);
 
-  test("keys and values by size", () => {
+  test("rejects empty keys, oversized keys and oversized values", () => {
     const kv = new Kv();
     expect(code(kv.put("", "v"))).toBe("KEY_EMPTY");
     expect(code(kv.put(new Uint8Array(KEY_BYTES_MAX + 1)))).toBe("KEY_TOO_LARGE");
@@ -252,7 +252,7 @@ describe("refusals", () => {
     expect(code(kv.run({ type: "cas", key: EMPTY, expect: 0, value: EMPTY }))).toBe("KEY_EMPTY");
   });
 
-  test("malformed commands never throw", () => {
+  test("answers malformed commands with INVALID_ARGUMENT instead of throwing", () => {
     const kv = new Kv();
     for (const bytes of [
       EMPTY,
@@ -264,7 +264,7 @@ describe("refusals", () => {
     }
   });
 
-  test("noop answers as many zero bytes as asked, up to a request's size", () => {
+  test("lets a noop request a zero-filled reply up to the maximum request size", () => {
     const kv = new Kv();
     const noop = (replyBytes: number): Result => kv.run({ type: "noop", payload: utf8("payload"), replyBytes });
     expect(noop(3)).toEqual({ type: "noop", payload: Buffer.from([0, 0, 0]) });
@@ -272,7 +272,7 @@ describe("refusals", () => {
     expect(code(noop(REQUEST_BYTES_MAX + 1))).toBe("INVALID_ARGUMENT");
   });
 
-  test("when the reply is full reads are refused and writes go on", () => {
+  test("answers reads with BUSY when the reply is full, but still executes writes", () => {
     const kv = new Kv();
     kv.put("a");
     kv.replyFull = true;
@@ -283,7 +283,7 @@ describe("refusals", () => {
   });
 });
 
-test("query: get, range and noop are answered, nothing that writes", () => {
+test("KvService.query answers get, range and noop, and returns null for writes", () => {
   const kv = new Kv();
   kv.put("a", "1");
   const query = (command: Command): string | null => {
@@ -301,7 +301,7 @@ test("query: get, range and noop are answered, nothing that writes", () => {
   expect([kv.service.revision, kv.service.size]).toEqual([1, 1]);
 });
 
-test("loads what it stored", () => {
+test("KvService restores its keys and revision from the stored state", () => {
   const kv = new Kv();
   for (const key of ["b", "a", "c"]) kv.put(key, `value ${key}`);
   kv.put("a", "again");
@@ -313,7 +313,7 @@ test("loads what it stored", () => {
   expect(again.query(range)).toEqual(kv.service.query(range));
 });
 
-test("a get that was answered before is answered as the store is now: found again, written, deleted, made anew", () => {
+test("a repeated get returns the current value after overwrites, deletes and recreation", () => {
   const kv = new Kv();
   const key = utf8("a");
   const digestOf = (value: Uint8Array) => nodeCrypto.sha256(value);
@@ -326,7 +326,7 @@ test("a get that was answered before is answered as the store is now: found agai
     if (written.type !== "written") throw new Error(written.type);
     const { createRevision, modRevision, version } = written;
     const found = { type: "found", value: digestOf(value), createRevision, modRevision, version };
-    // Refused by its condition: nothing changed, and nothing else is said.
+    // A failed conditional put must not change the answers.
     expect(kv.put(key, "other", modRevision + 1)).toMatchObject({ type: "conflict" });
     expect(answers()).toEqual([found, found, found, found]);
     if (step % 3 !== 2) continue;
@@ -336,8 +336,8 @@ test("a get that was answered before is answered as the store is now: found agai
   }
 });
 
-describe("a value that the disk gives back", () => {
-  test("is the one that was written last, or the state store is damaged", () => {
+describe("reading a value from the state store", () => {
+  test("fails with STORAGE_DAMAGED if the stored value is stale, truncated or missing", () => {
     const kv = new Kv();
     kv.put("a", "old");
     const older = kv.state.get("a") ?? EMPTY;
@@ -359,7 +359,7 @@ describe("a value that the disk gives back", () => {
   });
 });
 
-test("a command that a level brought is none below it, in the words of the first release (section 9.8)", () => {
+test("a command from a later level gets the same error as garbage did in the first release (section 9.8)", () => {
   const kv = new Kv();
   const command = encodeCommand({ type: "level" });
   const nonsense = Uint8Array.of(250);
@@ -375,7 +375,7 @@ test("a command that a level brought is none below it, in the words of the first
   expect(kv.raw(command)).toEqual({ type: "level", level: 1 });
 });
 
-test("what takes room: on disk every write, in memory only a key that is not there (section 8)", () => {
+test("every put counts as disk growth, but only a put of a new key as memory growth (section 8)", () => {
   const kv = new Kv();
   kv.put("there");
   const grows = (command: Command) => {
@@ -389,7 +389,7 @@ test("what takes room: on disk every write, in memory only a key that is not the
   expect(grows({ type: "get", key: utf8("new") })).toEqual([false, false]);
 });
 
-test("what the service holds in memory rises and falls with its keys, not with their values", () => {
+test("the service's memory estimate grows and shrinks with its keys, not with their values", () => {
   const kv = new Kv();
   expect(kv.service.heldBytes).toBe(0);
   kv.put("a", "x");

@@ -29,7 +29,7 @@ function raise(at: Bench, level: number): string {
 const levelEntry = (level: number): StoredMap => new Map([[LEVEL_ENTRY, new Writer(4).u32(level).finish()]]);
 
 describe("9.1: the level is replicated state", () => {
-  test("0 leaves no entry; an UPGRADE leaves one, and it is there after a restart", () => {
+  test("level 0 stores no entry, and an UPGRADE stores one that survives a restart", () => {
     const at = bench();
     at.write();
     expect([at.executor.level, at.store.has(LEVEL_ENTRY)]).toEqual([0, false]);
@@ -40,14 +40,14 @@ describe("9.1: the level is replicated state", () => {
     expect(at.executor.level).toBe(2);
   });
 
-  test("it is known before any other entry is loaded: a later release may have written what nobody here can read", () => {
+  test("an unsupported level fails with LEVEL_UNKNOWN before any other entry is parsed", () => {
     const store = levelEntry(4).set("a name that is not known here", EMPTY);
     expect(() => bench({ store })).toThrow(
       expect.objectContaining({ code: "LEVEL_UNKNOWN", detail: { level: 4, newest: 3 } }),
     );
   });
 
-  test("an entry that no release wrote is damage", () => {
+  test("an invalid level entry fails with STORAGE_DAMAGED", () => {
     expect(() => bench({ store: levelEntry(0) })).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
     const store: StoredMap = new Map([[LEVEL_ENTRY, EMPTY]]);
     expect(() => bench({ store })).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
@@ -55,7 +55,7 @@ describe("9.1: the level is replicated state", () => {
 });
 
 describe("9.3: an UPGRADE", () => {
-  test("is in force from the next instance on, not in its own", () => {
+  test("takes effect at the next instance, not in its own", () => {
     const seen: number[] = [];
     const at = bench({
       service: (_state, level) => ({
@@ -73,7 +73,7 @@ describe("9.3: an UPGRADE", () => {
     expect(seen).toEqual([0, 0, 1, 1]);
   });
 
-  test("raises the level by one, never by more, and never lowers it", () => {
+  test("is refused if it skips a level", () => {
     const at = bench();
     expect(raise(at, 2)).toBe("REFUSED: level 0 is in force, and an UPGRADE raises it by one");
     expect(raise(at, 3)).toMatch("REFUSED");
@@ -82,7 +82,7 @@ describe("9.3: an UPGRADE", () => {
     expect(at.executor.level).toBe(0);
   });
 
-  test("to a level that is not known here is not executed, nor anything of it", () => {
+  test("to an unsupported level throws LEVEL_UNKNOWN and leaves the batch unapplied", () => {
     const at = bench({ levelNewest: 1 });
     raise(at, 1);
     const { applied } = at.executor;
@@ -90,7 +90,7 @@ describe("9.3: an UPGRADE", () => {
     expect(at.executor.applied).toEqual(applied);
   });
 
-  test("in a batch that does not say so is what it was before there were levels: no statement", () => {
+  test("is rejected as an unknown statement in a batch without the upgrade flag", () => {
     const at = bench();
     for (const given of [upgrade(1), statement("upgrade", EMPTY)]) {
       const reply = only(at.batch([given]));
@@ -102,7 +102,7 @@ describe("9.3: an UPGRADE", () => {
     }
     at.write();
     expect(at.executor.level).toBe(0);
-    // It was judged by nobody: it may still be ordered as it should be.
+    // Its number was not consumed, so it can still be ordered in a batch with the flag.
     expect(raise(at, 1)).toBe("executed");
   });
 });

@@ -1,4 +1,4 @@
-/** What a loaded state takes in the heap: as little as a written one, or a replica that is nearly full would not start again. */
+/** A loaded state must need no more heap than a written one, or a nearly full replica could not restart. */
 import { setFlagsFromString } from "node:v8";
 import { runInNewContext } from "node:vm";
 import { expect, test } from "vitest";
@@ -7,7 +7,7 @@ import { Writer } from "../../../protocol/base/layout.ts";
 import { Bench } from "./fixtures.ts";
 
 const KEYS = 100_000;
-/** It takes 145, and 185 when the stored name stays in memory, too, or when numbers are kept as floating-point ones. */
+/** A key takes 145 bytes, or 185 if its stored name is retained or its numbers are stored as floats. */
 const KEY_BYTES_MAX = 165;
 
 setFlagsFromString("--expose-gc");
@@ -18,7 +18,7 @@ function heapUsed(): number {
   return process.memoryUsage().heapUsed;
 }
 
-test("a loaded key of 16 bytes keeps nothing else in memory", () => {
+test("a 16-byte key loaded from disk uses less than 165 bytes of heap", () => {
   const { executor } = new Bench();
   const before = heapUsed();
   for (let index = 1; index <= KEYS; index++) {

@@ -1,6 +1,6 @@
 /**
- * The rules of protocol section 3 and the key-value service once more, as plainly as possible: objects and arrays,
- * no cleverness, nothing stored. Slow; obviously what the text says.
+ * A reference model of protocol section 3 and the key-value service: plain objects and arrays, no persistence. It is
+ * slow, but easy to check against the text.
  */
 import { EMPTY, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { Writer } from "../../../protocol/base/layout.ts";
@@ -17,7 +17,7 @@ import { decodeCommand } from "./fixtures.ts";
 
 export interface ModelAnswer {
   status: string;
-  /** null: gone */
+  /** Null if the result is no longer cached. */
   result: Uint8Array | null;
   instance: number;
 }
@@ -126,7 +126,7 @@ export class Model {
     return earlier.digest !== null && earlier.digest !== request.digest ? this.answer("SEQUENCE_CONFLICT") : earlier;
   }
 
-  /** The live session, opened if need be, or why not. */
+  /** The live session, opened if necessary, or the refusal. */
   private open(id: string, number: number, now: number): ModelSession | ModelAnswer {
     let client = this.clients.find((one) => one.id === id);
     const live = client?.sessions.find((one) => one.number === number);
@@ -179,7 +179,7 @@ export class Model {
     return records > this.limits.lightRecordsMax || bytes > this.limits.lightRepliesBytesMax;
   }
 
-  /** Its longest unused sessions go, but never the one just used. */
+  /** Drops the client's least recently used sessions, but never the one just used. */
   private shrink(id: string, used: ModelSession): void {
     const client = this.clients.find((one) => one.id === id);
     if (!client || this.level === 0) return;
@@ -192,7 +192,7 @@ export class Model {
     }
   }
 
-  /** Who was not used for longest makes room, and is remembered by its newest session. */
+  /** Evicts the least recently used client and remembers its newest session. */
   private evictClient(now: number, returning: ModelClient | null, may = (_: ModelClient): boolean => true): void {
     this.clients.sort((a, b) => a.lastMs - b.lastMs || (a.id < b.id ? -1 : 1));
     const [{ sessions, ...client }] = this.clients.splice(this.clients.findIndex(may), 1) as [ModelClient];

@@ -8,13 +8,13 @@ import { LEVEL_6 } from "../../support/levels.ts";
 import { type Bench, only } from "./fixtures.ts";
 import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
 
-/** The result, and the leader that the core is told. */
+/** The result, and the leader that is passed to the core. */
 function order(at: Bench, body: Uint8Array, number: number) {
   const reply = only(at.batch([statement("move", body, { number: NOW * 1000 + number })]));
   return [decodeAdministrationResult(reply.result ?? EMPTY), at.executor.move];
 }
 
-test("a MOVE counts once, in its batch, and is recorded", () => {
+test("a MOVE of the leader takes effect once, even if replayed, and is recorded", () => {
   const at = benchAt(LEVEL_6);
   const { next } = at.executor.record;
   expect(order(at, encodeMove(0), 11)).toEqual([{ type: "executed" }, 0]);
@@ -23,7 +23,7 @@ test("a MOVE counts once, in its batch, and is recorded", () => {
   expect(at.executor.record.next).toBe(next + 1);
 });
 
-test("it is refused for a stranger, for other bytes, and where leaders take turns", () => {
+test("a MOVE of the leader is refused for a non-member, for a malformed body and with leader rotation", () => {
   const at = benchAt(LEVEL_6);
   expect(order(at, encodeMove(99), 10)).toMatchObject([{ code: "REFUSED" }, null]);
   expect(order(at, Uint8Array.of(0), 11)).toMatchObject([{ code: "INVALID_ARGUMENT" }, null]);
@@ -31,7 +31,7 @@ test("it is refused for a stranger, for other bytes, and where leaders take turn
   expect(judgeMove(inTurn, encodeMove(0))).toMatchObject({ result: { code: "REFUSED" }, leader: null });
 });
 
-test("below level 6 it is no statement, as for earlier releases", () => {
+test("below level 6, a MOVE is rejected as an unknown statement, as in older releases", () => {
   const at = benchAt(LEVEL_6 - 1);
   expect(order(at, encodeMove(0), 10)).toMatchObject([{ message: "the bytes are no statement" }, null]);
 });

@@ -36,7 +36,7 @@ function restartedAfter(statements: readonly Statement[]): Governed {
 }
 
 describe("the REVOKE of a party", () => {
-  test("ends all its clients, also a founding one, and no other", () => {
+  test("revokes all of the party's clients, including a founding one, and no others", () => {
     const replica = restartedAfter([naming(1, ALICE, "dave"), grantingAs(1, OTHER, "daveson"), granting(1, APP)]);
     const clients = Array.from({ length: 33 }, () => newIdentity(nodeCrypto));
     replica.order(...clients.map((client, at) => grantingAs(1, client, `dave/${at}`)), removing(2));
@@ -47,32 +47,32 @@ describe("the REVOKE of a party", () => {
   test.each([
     ["a grant without its NAME", [grantingAs(20, APP, "dave/app")]],
     ["a grant with its NAME", [grantingAs(20, APP, "dave/app"), naming(21, idOf(APP), "dave/app")]],
-    ["the steps of an older release", [granting(20, APP), naming(21, idOf(APP), "dave/app")]],
-  ])("leaves nothing of %s, whichever is proposed or sent first", (_, pending) => {
+    ["an older release's separate GRANT and NAME", [granting(20, APP), naming(21, idOf(APP), "dave/app")]],
+  ])("leaves no rights from %s, in any order of proposal and execution", (_, pending) => {
     for (const statements of [10, 30].flatMap((number) => orders([...pending, removing(number)]))) {
       expect(restartedAfter(statements).reads(APP)).toBeNull();
     }
   });
 
-  test("spares only the new client of a party that replaces itself", () => {
+  test("exempts only the new client of a party that replaces itself", () => {
     const all = [removing(10, "dave", idOf(APP)), grantingAs(11, APP, "dave"), grantingAs(11, OTHER, "dave")];
     for (const replica of orders(all).map(restartedAfter)) {
       expect([replica.reads(APP), replica.reads(OTHER)]).toEqual([["a/"], null]);
     }
   });
 
-  test("lets the party return, and is not executed again", () => {
+  test("allows the party to rejoin later, and a replay does not remove it again", () => {
     const replica = restartedAfter([removing(10), grantingAs((NOW + 500) * 1_000, APP, "dave")]);
     expect(replica.order(removing(10), removing(9), removing(9, "bob"))).toEqual(["executed", "overtaken", "executed"]);
     expect(replica.reads(APP)).toEqual(["a/"]);
   });
 
-  test("stops pending grants even after it was cut from the record", () => {
+  test("still blocks pending grants after it was trimmed from the record", () => {
     const replica = new Governed({ level: 7 }, { limits: { record: { ...RECORD_LIMITS, entriesMax: 1 } } });
     expect(replica.order(removing(10), limiting(11, 50), grantingAs(20, APP, "dave")).at(-1)).toBe("overtaken");
   });
 
-  test("has one encoding", () => {
+  test("accepts only valid party names", () => {
     expect(partyRevocationIn(removing(1, "d".repeat(32)))).toEqual({ party: "d".repeat(32), except: null });
     for (const party of ["", "d".repeat(33), "dave/app", "da\0ve", "dave\n"]) {
       expect(partyRevocationIn(removing(1, party))).toBeNull();
@@ -80,13 +80,13 @@ describe("the REVOKE of a party", () => {
   });
 });
 
-test("a GRANT does not undo a later NAME", () => {
+test("a named GRANT does not overwrite the name from a later NAME, in either execution order", () => {
   for (const replica of orders([grantingAs(10, APP, "bob"), naming(20, idOf(APP), "carol")]).map(restartedAfter)) {
     expect([replica.reads(APP), replica.executor.names.get(idOf(APP))]).toEqual([["a/"], "carol"]);
   }
 });
 
-test("at level 6 both forms are malformed, and a refusal stays final at level 7", () => {
+test("a party REVOKE and a named GRANT are malformed at level 6, and the refusal stays final at level 7", () => {
   const replica = new Governed({ level: 6 });
   expect(replica.order(grantingAs(1, APP, "dave"), removing(10))).toEqual(["INVALID_ARGUMENT", "INVALID_ARGUMENT"]);
   expect(replica.order(removing(9, "bob"), step("revoke", 9, utf8("x")))).toEqual(["overtaken", "overtaken"]);

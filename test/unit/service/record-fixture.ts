@@ -1,4 +1,4 @@
-/** Statements for the tests of subjects, names and the record, and an executor that takes them. */
+/** Statements for the tests of subjects, names and the record, and an executor to run them on. */
 import { bytesOf, EMPTY } from "../../../protocol/base/bytes.ts";
 import { clientIdOf, type Identity, newIdentity, publicKeysBytes } from "../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -71,7 +71,7 @@ export class Governed extends Bench {
     return only(this.executor.execute(batch, GENESIS)).result;
   }
 
-  /** Each in a batch of its own. */
+  /** Executes each statement in its own batch. */
   order(...statements: Statement[]): string[] {
     return statements.map((statement) => outcomeOf(this.resultOf(statement)));
   }

@@ -43,14 +43,14 @@ function listedNumber(replica: Governed): number {
   return result.type === "listed" ? decodeListingPage(result.page).number : -1;
 }
 
-describe("subjects", () => {
-  test("statements about different things do not void each other, as they do at level 5", () => {
+describe("statement numbers per subject", () => {
+  test("statements on different subjects do not overtake each other at level 6, unlike at level 5", () => {
     const steps = [limiting(40, 50), granting(30, APP), granting(20, OTHER)];
     expect(at(6).order(...steps, naming(10, idOf(APP), "a"), naming(10, BOB, "b"))).toEqual(Array(5).fill("executed"));
     expect(at(5).order(...steps)).toEqual(["executed", "overtaken", "overtaken"]);
   });
 
-  test("within a subject, a number must be higher than the last", () => {
+  test("a statement must have a higher number than the last one on its subject", () => {
     const replica = at(6);
     expect(replica.order(limiting(20, 50), limiting(20, 60), limiting(19, 70))).toEqual([
       "executed",
@@ -61,7 +61,7 @@ describe("subjects", () => {
     expect([replica.executor.maxClients, replica.executor.names.get(BOB)]).toEqual([50, "b"]);
   });
 
-  test("one administrator cannot repeat a statement", () => {
+  test("a replayed statement gets its original result and is not executed again", () => {
     const replica = at(6);
     replica.order(limiting(10, 50), limiting(20, 60));
     replica.restart();
@@ -70,7 +70,7 @@ describe("subjects", () => {
     expect([replica.executor.maxClients, replica.executor.record.next]).toEqual([60, 2]);
   });
 
-  test("one administrator cannot undo a later REVOKE", () => {
+  test("a delayed or replayed GRANT cannot undo a later REVOKE", () => {
     const replica = at(6);
     replica.order(granting(10, APP), revoking(30, APP));
     replica.restart();
@@ -78,14 +78,14 @@ describe("subjects", () => {
     expect(replica.reads(APP)).toBeNull();
   });
 
-  test("a refused REVOKE cancels a GRANT that is still on its way, and keeps its answer", () => {
+  test("a refused REVOKE still cancels an older GRANT in flight, and keeps its result on replay", () => {
     const replica = at(6);
     expect(replica.order(revoking(20, APP), granting(10, APP))).toEqual(["INVALID_ARGUMENT", "overtaken"]);
     expect(replica.order(granting(30, APP), revoking(20, APP))).toEqual(["executed", "INVALID_ARGUMENT"]);
     expect(replica.reads(APP)).toEqual(["a/"]);
   });
 
-  test("a refused UPGRADE, an invitation and an expired statement use up nothing", () => {
+  test("a refused UPGRADE, an invitation and an expired statement do not consume their numbers", () => {
     const replica = new Governed({ level: 6 }, { levelNewest: 8 });
     const late = { ...limiting(9, 50), notAfterMs: NOW - 1 };
     expect(replica.order(upgrading(8, 8), step("invite", 9, EMPTY), late)).toEqual([
@@ -97,7 +97,7 @@ describe("subjects", () => {
     expect(replica.order(upgrading(7, 7), upgrading(8, 8))).toEqual(["executed", "executed"]);
   });
 
-  test("only a statement that can have no effect any more is settled", () => {
+  test("only executed or overtaken statements count as settled", () => {
     const replica = at(6);
     replica.order(granting(20, APP));
     const settled = [granting(20, APP), revoking(19, APP), granting(10, OTHER), revoking(21, APP)].map((statement) =>
@@ -106,7 +106,7 @@ describe("subjects", () => {
     expect(settled).toEqual([true, true, false, false]);
   });
 
-  test("a LIST names the highest number, with which a released program changes the history only once", () => {
+  test("LIST returns the highest number of all subjects, and the next number changes the retention only once", () => {
     const replica = at(6, { entriesMax: 1 });
     replica.order(granting(90, APP));
     expect(listedNumber(replica)).toBe(90);
@@ -119,8 +119,8 @@ describe("subjects", () => {
   });
 });
 
-describe("the floor", () => {
-  test("keeps the statements of level 5 out, and the record begins with the UPGRADE", () => {
+describe("the floor for statement numbers", () => {
+  test("blocks statements from before the upgrade to level 6, which is the record's first entry", () => {
     const replica = at(5);
     replica.order(granting(10, APP), revoking(20, APP));
     expect(replica.executor.record.next).toBe(0);
@@ -136,7 +136,7 @@ describe("the floor", () => {
   });
 
   test.each([{ entriesMax: 2 }, { bytesMax: 400 }])(
-    "rises to the numbers that are cut, and never falls: %o",
+    "rises to the highest number trimmed from the record and never falls: %o",
     (limits) => {
       const replica = at(6, limits);
       replica.order(
@@ -159,14 +159,14 @@ describe("the floor", () => {
     },
   );
 
-  test("a subject keeps its number when only its older entry is cut", () => {
+  test("a subject keeps its last number when only its older entry is trimmed from the record", () => {
     const replica = at(6, { entriesMax: 2 });
     replica.order(granting(10, APP), revoking(30, APP), naming(15, BOB, "b"));
     expect(replica.order(granting(20, APP))).toEqual(["overtaken"]);
   });
 });
 
-describe("the record", () => {
+describe("the record of administrator statements", () => {
   test("has the instance, time, signatures and result of each statement", () => {
     const replica = at(6);
     replica.order(granting(10, APP), step("list", 0, EMPTY), revoking(5, OTHER));
@@ -186,7 +186,7 @@ describe("the record", () => {
     expect(replica.executor.heldBytes).toBeGreaterThan(400);
   });
 
-  test("is the same whenever a replica restarts or writes", () => {
+  test("does not depend on when a replica restarts or flushes", () => {
     const pool = [10, 20, 30].flatMap((number) => [
       granting(number, APP, `${number}`),
       revoking(number + 5, APP),
@@ -208,7 +208,7 @@ describe("the record", () => {
     fc.assert(property, { numRuns: searched(50) });
   });
 
-  test("with a gap, or below level 6, is damage", () => {
+  test("is rejected as corrupt if it has a gap or exists below level 6", () => {
     const replica = at(6);
     replica.order(limiting(1, 5), limiting(2, 6), limiting(3, 7));
     replica.restart();
@@ -220,8 +220,8 @@ describe("the record", () => {
   });
 });
 
-describe("names", () => {
-  test("below level 6 a NAME is answered like a type that does not exist", () => {
+describe("names of keys", () => {
+  test("a NAME statement is rejected as unknown below level 6", () => {
     const replica = at(5);
     const result = decodeAdministrationResult(replica.resultOf(naming(10, BOB, "b")) ?? EMPTY);
     expect(result).toEqual({ type: "refused", code: "INVALID_ARGUMENT", message: "the bytes are no statement" });
@@ -229,7 +229,7 @@ describe("names", () => {
     expect(listedNumber(replica)).toBe(0);
   });
 
-  test("are set, replaced and deleted", () => {
+  test("can be set, replaced and deleted", () => {
     const replica = at(6);
     replica.order(naming(1, BOB, "b"), naming(2, BOB, "bob/app"), naming(1, ALICE, "a"), naming(2, ALICE, ""));
     replica.restart();
@@ -237,18 +237,18 @@ describe("names", () => {
   });
 
   test.each(["Bob", "a/b/c", "/a", "a/", "a b", "a\n", "\u001b[2J", "ä", "a".repeat(33), "a".repeat(1_000)])(
-    "%j is refused",
+    "the invalid name %j is refused",
     (name) => {
       expect(isName(name)).toBe(false);
       expect(at(6).order(naming(1, BOB, name))).toEqual(["INVALID_ARGUMENT"]);
     },
   );
 
-  test("a body without a whole key is refused", () => {
+  test("a NAME statement with a truncated key is refused", () => {
     expect(at(6).order(step("name", 1, utf8("bob")))).toEqual(["INVALID_ARGUMENT"]);
   });
 
-  test("at the limit, only a key without a name is refused", () => {
+  test("at the maximum number of names, adding one is refused but renaming and deleting work", () => {
     const names = new Names({ set: () => undefined, delete: () => undefined });
     const keyOf = (number: number): string => `${number}`.padStart(32);
     for (let number = 0; number < NAMES_MAX; number++) names.load(`n${keyOf(number)}`, utf8("a"));
@@ -261,7 +261,7 @@ describe("names", () => {
     ]);
   });
 
-  test("are shown with the beginning of the key", () => {
+  test("are displayed with the first bytes of the key", () => {
     expect([shownName("bob/app", "7f3a09c1ff"), shownName(null, Uint8Array.of(1, 2, 3, 4, 5))]).toEqual([
       "bob/app (7f3a09c1)",
       "01020304",
@@ -270,7 +270,7 @@ describe("names", () => {
   });
 });
 
-test("a first state has the entries that statements would have written", () => {
+test("the initial state has the same entries that the equivalent statements would write", () => {
   const grants = [{ keys: publicKeysBytes(APP), expiresMs: 0, read: ["a/"], write: [] }];
   const founded = new Governed({ level: 6, grants, names: [{ key: bytesOf(BOB), name: "b" }], maxClients: 7 });
   const ordered = at(6);

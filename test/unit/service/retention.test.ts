@@ -19,7 +19,7 @@ function order(bench: Bench, retention: Retention, number: number) {
   return decodeAdministrationResult(reply.result ?? EMPTY);
 }
 
-test("from level 4 on, replicas refuse limits that are too low", () => {
+test("from level 4 on, history retention limits below the minimum are refused", () => {
   const bench = benchAt(LEVEL_4);
   for (const [at, name] of (["seconds", "changes", "bytes"] as const).entries()) {
     const refusal = order(bench, { ...LOWEST, [name]: LOWEST[name] - 1 }, 10 + at);
@@ -31,7 +31,7 @@ test("from level 4 on, replicas refuse limits that are too low", () => {
   expect(bench.store.get("mhistory")).toEqual(Uint8Array.from(encodeRetention(LOWEST)));
 });
 
-test("a lower limit that was set before level 4 stays in force", () => {
+test("at level 2, history retention limits below the level 4 minimum are accepted and stored", () => {
   const bench = benchAt(LEVEL_2);
   const low = { seconds: 1, changes: 2, bytes: 3 };
   expect(order(bench, low, 10)).toEqual({ type: "executed" });

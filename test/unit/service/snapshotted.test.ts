@@ -22,12 +22,12 @@ function counter(level: () => number) {
   return { service, memory, add };
 }
 
-test("level 6 stores every change of such a Buffer", () => {
+test("level 6 stores every change when snapshot() returns the same Buffer each time", () => {
   const { add } = counter(() => LEVEL_6);
   expect([add(), add(), add()]).toEqual([1, 2, 3]);
 });
 
-test("lower levels store what their releases stored, and level 6 repairs it with the next batch", () => {
+test("below level 6, changes to a reused snapshot Buffer are missed as in old releases, until the upgrade", () => {
   let level = LEVEL_6 - 1;
   const { add } = counter(() => level);
   expect([add(), add()]).toEqual([1, 1]);
@@ -35,7 +35,7 @@ test("lower levels store what their releases stored, and level 6 repairs it with
   expect([add(), add()]).toEqual([3, 4]);
 });
 
-test("chunks are copied while they are loaded, because the store reuses its Buffer", () => {
+test("snapshot chunks are copied on load, because the store reuses its Buffer", () => {
   const { service, memory } = counter(() => 0);
   const reused = Buffer.alloc(16 * 1024, 1);
   service.load("", Buffer.from("0000000000004e20", "hex"));

@@ -3,7 +3,7 @@ import fc from "fast-check";
 import { expect, test } from "vitest";
 import { deleteAll, entriesIn, newTree, sortedKeys } from "../../../server/service/sorted-tree.ts";
 
-test("deleteAll deletes these keys and no others", () => {
+test("deleteAll removes exactly the given keys from a sorted tree", () => {
   const number = fc.integer({ min: 0, max: 3_000 });
   // Neighbours are deleted in one pass, and single keys need a pass each.
   const range = fc.tuple(number, fc.integer({ min: 1, max: 400 }));

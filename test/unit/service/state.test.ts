@@ -45,7 +45,7 @@ describe("ReplicatedState", () => {
     expect(read("ka")).toBeUndefined();
   });
 
-  test("the newest of several groups in flight counts; the oldest becomes durable first", () => {
+  test("reads return the newest value in flight while older groups become durable", () => {
     const { disk, state, read } = setUp();
     for (const value of ["one", "two"]) {
       state.set("ka", bytesOf(value));
@@ -59,7 +59,7 @@ describe("ReplicatedState", () => {
     expect(read("ka")).toBeUndefined();
   });
 
-  test("copies what it is given", () => {
+  test("copies a value on set, so the caller can reuse its buffer", () => {
     const { state, read } = setUp();
     const buffer = bytesOf("before");
     state.set("ka", buffer);
@@ -69,7 +69,7 @@ describe("ReplicatedState", () => {
 });
 
 describe("ValueCache", () => {
-  test("keeps what is used and stays within its bytes", () => {
+  test("keeps recently used values and stays within its byte limit", () => {
     const cache = new ValueCache(20_000);
     cache.set("used", bytesOf("x"));
     for (let index = 0; index < 1000; index++) {
@@ -83,14 +83,14 @@ describe("ValueCache", () => {
     expect(latin1(cache.get("used") ?? new Uint8Array(0))).toBe("x");
   });
 
-  test("a value larger than a generation is not kept, nor what it replaces", () => {
+  test("does not cache an oversized value, and drops the value that it replaces", () => {
     const cache = new ValueCache(2_000);
     cache.set("a", bytesOf("small"));
     cache.set("a", new Uint8Array(1_500));
     expect(cache.get("a")).toBeUndefined();
   });
 
-  test("refresh replaces only what is held", () => {
+  test("refresh updates a key only if it is already cached", () => {
     const cache = new ValueCache(20_000);
     cache.refresh("a", bytesOf("new"));
     expect(cache.get("a")).toBeUndefined();
@@ -100,7 +100,7 @@ describe("ValueCache", () => {
   });
 });
 
-test("an arena's copies do not overlap, whatever their sizes", () => {
+test("copies in an arena do not overlap, whatever their sizes", () => {
   const arena = new Arena();
   const copies = Array.from({ length: 300 }, (_, index) => arena.copy(new Uint8Array((index * 37) % 5000).fill(index)));
   for (const [index, copy] of copies.entries())

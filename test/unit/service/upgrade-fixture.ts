@@ -28,7 +28,7 @@ export function upgrade(level: number, change: Partial<Statement> = {}): Request
   return statement("upgrade", encodeUpgrade(level), { number: NOW * 1000 + level, ...change });
 }
 
-/** As its bytes say, when it is decoded again. */
+/** A batch that has been encoded and decoded again. */
 export function batchOf(instance: number, requests: readonly Request[], upgrades = false): Batch {
   const bytes = requests.map((each) => each.bytes);
   return decodeBatch(nodeCrypto, encodeBatch({ instance, timestampMs: NOW, requests: bytes, upgrades }));

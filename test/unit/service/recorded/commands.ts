@@ -57,7 +57,10 @@ export class Commands {
     this.#known = known;
   }
 
-  /** The bytes of a random command. At low levels, some commands are of a later level; at every level, some bytes are no command. */
+  /**
+   * The bytes of a random command. At low levels some commands belong to a later level, and at every level some are
+   * malformed.
+   */
   next(level: number): Uint8Array {
     const random = this.#random;
     const ofStore = random.chance(level >= LEVEL_2 ? 0.75 : 0.1);

@@ -1,4 +1,7 @@
-/** Many leases and keys for the recordings (script.ts): more than one batch ends, and more than one revision deletes. */
+/**
+ * Bulk leases and keys for the recordings (script.ts): more than one batch can expire, and more than one revision can
+ * delete.
+ */
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
 import { set, txn } from "../store/fixture.ts";
@@ -25,7 +28,7 @@ const CROWDS: readonly Crowd[] = [
 /** How many keys one transaction writes. */
 const WRITES = 1_000;
 
-/** The commands of a few requests for crowd number `number`. After the last crowd, the first one follows. */
+/** The commands of each request for crowd `number`, which wraps around. */
 export function crowd(number: number): readonly (readonly Uint8Array[])[] {
   const { leases, keys, long = false, moved = 0, revoked = false } = CROWDS[number % CROWDS.length] as Crowd;
   const ids = Array.from({ length: leases }, (_, at) =>

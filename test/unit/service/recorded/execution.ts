@@ -103,7 +103,7 @@ export class Machine {
     return { replies, changes };
   }
 
-  /** Executes a batch: what `Recording.outcomes` has of it. */
+  /** Executes a batch and returns its entry for `Recording.outcomes`. */
   outcomeOf(bytes: Uint8Array): string {
     const answers = textsOf(this.execute(bytes).replies);
     const entries = [...this.entries]

@@ -122,7 +122,7 @@ const ETCD_CASES: typeof CASES = [
   ],
 ];
 
-/** The commands of each request of case number `at`, for a cluster at this level. After the last case, the first one follows. */
+/** The commands of each request of case `at`, which wraps around, for a cluster at this level. */
 export function beyondLimits(at: number, level: number): readonly (readonly Uint8Array[])[] {
   const cases = level >= LEVEL_4 ? [...CASES, ...ETCD_CASES] : CASES;
   return (cases[at % cases.length]?.() ?? []).map((commands) => commands.map(encodeStoreCommand));

@@ -1,5 +1,5 @@
 /**
- * Prints the recording of level 0 (execution.ts), made with the code that lies around it: in a checkout of the release,
+ * Prints the recording of level 0 (execution.ts), made with the code of this checkout. In a checkout of the release,
  * `npx tsx test/unit/service/recorded/record-level-0.ts > level-0.json`. Uses nothing that release 0.1.0 lacks.
  */
 
@@ -44,7 +44,7 @@ function batch(...requests: readonly Request[]): void {
   batches.push(Buffer.from(bytes).toString("base64"));
 }
 
-/** `first`: the byte that says which type it is, where no release has a name for it yet. */
+/** `first` overrides the type byte, for types that no release has defined yet. */
 function statement(
   type: StatementType,
   body: Uint8Array,
@@ -60,7 +60,7 @@ function statement(
 const by = (client: Digest, sequence: number, commands: readonly Uint8Array[], session = SESSION): Request =>
   request({ client, session, sequence, commands });
 
-// Entries, conditions, ranges; the same again, another request under the same number; what is no command.
+// Puts, conditions and ranges; a duplicate and a conflicting request; malformed commands.
 batch(by(ALICE, 1, [put("a", "1"), put("b", "2"), get("a"), get("x")]));
 batch(
   by(ALICE, 2, [put("a", "3", 1), put("a", "4", 1)]),
@@ -75,7 +75,7 @@ batch(
   ]),
 );
 batch(by(ALICE, 5, [utf8("garbage"), put("", "no key"), command({ type: "noop", payload: utf8("p"), replyBytes: 3 })]));
-// The command that the next level brings.
+// The command that the next level adds.
 batch(
   by(ALICE, 6, [
     Uint8Array.of(0xa1, 0x07, 0xa0),
@@ -84,7 +84,7 @@ batch(
     Uint8Array.of(0x81, 0x07),
   ]),
 );
-// Sessions: finished, cancelled, asked about, expired, ahead, beyond the window, too late.
+// Sessions: acknowledged, cancelled, resolved, expired, ahead, beyond the window, past the deadline.
 batch(request({ session: SESSION, sequence: 7, ackedBelow: 4, commands: [get("a")] }), by(ALICE, 2, [get("a")]));
 batch(
   resolve({ session: SESSION, sequence: 9 }),
@@ -93,7 +93,7 @@ batch(
 );
 batch(by(ALICE, 1, [get("a")], SESSION + 2 * 3_600_000_000), by(ALICE, 5_000, [get("a")]));
 batch(request({ session: SESSION, sequence: 10, deadlineMs: nowMs - 1, commands: [put("late", "1")] }));
-// Rights, and as many clients as there may be.
+// Rights, up to the maximum number of clients.
 const granted = Array.from({ length: 7 }, () => newIdentity(nodeCrypto));
 const ids = granted.map((identity) => clientIdOf(nodeCrypto, identity));
 for (const identity of granted) {
@@ -106,10 +106,10 @@ batch(statement("list", encodeListing(null)), by(BOB, 1, [get("a")]));
 batch(statement("revoke", encodeRevocation(ids[0] as Digest)), by(ids[0] as Digest, 2, [get("a")]));
 batch(statement("revoke", utf8("no id")), statement("grant", utf8("no grant")), statement("invite", utf8("x")));
 batch(statement("grant", utf8("too late"), { notAfterMs: nowMs - 1 }));
-// Statements of types that no release had a name for, in company.
+// Statements of unknown types, in a batch with another request.
 for (const first of [0, 6, 7, 255])
   batch(statement("invite", Uint8Array.of(0, 0, 0, 1), { first }), by(ALICE, 20 + first, [put("beside", `${first}`)]));
-// A change of the view, the same again, and one that is none.
+// A view change, its replay, and a malformed one.
 const { view } = machine;
 const change = { type: "setF", f: 0 } as const;
 const made = changedView(nodeCrypto, view, { change, instance: machine.instance + 1 });
@@ -121,7 +121,7 @@ const reconfigure = statement(
 batch(reconfigure);
 batch(reconfigure);
 batch(statement("reconfigure", utf8("no change")));
-// A month later the idle ones are dropped, and their sessions never open again.
+// A month later idle clients are dropped, and their sessions cannot be reopened.
 nowMs += 31 * DAY_MS;
 batch(by(ALICE, 1, [get("a")], nowMs * 1_000));
 batch(by(ALICE, 300, [get("a")]), by(ids[2] as Digest, 2, [put("a/2", "new")], nowMs * 1_000 + 1));

@@ -1,4 +1,4 @@
-/** Each release executes old levels like the release that brought them (protocol section 9). */
+/** Each release executes old levels exactly like the release that introduced them (protocol section 9). */
 import { readdirSync, readFileSync } from "node:fs";
 import { expect, test } from "vitest";
 import { LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7 } from "../../../support/levels.ts";
@@ -12,7 +12,7 @@ const recordings = readdirSync(new URL(".", import.meta.url)).flatMap((name) => 
   return Number.isNaN(level) ? [] : [...linesOf(read(name))].map(([seed, lines]) => ({ level, seed, lines }));
 });
 
-test("9.1: at level 0 recorded batches have the results and the state that release 0.1.0 gave them", () => {
+test("9.1: recorded level 0 batches produce the same results and state as in release 0.1.0", () => {
   const recording = JSON.parse(read("level-0.json")) as Recording;
   const machine = new Machine(firstView(recording));
   expect(recording.batches.length).toBeGreaterThan(40);
@@ -21,19 +21,19 @@ test("9.1: at level 0 recorded batches have the results and the state that relea
   }
 });
 
-test("there are recordings of levels 1 to 7", () => {
+test("recordings exist for levels 1 to 7", () => {
   expect(recordings.map(({ level }) => level)).toEqual(
     expect.arrayContaining([LEVEL_1, LEVEL_2, LEVEL_3, LEVEL_4, LEVEL_5, LEVEL_6, LEVEL_7]),
   );
 });
 
 test.each(recordings)(
-  "9.1: level $level, seed $seed: the same results, entries and wake-up times as when the level was released",
+  "9.1: level $level, seed $seed reproduces the results, entries and wake-up times recorded at its release",
   ({ level, seed, lines }) => {
     const run = new Run(level, seed);
     expect(lines.length).toBeGreaterThan(40);
     for (const line of lines) {
-      // A replica that starts again in the middle continues like one that does not.
+      // Restarts must not change the outcome.
       if (run.machine.instance % 16 === 15) run.machine.restart();
       expect(
         run.next(),

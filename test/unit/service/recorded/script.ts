@@ -26,13 +26,13 @@ import { GRANTED, idOf, Statements } from "./statements.ts";
 
 const START_MS = 1_700_000_000_000;
 const DAY_MS = 86_400_000;
-/** Usual distances of batches. */
+/** Typical intervals between batches. */
 const PASSED_MS = [0, 1, 250, 999, 1_000, 1_000, 1_001, 2_500, 12_000];
 const JUMPS_MS = [31_000, 3_600_000, 2 * DAY_MS, 31 * DAY_MS];
 /** How many batches are executed below the level of the recording, at each level. */
 const BATCHES_BELOW = 4;
 const BATCHES_PER_CROWD = 18;
-/** After a crowd, this many batches follow one another each second, so that its leases end. */
+/** After a crowd, this many batches follow at one-second intervals, so that its leases expire. */
 const TICKS = 10;
 
 /** The limits of the client table are low, so that a short run reaches them. */
@@ -64,9 +64,9 @@ export class Run implements Known {
   #statementSequence = 0;
   #ticks = 0;
   #partyBatches = 0;
-  /** How many crowds there were. It chooses the next one. */
+  /** The number of crowds so far, which selects the next one. */
   #crowds: number;
-  /** How many requests went beyond the limits of the store. It chooses the next one. */
+  /** The number of over-limit requests so far, which selects the next one. */
   #beyond: number;
   /** The sum of the digests of all entries. */
   #sum = 0n;

@@ -1,4 +1,7 @@
-/** Random statements of administrators for the recordings (script.ts), also changes of the view. The rule of commands.ts applies, too. */
+/**
+ * Random administrator statements for the recordings (script.ts), including view changes. The rule in commands.ts
+ * applies here too.
+ */
 
 import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
 import { clientIdOf, type Identity, publicKeysBytes } from "../../../../protocol/crypto/identity.ts";
@@ -58,7 +61,7 @@ function signedBy({ signKey, signSeed }: Identity, statement: Statement): Uint8A
 
 export class Statements {
   readonly #random: Random;
-  /** How many changes of views were made. It chooses the next one. */
+  /** The number of view changes so far, which selects the next one. */
   #changes: number;
   #number = 0;
   #last: Uint8Array = new Uint8Array(1);

@@ -1,4 +1,4 @@
-/** Changes of views for the recordings (script.ts): possible ones, and one for each reason to refuse a change. */
+/** View changes for the recordings (script.ts): valid ones, and one for each reason to refuse a change. */
 import { latin1 } from "../../../../protocol/base/bytes.ts";
 import type { Identity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
@@ -19,7 +19,7 @@ export function changesOf(view: View, instance: number): readonly Change[] {
   const member: Member = { id: view.idsBelow, signKey, boxKey, ...address };
   const [first, second] = view.members as [Member, Member];
   const { id } = first;
-  const nobody = view.idsBelow + 7;
+  const unknownId = view.idsBelow + 7;
   const ready = (claimed: Member, at = instance - 1) => readyOf(identity, { view, member: claimed, instance: at });
   const adding = (change: Partial<Member>): Change => {
     const changed = { ...member, ...change };
@@ -45,7 +45,7 @@ export function changesOf(view: View, instance: number): readonly Change[] {
     { type: "setF", f: 9 },
     { type: "setAddress", id, address: first },
     { type: "add", member, ready: ready(member, instance + 1) },
-    { type: "remove", id: nobody },
+    { type: "remove", id: unknownId },
     { type: "add", member, ready: ready(first) },
     administrators([ADMINISTRATOR], 1),
     { type: "rotateKey", id, signKey, boxKey: WEAK_KEY, ready: ready(first) },

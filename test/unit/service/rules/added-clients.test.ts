@@ -18,7 +18,7 @@ function withApp(): Shared {
   return cluster;
 }
 
-test("a key is added only with its consent, and with a name of the party", () => {
+test("addClient needs the key's consent, a valid grant and a name within the party", () => {
   const valid = adding("alice", APP);
   const invalid = [
     adding("bob", APP),
@@ -30,7 +30,7 @@ test("a key is added only with its consent, and with a name of the party", () =>
   expect(new Set(new Shared().tries("alice", ...invalid))).toEqual(new Set(["INVALID_ARGUMENT"]));
 });
 
-test("a key with a past is not added", () => {
+test("addClient refuses a key that already has or had a name, rights or data", () => {
   const cluster = new Shared({}, { clients: new Set([id("founding")]) });
   cluster.name(id("named"), "nobody");
   cluster.run("bob", adding("bob", "bob/app"));
@@ -42,7 +42,7 @@ test("a key with a past is not added", () => {
   expect(outcomes).toEqual(keys.map(() => "REFUSED"));
 });
 
-test("only a main client adds and revokes, and only in its party", () => {
+test("only a main client can add and revoke clients, and only within its own party", () => {
   const cluster = withApp();
   cluster.run("bob", adding("bob", "bob/app"));
   for (const client of [APP, LONER]) {
@@ -53,7 +53,7 @@ test("only a main client adds and revokes, and only in its party", () => {
   expect(cluster.tries(APP, adding(APP, "alice/more", only("a/")))).toEqual([NO]);
 });
 
-test("an added client has those of its rights that its parent has", () => {
+test("an added client's rights are limited to its parent's current rights", () => {
   const cluster = withApp();
   const writes = () => cluster.tries(APP, put("a/1", ""), put("a/2", ""), put("b/1", ""), put("c/1", ""));
   expect(writes()).toEqual(["written", "written", "written", NO]);
@@ -73,14 +73,14 @@ test.each([
   ["alice", "bob"],
   [APP, "bob/app"],
   [APP, ""],
-])("an added client has no rights once %s is named %j", (client, name) => {
+])("an added client loses its rights when %s is renamed to %j", (client, name) => {
   const cluster = withApp();
   expect(cluster.executor.permits(id(APP))).toBe(true);
   cluster.name(id(client), name);
   expect(cluster.executor.permits(id(APP))).toBe(false);
 });
 
-test("a GRANT makes an added client an ordinary one", () => {
+test("an administrators' GRANT makes an added client independent of its parent", () => {
   const cluster = withApp();
   expect(cluster.executor.accountOf(id(APP))).toBe(id("alice"));
   cluster.grant(APP, only("c/"));
@@ -88,7 +88,7 @@ test("a GRANT makes an added client an ordinary one", () => {
   expect([cluster.executor.accountOf(id(APP)), ...cluster.tries(APP, put("c/1", ""))]).toEqual([id(APP), "written"]);
 });
 
-test("a revocation takes effect at once, and is final", () => {
+test("a party's revocation of its client takes effect in the same batch and cannot be undone", () => {
   const cluster = withApp();
   const batch = [cluster.requestBy("alice", revoking(APP)), cluster.requestBy(APP, put("a/1", ""))];
   expect(cluster.batch(batch).flatMap(resultsIn).map(outcome)).toEqual([DONE, `request ${NO}`]);
@@ -99,7 +99,7 @@ test("a revocation takes effect at once, and is final", () => {
   expect(cluster.tries("alice", adding("alice", APP), revoking(APP))).toEqual(["REFUSED", DONE]);
 });
 
-test("a main client revokes itself, and so disables its added clients", () => {
+test("a main client that revokes itself also disables the clients it added", () => {
   const cluster = withApp();
   cluster.lease(APP);
   const reply = cluster.one(cluster.requestBy("alice", revoking("alice"), adding("alice", "alice/late")));
@@ -109,28 +109,28 @@ test("a main client revokes itself, and so disables its added clients", () => {
   expect(cluster.grant("alice")).toBe("REFUSED");
 });
 
-test("a party's added clients take at most maxClients / 2n", () => {
+test("addClient is refused once a party's added clients reach its share of maxClients", () => {
   const cluster = new Shared({ maxClients: 16 });
   const [first, second, third] = [adding("alice", "alice/1"), adding("alice", "alice/2"), adding("alice", "alice/3")];
   const outcomes = cluster.tries("alice", first, second, third, second, revoking("alice/1"), third);
   expect(outcomes).toEqual([DONE, DONE, "REFUSED", DONE, DONE, DONE]);
 });
 
-test("a party with 4,096 names adds no client", () => {
+test("addClient is refused once a party has 4,096 named keys", () => {
   const cluster = new Shared();
   for (let at = 3; at < PARTY_NAMES_MAX; at++) cluster.store.set(`n${`${at}`.padStart(32)}`, bytesOf("alice/old"));
   cluster.restart();
   expect(cluster.tries("alice", adding("alice", "alice/1"), adding("alice", "alice/2"))).toEqual([DONE, "REFUSED"]);
 });
 
-test("a party's clients share one limit of work", () => {
+test("a party's clients share one work limit per batch", () => {
   const cluster = withApp();
   const flood = (client: string) => cluster.requestBy(client, ...Array.from({ length: 600 }, () => WHOAMI));
   const replies = cluster.batch([flood("alice"), cluster.requestBy(APP, WHOAMI), cluster.requestBy("bob", WHOAMI)]);
   expect(replies.map((reply) => resultsIn(reply).map(outcome).at(-1))).toEqual(["BUSY", "BUSY", "whoami"]);
 });
 
-test("whoami shows the rights in force, and only to a main client the party's clients", () => {
+test("whoami shows a client's effective rights, and lists the party's clients only to a main client", () => {
   const cluster = withApp();
   cluster.apply({ ...rule("a/n/", "owned"), ...rule("s/", "append shared") });
   cluster.grant("alice", { ...only("a/"), expiresMs: cluster.nowMs + 9_000 });
@@ -150,14 +150,14 @@ test("whoami shows the rights in force, and only to a main client the party's cl
   expect(cluster.tries(APP, { type: "rules" })).toEqual([NO]);
 });
 
-test("at level 6 the new commands are no commands", () => {
+test("whoami, rules, addClient and revokeClient are unknown commands at level 6", () => {
   const cluster = new Shared({ level: 6 });
   const commands = [WHOAMI, { type: "rules" }, adding("alice", APP), revoking("alice")] as const;
   const unknown = cluster.run("alice", { type: "unwatch", sequence: 1 });
   expect(commands.map((command) => cluster.run("alice", command))).toEqual(commands.map(() => unknown));
 });
 
-test("a party's clients together have the leases of one client", () => {
+test("a party's clients share a single client's lease limit", () => {
   const cluster = new Shared();
   const grants = Array.from({ length: 10_000 }, () => ({ type: "grantLease", id: null, seconds: 60 }) as const);
   expect(cluster.tries("alice", adding("alice", "alice/a"))).toEqual(["clientChanged"]);

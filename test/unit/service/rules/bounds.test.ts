@@ -1,4 +1,4 @@
-/** What one party can make a replica keep (docs/internals/rules.md, "Bounds per party"). */
+/** Bounds on what one party can make a replica store (docs/internals/rules.md, "Bounds per party"). */
 import { describe, expect, test } from "vitest";
 import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import { encodeUpgrade } from "../../../../protocol/ordering/administration.ts";
@@ -19,9 +19,9 @@ let keys = 0;
 const newKeys = (count: number, keyBytes: number, value = "") =>
   Array.from({ length: count }, () => put(`dave/${keys++}`.padEnd(keyBytes, "x"), value));
 
-const undone = (puts: StoreCommand[]) => txn([], [txn([], puts), txn([], [deletePrefix("dave/")])]);
+const putAndDelete = (puts: StoreCommand[]) => txn([], [txn([], puts), txn([], [deletePrefix("dave/")])]);
 
-/** Returns how many rounds of putting and deleting 800 kB of keys passed. */
+/** Returns how many rounds of putting and deleting 800 kB of keys succeeded. */
 function churn(cluster: Shared, most = 20): number {
   for (let round = 0; round < most; round++) {
     if (cluster.tries("dave", txn([], newKeys(200, 4_000)), deletePrefix("dave/"))[0] !== "txn") return round;
@@ -39,8 +39,8 @@ function sessionsOf(cluster: Shared, client: string) {
   };
 }
 
-describe("deleted keys", () => {
-  test("stop the party's puts until the history is shortened, but not its deletions or other parties", () => {
+describe("a party's deleted keys in the history", () => {
+  test("block its puts until the history is trimmed, but not its deletes or other parties' puts", () => {
     const cluster = Shared.with(quota("*", QUOTA));
     cluster.run("dave", put("kept", "1"));
     expect(churn(cluster)).toBe(2);
@@ -52,13 +52,13 @@ describe("deleted keys", () => {
     expect(churn(cluster, 1)).toBe(1);
   });
 
-  test("count if one transaction puts and deletes them", () => {
+  test("count towards its limit even if one transaction puts and deletes them", () => {
     const cluster = Shared.with(quota("dave", QUOTA));
-    const both = () => undone(newKeys(400, 4_000));
+    const both = () => putAndDelete(newKeys(400, 4_000));
     expect(cluster.tries("dave", both(), both())).toEqual(["txn", FULL]);
   });
 
-  test("are unbounded at level 7, and the party can still delete after the upgrade", () => {
+  test("are unbounded at level 7, and after the upgrade block its puts but not its deletes", () => {
     const cluster = Shared.with(quota("*", QUOTA), { level: 7 });
     expect([churn(cluster, 4), ...cluster.tries("dave", put("kept", "1"))]).toEqual([4, "written"]);
     cluster.order({ type: "upgrade", number: 1_000, notAfterMs: cluster.nowMs + 1_000, body: encodeUpgrade(8) });
@@ -66,13 +66,13 @@ describe("deleted keys", () => {
   });
 });
 
-test("a party that fills its quota once does not shorten the history", () => {
+test("a party that fills its quota once does not cause early history trimming", () => {
   const cluster = Shared.with(quota("*", QUOTA));
   expect(cluster.tries("dave", txn([], newKeys(240, 4_000)))).toEqual(["txn"]);
   expect(cluster.executor.wakeMs).toBeGreaterThanOrEqual(cluster.nowMs + 3_600_000);
 });
 
-test("large values displace many small changes at once when the history is at its size limit", () => {
+test("the history stays within its byte limit when one large value displaces many small changes", () => {
   const cluster = new Shared({ history: { seconds: 3_600, changes: 1e6, bytes: MIB } });
   for (let round = 0; round < 15; round++) cluster.run("dave", txn([], newKeys(1_000, 12)));
   cluster.run("dave", put("large", "v".repeat(900_000)));
@@ -90,7 +90,7 @@ test("a client without write rights gets a small share of its party's leases", (
   expect(cluster.tries("alice", LEASE, put("k", "v"))).toEqual(["leaseGranted", "written"]);
 });
 
-test("a public key's sessions and replies displace only its own, and it can still open a session", () => {
+test("a flood of sessions from a read-only client is bounded and evicts no other client's reply", () => {
   const cluster = Shared.with(quota("*", QUOTA));
   cluster.run("alice", adding("alice", "alice/public", { write: [] }));
   const earlier = cluster.requestBy("alice", put("k", "v"));
@@ -115,7 +115,7 @@ function randomCommands(random: Random, lease: Uint8Array | null): StoreCommand[
   const many = newKeys(keyBytes > 300 ? 100 : 800, keyBytes);
   return random.pick<StoreCommand[]>([
     [txn([], many)],
-    [undone(many)],
+    [putAndDelete(many)],
     many.map(({ key }) => ({ ...set("", "", { lease: lease ?? EMPTY }), key })),
     [deletePrefix("dave/")],
     [put(`dave/large${random.below(3)}`, "v".repeat(1_500_000))],

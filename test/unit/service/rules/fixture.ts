@@ -1,4 +1,4 @@
-/** An executor of a cluster that four parties have founded, driven by the names of their clients. */
+/** An executor for a cluster founded by four parties, whose clients are addressed by name. */
 
 import { bytesOf, type Digest, latin1, prefixEnd, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_NEWEST } from "../../../../protocol/base/levels.ts";
@@ -26,7 +26,7 @@ import { deleteRange, get, type Plain, plain } from "../store/fixture.ts";
 import { NOW } from "../upgrade-fixture.ts";
 
 export const PARTIES = ["alice", "bob", "carol", "dave"] as const;
-/** It has all rights, and no name. */
+/** A client with all rights and no party. */
 export const LONER = "loner";
 
 const identities = new Map<string, Identity>();
@@ -53,7 +53,7 @@ export const grantOf = (label: string, rights: Granted = {}): Grant => ({
 
 export const only = (...prefixes: string[]): Granted => ({ read: prefixes, write: prefixes });
 
-/** The key `label` gets that name. */
+/** Adds the key `label`, with `label` as its name. */
 export function adding(parent: string, label: string, rights: Granted = {}): StoreCommandOf<"addClient"> {
   const consent = nodeCrypto.signer(keyOf(label).signSeed)(consentBytes({ cluster: CLUSTER, parent: id(parent) }));
   return { type: "addClient", grant: encodeGrant(grantOf(label, rights)), name: label, consent };
@@ -122,7 +122,7 @@ export class Shared extends Governed {
     return this.requestOf({ type, number: ++this.#sequence, notAfterMs: this.nowMs + 1_000, body });
   }
 
-  /** In a batch of its own. */
+  /** Executes the request in its own batch. */
   submit(value: Request): Plain {
     return resultsIn(this.one(value, this.nowMs))[0] as Plain;
   }

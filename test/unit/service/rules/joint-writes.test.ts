@@ -10,7 +10,7 @@ import { jointWrite, only, outcome, quota, resultsIn, rule, Shared, type Writes 
 const many = (count: number, one: (name: string) => Writes): Writes =>
   Object.assign({}, ...Array.from({ length: count }, (_, at) => one(`p${at}-`)));
 
-test("a joint write is above rules and quotas, and has the joint writer", () => {
+test("a joint write bypasses rules and quotas, and is attributed to the joint writer", () => {
   const cluster = Shared.with({ ...rule("", "joint"), ...quota("*", 0) });
   expect(outcome(cluster.apply({ k: "v" }))).toBe("executed");
   const { entry } = cluster.run("bob", { type: "stamped", command: getAt("k") });
@@ -18,7 +18,7 @@ test("a joint write is above rules and quotas, and has the joint writer", () => 
   expect(cluster.executor.rules?.usage.map(({ used }) => used)).toEqual([0, 0, 0, 0, 0]);
 });
 
-test("a rule counts from the next command on, and until it is deleted", () => {
+test("a rule applies from the next command in the batch until it is deleted", () => {
   const cluster = new Shared();
   const write = () => cluster.requestBy("bob", put("k", "v"));
   const change = (value: string | null) => cluster.signed("apply", jointWrite(rule("k", value)));
@@ -27,25 +27,25 @@ test("a rule counts from the next command on, and until it is deleted", () => {
 });
 
 test.each<[string, Writes]>([
-  ["an unknown kind", rule("b/", "mine")],
+  ["an unknown rule kind", rule("b/", "mine")],
   ["a shared rule for all keys", { ...rule("a/", null), ...rule("", "owned shared") }],
-  ["a long prefix", rule("é".repeat(2_000), "owned")],
-  ["a rule inside another", rule("a/b", "joint")],
-  ["a rule around another", rule("a", "joint")],
+  ["an overlong rule prefix", rule("é".repeat(2_000), "owned")],
+  ["a rule nested inside another", rule("a/b", "joint")],
+  ["a rule that encloses another", rule("a", "joint")],
   ["257 rules", many(256, (name) => rule(name, "joint"))],
   ["257 quotas", many(257, (name) => quota(name, 1))],
-  ["a quota of a client", quota("bob/app", 1)],
+  ["a quota for a single client", quota("bob/app", 1)],
   ["a quota with a unit", quota("bob", "1GiB")],
   ["a quota of 16 digits", quota("bob", 1e15)],
   ["more than 64 KiB", { large: "x".repeat(65_536) }],
-])("a write with %s is refused whole", (_, writes) => {
+])("a joint write with %s is refused entirely", (_, writes) => {
   const cluster = Shared.with(rule("a/", "owned"));
   const before = cluster.executor.rules;
   expect(outcome(cluster.apply({ k: "v", ...writes }))).toBe("INVALID_ARGUMENT");
   expect([cluster.value("k"), cluster.executor.rules]).toEqual([null, before]);
 });
 
-test("a write that no transaction could make is refused", () => {
+test("a joint write is refused if it is malformed or would be invalid as a normal command", () => {
   const cluster = new Shared();
   const twice = [utf8("k"), utf8("k")].map((key) => ({ type: "put", key, value: EMPTY }) as const);
   const bodies = [
@@ -58,7 +58,7 @@ test("a write that no transaction could make is refused", () => {
   expect(outcomes).toEqual(["INVALID_ARGUMENT", "KEY_EMPTY", "DUPLICATE_KEY", "FUTURE_REVISION"]);
 });
 
-test("different writes wait side by side, and each is judged once", () => {
+test("distinct joint writes do not overtake each other, and a replay returns the original result", () => {
   const cluster = new Shared();
   const early = cluster.signed("apply", jointWrite({ k: "early" }));
   const failed = cluster.signed("apply", jointWrite({ k: "failed" }, [compare("k", "value", "=", "mine")]));
@@ -70,18 +70,18 @@ test("different writes wait side by side, and each is judged once", () => {
   expect([...send(), cluster.value("k")]).toEqual(["executed", "CONFLICT", "mine"]);
 });
 
-test("at level 6 an APPLY is no statement, and uses no number", () => {
+test("at level 6, an APPLY is rejected as an unknown statement and consumes no number", () => {
   const cluster = new Shared({ level: 6 });
   expect(cluster.apply({ k: "v" })).toMatchObject({ message: "the bytes are no statement" });
   expect([cluster.value("k"), cluster.executor.statements.number]).toEqual([null, 0]);
 });
 
-test("another service gets no joint write", () => {
+test("a joint write is refused on a custom service", () => {
   const cluster = new Shared({}, { service: (state) => new CounterService(state) });
   expect(outcome(cluster.apply({ k: "v" }))).toBe("REFUSED");
 });
 
-test("shared prefixes never amount to all rights", () => {
+test("a shared prefix that covers .quorate/ does not allow changing rules or compacting", () => {
   const cluster = Shared.with(rule(".", "owned shared"));
   cluster.grant("bob", only("bob/"));
   const attempts = [put(".x", ""), put(".quorate/rule/x", "joint"), { type: "compact", revision: 1 } as const];

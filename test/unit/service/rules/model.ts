@@ -77,7 +77,7 @@ export class RulesModel {
     return held !== undefined && !held.parent && this.names.get(client) === this.partyOf(client);
   }
 
-  /** The values under this prefix that count. */
+  /** The values under this prefix that were set by a joint write. */
   policy(prefix: string): Map<string, string> {
     const counting = [...this.keys].filter(([key, { writer }]) => key.startsWith(prefix) && writer === JOINT);
     return new Map(counting.map(([key, { value }]) => [key.slice(prefix.length), value]));

@@ -23,10 +23,10 @@ import {
 } from "./fixture.ts";
 
 const FULL = "QUOTA_EXCEEDED";
-/** Of a key of one byte. */
+/** The weight of a one-byte key. */
 const KEY_WEIGHT = 8 * 257;
 
-test("a quota is exact, and never refuses deleting or shrinking", () => {
+test("a quota is enforced to the byte, and never blocks deleting or shrinking a party's own keys", () => {
   const cluster = Shared.with(quota("bob", KEY_WEIGHT + 3));
   expect(cluster.tries("bob", put("a", "1234"), put("a", "123"), put("b", ""))).toEqual([FULL, "written", FULL]);
   cluster.apply(quota("bob", 0));
@@ -49,7 +49,7 @@ describe("with a default quota, the history", () => {
   const written = (outcomes: string[]): number => outcomes.filter((each) => each === "written").length;
   const small = (seconds = 3_600) => Shared.with(quota("*", 1e6), { history: { seconds, changes: 20, bytes: 1e6 } });
 
-  test("leaves each party its share, and takes deletions", () => {
+  test("refuses a party's puts beyond its share when full, but accepts deletes and other parties' puts", () => {
     const cluster = small();
     expect([written(flood(cluster, "bob")), written(flood(cluster, "alice"))]).toEqual([20, 5]);
     cluster.restart();
@@ -59,7 +59,7 @@ describe("with a default quota, the history", () => {
   test.each([
     [3_600, 310_000],
     [60, 70_000],
-  ])("of %i s wakes the replica when its oldest change may go", (seconds, afterMs) => {
+  ])("with a retention of %i s schedules a wake-up for when its oldest change can be trimmed", (seconds, afterMs) => {
     const cluster = small(seconds);
     flood(cluster, "bob");
     const wakeMs = cluster.nowMs + afterMs;
@@ -72,7 +72,7 @@ describe("with a default quota, the history", () => {
     expect(cluster.executor.wakeMs).toBeGreaterThan(wakeMs);
   });
 
-  test("is compacted by a joint write", () => {
+  test("can be compacted by a joint write, which unblocks puts", () => {
     const cluster = small();
     flood(cluster, "bob");
     const compact = encodeJointWrite({ type: "compact", revision: cluster.executor.revision });
@@ -81,7 +81,7 @@ describe("with a default quota, the history", () => {
     expect([cluster.usage("bob")?.changes, ...cluster.tries("bob", put("k", "v"))]).toEqual([0, "written"]);
   });
 
-  test("is no longer protected without that quota", () => {
+  test("stops refusing puts once the default quota is deleted", () => {
     const cluster = small();
     flood(cluster, "bob");
     cluster.apply({ ...quota("*", null), ...quota("bob", 1e6) });
@@ -89,7 +89,7 @@ describe("with a default quota, the history", () => {
   });
 });
 
-describe("a refusal", () => {
+describe("the error message of a refused command", () => {
   const bob = `client bob (${hex(id("bob")).slice(0, 8)})`;
 
   test("names the client, the key, and the rule or the missing right", () => {
@@ -110,7 +110,7 @@ describe("a refusal", () => {
     [`${"k".repeat(99)}😀`, `"${"k".repeat(99)}"...`],
     [`${"k".repeat(95)}\\\n`, `"${"k".repeat(95)}\\\\"...`],
     ["\u202e".repeat(17), `"${"\\u202e".repeat(16)}"...`],
-  ])("cuts a long key between characters (%#)", (key, shown) => {
+  ])("truncates a long key at a character boundary (%#)", (key, shown) => {
     expect(keyText(latin1(utf8(key)))).toBe(shown);
   });
 
@@ -120,7 +120,7 @@ describe("a refusal", () => {
     expect(cluster.run("bob", get("x")).message).toMatch(/^this client has no right to these keys/);
   });
 
-  test("fits its codec with the longest names and keys, and a full reply", () => {
+  test("stays within its size limit with the longest names and keys, even in a full reply", () => {
     const party = "p".repeat(32);
     const prefix = "語".repeat(85);
     const cluster = Shared.with({ ...rule(prefix, "owned"), ...quota("*", 0) });

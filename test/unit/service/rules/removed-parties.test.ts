@@ -30,7 +30,7 @@ function withoutDave(first = {}) {
 }
 
 describe("revoking a lease", () => {
-  test("is refused if it would delete a key without an owner, but the lease still expires", () => {
+  test("is refused if it would delete a removed party's key, but the lease still expires", () => {
     const { cluster, lease } = withoutDave();
     for (const client of ["alice", "dave"])
       expect(cluster.tries(client, { type: "revokeLease", id: lease })).toEqual([NO]);
@@ -38,12 +38,12 @@ describe("revoking a lease", () => {
     expect(cluster.value("names/elm")).toBeNull();
   });
 
-  test("deletes such a key at level 7", () => {
+  test("succeeds at level 7 even if it holds a removed party's key", () => {
     const { cluster, lease } = withoutDave({ level: 7 });
     expect(cluster.tries("alice", { type: "revokeLease", id: lease })).toEqual(["leaseRevoked"]);
   });
 
-  test("needs the right to write its keys", () => {
+  test("needs write access to the lease's keys", () => {
     const cluster = Shared.with(rule("names/", "owned"));
     const lease = cluster.lease("bob");
     cluster.run("bob", set("free/1", "b", { lease }));
@@ -52,8 +52,8 @@ describe("revoking a lease", () => {
   });
 });
 
-describe("a successor", () => {
-  test("owns the removed party's keys and leases, although none is rewritten", () => {
+describe("the successor of a removed party", () => {
+  test("inherits its keys and leases without rewriting them", () => {
     const { cluster, lease } = withoutDave();
     const { revision } = cluster.executor;
     cluster.apply(successor("dave", "alice"));
@@ -66,7 +66,7 @@ describe("a successor", () => {
     ]);
   });
 
-  test("is not bound by the removed party's offers, and does not pay for its remaining clients", () => {
+  test("is not bound by its ownership offers, and its remaining clients cannot use the successor's quota", () => {
     const { cluster } = withoutDave();
     cluster.apply(successor("dave", "alice"));
     expect(cluster.tries("carol", put("names/oak", "c"))).toEqual([NO]);
@@ -82,7 +82,7 @@ describe("a successor", () => {
     expect(cluster.tries("bob", remove("names/oak"))).toEqual(["deleted"]);
   });
 
-  test("has no effect while its predecessor is a party, and changes only by a valid joint write", () => {
+  test("has no effect while the predecessor is still a party, and can only be set by a valid joint write", () => {
     const cluster = Shared.with({ ...rule("names/", "owned"), ...successor("dave", "alice") });
     cluster.run("dave", put("names/elm", "d"));
     expect(cluster.tries("alice", put("names/elm", "a"), put(".quorate/successor/bob", "alice"))).toEqual([NO, NO]);
@@ -92,7 +92,7 @@ describe("a successor", () => {
     ]);
   });
 
-  test("that was stored at level 7 counts from level 8 on, unless it is invalid", () => {
+  test("takes effect at level 8 if it was stored at level 7, unless it is invalid", () => {
     const { cluster } = withoutDave({ level: 7 });
     cluster.apply({ ...successor("dave", "alice"), ...successor("bob", "?") });
     expect(cluster.tries("alice", remove("names/oak"))).toEqual([NO]);
@@ -123,12 +123,15 @@ test.each([
 test.each([
   [7, "INVALID_ARGUMENT", "INVALID_ARGUMENT"],
   [8, "executed", "CONFLICT"],
-])("at level %i, comparing the number of keys gives %s, and %s after a deletion", (level, before, after) => {
-  const cluster = new Shared({ level });
-  cluster.tries("alice", put("n/1", ""), put("n/2", ""), put("o", ""));
-  const range = { from: utf8("n/"), to: utf8("n0"), bytes: EMPTY };
-  const two = [{ ...range, target: KEY_COUNT_TARGET, relation: RELATIONS.indexOf("="), number: 2 }];
-  expect(outcome(cluster.apply({ a: "1" }, two))).toBe(before);
-  cluster.run("dave", remove("n/1"));
-  expect(outcome(cluster.apply({ b: "1" }, two))).toBe(after);
-});
+])(
+  "at level %i, a joint write conditional on a key count gives %s, and %s after a deletion",
+  (level, before, after) => {
+    const cluster = new Shared({ level });
+    cluster.tries("alice", put("n/1", ""), put("n/2", ""), put("o", ""));
+    const range = { from: utf8("n/"), to: utf8("n0"), bytes: EMPTY };
+    const two = [{ ...range, target: KEY_COUNT_TARGET, relation: RELATIONS.indexOf("="), number: 2 }];
+    expect(outcome(cluster.apply({ a: "1" }, two))).toBe(before);
+    cluster.run("dave", remove("n/1"));
+    expect(outcome(cluster.apply({ b: "1" }, two))).toBe(after);
+  },
+);

@@ -47,7 +47,7 @@ const RIGHTS = [[""], [""], ["a/"], ["a/1", "b/"], [".quorate/", "c/"]];
 /** Old changes are removed all the time, but no party reaches its share. */
 const HISTORY = { seconds: 1, changes: 1_000_000, bytes: 2 ** 30 };
 
-/** A replica that writes its groups at other times, and starts again in three ways. */
+/** A replica that flushes at different times, and restarts in three ways. */
 class Follower {
   readonly starts = { "saved index": 0, entries: 0, transfer: 0 };
   executor: Executor;
@@ -126,7 +126,7 @@ function commandOf(operation: Operation): StoreCommand {
   return lease === "" ? put(key, value) : set(key, value, { lease: lease === null ? null : bytesOf(lease) });
 }
 
-/** Draws requests, and keeps the model as they will leave the replicas. */
+/** Generates random requests and updates the model with their expected effects. */
 class Script {
   readonly model = new RulesModel(PARTIES.map((party) => latin1(administratorOf(party))));
   readonly #cluster: Shared;

@@ -33,7 +33,7 @@ function registry(): Shared {
   return cluster;
 }
 
-test("prefix delete", () => {
+test("a prefix delete cannot remove another party's owned keys or append-only keys", () => {
   const cluster = registry();
   const keys = Array.from({ length: RANGE_DELETED_KEYS_MAX + 1 }, (_, at) => `names/${at}`);
   for (let at = 0; at < keys.length; at += 1_000) {
@@ -44,7 +44,7 @@ test("prefix delete", () => {
   expect(cluster.run("bob", count("names/", "names0"))).toMatchObject({ count: 2 });
 });
 
-test("transactions: inner, else, put then delete", () => {
+test("nested transactions, failure branches and put-then-delete cannot bypass a rule", () => {
   const cluster = registry();
   const { revision } = cluster.executor;
   const never = compare("x", "version", ">", 0);
@@ -60,8 +60,8 @@ test("transactions: inner, else, put then delete", () => {
   expect(cluster.tries("bob", txn([never], [remove("names/elm")]), putThenDelete("names/oak"))).toEqual(["txn", "txn"]);
 });
 
-describe("leases", () => {
-  test("a new rule is refused while a key under it has one", () => {
+describe("leases under rules and quotas", () => {
+  test("a new rule is refused while a key under its prefix has a lease", () => {
     const cluster = new Shared();
     cluster.run("bob", set("log/1", "b", { lease: cluster.lease("bob") }));
     expect(cluster.apply(RULES)).toMatchObject({ code: "REFUSED", message: expect.stringContaining('"log/1"') });
@@ -73,7 +73,7 @@ describe("leases", () => {
     expect([cluster.value("log/1"), cluster.value("names/oak")]).toEqual(["b", null]);
   });
 
-  test("all rights do not reach those of another party", () => {
+  test("a client with all rights cannot use, renew, list or revoke another party's lease", () => {
     const cluster = registry();
     const lease = cluster.lease("alice");
     cluster.run("alice", set("names/elm", "a", { lease }));
@@ -91,7 +91,7 @@ describe("leases", () => {
     expect(cluster.tries("alice", ...foreign)).toEqual([NO, NO]);
   });
 
-  test("a revocation ends the empty ones, and a main client lists and revokes the rest", () => {
+  test("revoking a client ends its empty leases, and the main client can list and revoke the rest", () => {
     const cluster = registry();
     cluster.grant("alice", only("alice/"));
     cluster.tries("alice", adding("alice", "alice/app", only("names/")));
@@ -104,7 +104,7 @@ describe("leases", () => {
     expect(cluster.usage("alice")?.leases).toBe(0);
   });
 
-  test("count towards the quota", () => {
+  test("leases count towards the party's quota", () => {
     const cluster = Shared.with(quota("*", 2 * 2_048));
     const grant: StoreCommand = { type: "grantLease", id: null, seconds: 5 };
     expect(cluster.tries("bob", grant, grant, grant)).toEqual(["leaseGranted", "leaseGranted", "QUOTA_EXCEEDED"]);
@@ -114,7 +114,7 @@ describe("leases", () => {
   });
 });
 
-test("locks, elections", () => {
+test("a lease-based lock works under an owned rule, but not under an append or joint rule", () => {
   const cluster = registry();
   const lock = (party: string, key: string) => set(key, party, { lease: cluster.lease(party, 5), ifRevision: 0 });
   expect(cluster.tries("alice", ...["log/l", "config/l", "names/l"].map((key) => lock("alice", key)))).toEqual([
@@ -129,7 +129,7 @@ test("locks, elections", () => {
   expect(cluster.tries("carol", lock("carol", "names/l"))).toEqual(["written"]);
 });
 
-test("compaction, retention", () => {
+test("key ownership and rules still apply after the history is compacted", () => {
   const cluster = registry();
   cluster.run("bob", { type: "raiseRevision", revision: 1_000 });
   cluster.restart();
@@ -138,7 +138,7 @@ test("compaction, retention", () => {
   expect(cluster.tries("alice", put("names/elm", "still"))).toEqual(["written"]);
 });
 
-test("an offer planted before the rule", () => {
+test("an ownership offer or a rule key written by a client before any rule existed has no effect", () => {
   const cluster = new Shared();
   cluster.tries("alice", put("names/elm", "a"));
   cluster.tries("bob", put(offer("names/elm"), "bob"), put(".quorate/rule/free/", "joint"));
@@ -149,7 +149,7 @@ test("an offer planted before the rule", () => {
   expect(cluster.tries("carol", put("free/x", "c"), remove(offer("names/elm")))).toEqual(["written", NO]);
 });
 
-test("an offer serves once, and only its party", () => {
+test("an ownership offer works once, only for the named party, and lapses if the key changes", () => {
   const cluster = registry();
   const give = put(offer("names/elm"), "bob");
   const take = put("names/elm", "b");
@@ -163,7 +163,7 @@ test("an offer serves once, and only its party", () => {
   expect(cluster.tries("alice", take, give)).toEqual([NO, NO]);
 });
 
-test("accepting with the giver's lease", () => {
+test("a party that accepts an offered key cannot keep the previous owner's lease on it", () => {
   const cluster = registry();
   const lease = cluster.lease("alice");
   cluster.tries("alice", set("names/elm", "a", { lease }), put(offer("names/elm"), "bob"));
@@ -173,7 +173,7 @@ test("accepting with the giver's lease", () => {
   expect(cluster.value("names/elm")).toBe("b");
 });
 
-test("overwriting pushes out everybody's history", () => {
+test("with a default quota, one party's overwrites cannot push other parties' changes out of the history", () => {
   const cluster = Shared.with(quota("*", 1e6), { history: { seconds: 3_600, changes: 1_000, bytes: 10_000 } });
   cluster.tries("alice", put("a", "1"), put("a", "2"));
   const flood = cluster.tries("bob", ...Array.from({ length: 50 }, () => put("b", "x".repeat(1_000))));
@@ -184,7 +184,7 @@ test("overwriting pushes out everybody's history", () => {
   expect(cluster.tries("alice", put("a", "3"))).toEqual(["written"]);
 });
 
-test("keys older than the rule", () => {
+test("a key written before an owned rule belongs to the party of its last writer", () => {
   const cluster = new Shared({ level: 6 });
   cluster.tries("alice", put("names/elm", "a"), put("names/oak", "a"));
   cluster.tries("bob", put("names/oak", "b"));
@@ -197,7 +197,7 @@ test("keys older than the rule", () => {
   expect(cluster.tries(LONER, ...all, put("names/new", "l"))).toEqual([NO, NO, NO, NO]);
 });
 
-test("renaming a client", () => {
+test("renaming a client into another party moves its keys and usage to that party", () => {
   const cluster = registry();
   const before = cluster.usage("alice");
   cluster.name(id("alice"), "bob/old");
@@ -205,7 +205,7 @@ test("renaming a client", () => {
   expect(cluster.tries("bob", put("names/elm", "b"))).toEqual(["written"]);
 });
 
-test("key rotation", () => {
+test("a party keeps its keys and added clients when it rotates its main client's key", () => {
   const cluster = registry();
   cluster.run("alice", adding("alice", "alice/app"));
   cluster.grant("new key");
@@ -219,7 +219,7 @@ test("key rotation", () => {
     expect(cluster.tries(client, put("names/elm", "a"))).toEqual(["written"]);
 });
 
-test("a stolen application key", () => {
+test("a party can recover keys given away by a stolen client key, through revocation and a joint write", () => {
   const cluster = registry();
   cluster.tries("alice", put("names/oak", "a"), adding("alice", "alice/app"));
   cluster.tries("alice/app", put(offer("names/elm"), "bob"), put(offer("names/oak"), "bob"));
@@ -234,7 +234,7 @@ test("a stolen application key", () => {
   expect(cluster.tries("alice", ...both)).toEqual(["written", "written"]);
 });
 
-test("a party leaves", () => {
+test("a removed party's keys stay locked until a joint write deletes or offers them", () => {
   const cluster = registry();
   cluster.tries("dave", adding("dave", "dave/app"), put("names/d1", "d"), put("names/d2", "d"), put("names/d3", "d"));
   cluster.submit(cluster.signed("revoke", encodePartyRevocation({ party: "dave", except: null })));
@@ -248,7 +248,7 @@ test("a party leaves", () => {
   expect(cluster.usage("dave")?.keys).toBe(1);
 });
 
-test("old clients", () => {
+test("old clients' commands cannot bypass rules, and LIST shows an added client's effective rights", () => {
   const cluster = registry();
   const cas: StoreCommand = { type: "cas", key: utf8("names/elm"), value: EMPTY, expect: 2 };
   const policy = [deleteRange("", null), remove(".quorate/rule/names/"), put(".quorate/quota/bob", "1")];
@@ -267,7 +267,7 @@ test("old clients", () => {
   expect(listed()).toEqual([[]]);
 });
 
-test("open clusters", () => {
+test("an open cluster enforces rules, but refuses addClient and revokeClient", () => {
   const cluster = new Shared({}, { clients: "open" });
   cluster.apply({ ...RULES, ...quota("*", 0) });
   const own = [adding("alice", "alice/app"), revoking("alice")];
@@ -280,13 +280,13 @@ test("open clusters", () => {
   expect(cluster.tries("anybody", ...writes)).toEqual([NO, NO, NO, "written", NO]);
 });
 
-test("the leader claims a name first", () => {
+test("the first put of an owned key in a batch wins, so the leader's ordering decides a race", () => {
   const cluster = registry();
   cluster.batch([cluster.requestBy("dave", put("names/oak", "d")), cluster.requestBy("bob", put("names/oak", "b"))]);
   expect(cluster.value("names/oak")).toBe("d");
 });
 
-test("the threshold erases an appended key", () => {
+test("a joint write can delete append-only keys, and is recorded", () => {
   const cluster = registry();
   const { next } = cluster.executor.record;
   const erasure = encodeJointWrite({ type: "txn", conditions: [], operations: [deletePrefix("log/")] });

@@ -23,12 +23,12 @@ test("a transaction needs the rights for all its comparisons and operations, in 
   });
 });
 
-test("a transaction that is not sound touches nothing", () => {
+test("accessOf returns null for a malformed transaction", () => {
   expect(accessOf({ ...txn([], [put("a", "1")]), failure: [utf8("no command")] })).toBeNull();
   expect(accessOf(txn([], [{ type: "history" }]))).toBeNull();
 });
 
-test("reads need the right to read, writes that to write, and a compaction needs all rights", () => {
+test("reads need read access, writes need write access, and a compaction needs all rights", () => {
   const a = keyRange("a");
   const ab = { from: "a", to: "b" };
   const every = { from: "", to: null };
@@ -55,7 +55,7 @@ test("reads need the right to read, writes that to write, and a compaction needs
   expect(accessOf({ type: "compact", revision: 1 })).toEqual({ reads: [every], writes: [every] });
 });
 
-test("commands without keys need no rights to keys", () => {
+test("commands that touch no keys need no key rights", () => {
   const commands: StoreCommand[] = [
     { type: "level" },
     { type: "now" },

@@ -9,7 +9,7 @@ const MIB = 1024 * 1024;
 const refusedAs = (code: string) => expect.objectContaining({ type: "refused", code });
 const many = <T>(length: number, make: (index: number) => T): T[] => Array.from({ length }, (_, index) => make(index));
 
-/** A store with so many keys, written at one revision. Their names have at least six characters. */
+/** A store with `keys` keys, written at one revision. Their names have at least six characters. */
 function filled(keys: number, { nameBytes = 6, valueBytes = 1, level = 2 } = {}): Bench {
   const bench = new Bench(new ModelStore(), level);
   const value = new Uint8Array(valueBytes);
@@ -17,8 +17,8 @@ function filled(keys: number, { nameBytes = 6, valueBytes = 1, level = 2 } = {})
   return bench;
 }
 
-describe("a transaction has at most", () => {
-  test("1,024 comparisons and operations, in both branches together", () => {
+describe("transaction limits", () => {
+  test("allow at most 1,024 comparisons and operations in both branches together", () => {
     const bench = new Bench();
     const command = (more: number) =>
       txn(
@@ -36,7 +36,7 @@ describe("a transaction has at most", () => {
     expect(bench.execute(command(3))).toEqual(refusedAs("TXN_TOO_LARGE"));
   });
 
-  test("four levels", () => {
+  test("allow at most four levels of nesting", () => {
     const bench = new Bench();
     const nested = (levels: number): StoreCommand => txn([], levels === 1 ? [put("a", "1")] : [nested(levels - 1)]);
     expect(bench.execute(txn([], [nested(3)]))).toMatchObject({ succeeded: true, revision: 1 });
@@ -45,7 +45,7 @@ describe("a transaction has at most", () => {
     expect(bench.store.revision).toBe(1);
   });
 
-  test("2 MiB of results, and inner transactions count", () => {
+  test("allow at most 2 MiB of results, including those of nested transactions", () => {
     const bench = filled(1, { valueBytes: MIB - 1_000 });
     const read = getAt("000000");
     expect(bench.execute(txn([], [put("a", "1"), read, txn([], [read])]))).toMatchObject({ succeeded: true });
@@ -53,7 +53,7 @@ describe("a transaction has at most", () => {
     expect(bench.store.revision).toBe(2);
   });
 
-  test("10,000 deleted keys, in all its ranges together", () => {
+  test("allow at most 10,000 deleted keys across all ranges", () => {
     const bench = filled(10_001);
     const [low, high] = [deleteRange("", "005000"), deleteRange("005000", null)];
     expect(bench.execute(txn([], [low, high]))).toEqual(refusedAs("TXN_TOO_LARGE"));
@@ -62,13 +62,13 @@ describe("a transaction has at most", () => {
     expect(bench.entries).toEqual({});
   });
 
-  test("1 MiB of names of deleted keys", () => {
+  test("allow at most 1 MiB of deleted key names", () => {
     const bench = filled(257, { nameBytes: 4_096 });
     expect(bench.execute(txn([], [deleteRange("", null)]))).toEqual(refusedAs("TXN_TOO_LARGE"));
     expect(bench.execute(deleteRange("", null))).toMatchObject({ deleted: 256, next: "256".padStart(4_096, "0") });
   });
 
-  test("10,000 compared keys of ranges", () => {
+  test("allow at most 10,000 keys in range comparisons", () => {
     const bench = filled(10_001);
     const all = (relation: "=" | ">") => compare("", "version", relation, 0, null);
     expect(bench.execute(txn([all(">")], []))).toEqual(refusedAs("TXN_TOO_LARGE"));
@@ -76,7 +76,7 @@ describe("a transaction has at most", () => {
     expect(bench.execute(txn([all("=")], []))).toMatchObject({ succeeded: false });
   });
 
-  test("2 MiB of values that it keeps", () => {
+  test("allow at most 2 MiB of existing values to be rewritten by sets without a value", () => {
     const bench = filled(3, { valueBytes: MIB });
     const keep = (keys: number) =>
       txn(
@@ -88,7 +88,7 @@ describe("a transaction has at most", () => {
   });
 });
 
-test("a range that is deleted alone ends at these bounds and names the next key", () => {
+test("a standalone deleteRange stops after 10,000 keys and returns the next key", () => {
   const bench = filled(10_001);
   expect(bench.execute(deleteRange("", null))).toEqual({
     type: "deletedRange",
@@ -100,10 +100,10 @@ test("a range that is deleted alone ends at these bounds and names the next key"
   expect(bench.execute(deleteRange("", null))).toEqual({ type: "deletedRange", revision: 3, deleted: 0, next: null });
 });
 
-describe("from level 4 on", () => {
+describe("deleteRange from level 4 on", () => {
   const filledAt4 = (keys: number, options?: Parameters<typeof filled>[1]) => filled(keys, { ...options, level: 4 });
 
-  test("32,768 keys are deleted at one revision, also in a transaction", () => {
+  test("deletes at most 32,768 keys per revision, also in a transaction", () => {
     const bench = filledAt4(32_769);
     expect(bench.execute(txn([], [deleteRange("", null)]))).toEqual(refusedAs("TXN_TOO_LARGE"));
     expect(bench.execute(txn([], [remove("000000"), deleteRange("", null)]))).toMatchObject({ revision: 2 });
@@ -112,12 +112,12 @@ describe("from level 4 on", () => {
     expect(other.execute(deleteRange("", null))).toMatchObject({ deleted: 32_768, next: "032768" });
   });
 
-  test("the names of the deleted keys have at most 2 MiB", () => {
+  test("deletes at most 2 MiB of key names", () => {
     const bench = filledAt4(513, { nameBytes: 4_096 });
     expect(bench.execute(deleteRange("", null))).toMatchObject({ deleted: 512, next: "512".padStart(4_096, "0") });
   });
 
-  test("a client cannot delete so many keys twice in one batch, and leaves room for others", () => {
+  test("answers BUSY to a client's second maximal deletion in a batch, but still serves other clients", () => {
     const bench = filledAt4(80_000);
     const sameBatch = true;
     const run = (client: string) => bench.execute(deleteRange("", null), { sameBatch, client });
@@ -127,8 +127,8 @@ describe("from level 4 on", () => {
   });
 });
 
-describe("all commands of a batch together", () => {
-  test("look at 1,000,000 keys in ranges. A client may use as many as it leaves for the others", () => {
+describe("the work limit per batch", () => {
+  test("allows scanning 1,000,000 keys, of which each client may use half of what remains", () => {
     const bench = new Bench(new ManyKeys(100_000));
     const sameBatch = true;
     for (const [client, runs] of Object.entries({ alice: 5, bob: 2, carol: 1 })) {
@@ -138,7 +138,7 @@ describe("all commands of a batch together", () => {
     }
   });
 
-  test("serve a client that has used up its part only with single keys, until the next batch", () => {
+  test("restricts a client that used up its share to single-key commands until the next batch", () => {
     const bench = new Bench(new ManyKeys(100_000));
     bench.put({ "000000": "1" });
     const sameBatch = true;
@@ -159,7 +159,7 @@ describe("all commands of a batch together", () => {
     expect(bench.execute(count("", null))).toMatchObject({ count: 100_000 });
   });
 
-  test("read 64 MiB of values, even if the results show none. One client may read half of them", () => {
+  test("lets one client read about 32 MiB of values, even in comparisons that return none", () => {
     const bench = filled(1, { valueBytes: MIB });
     const compared = txn([compare("000000", "value", "=", "x")], []);
     for (let run = 0; run < 33; run++)
@@ -169,7 +169,7 @@ describe("all commands of a batch together", () => {
     expect(bench.execute(compared)).toMatchObject({ succeeded: false });
   });
 
-  test("write 4 MiB of values that were not sent. One client may write half of them", () => {
+  test("lets one client rewrite 2 MiB of existing values with sets that carry no value", () => {
     const bench = filled(1, { valueBytes: MIB });
     const keep = set("000000", null);
     for (let run = 0; run < 2; run++)
@@ -178,7 +178,7 @@ describe("all commands of a batch together", () => {
     expect(bench.execute(keep)).toMatchObject({ type: "written", version: 4 });
   });
 
-  test("delete about 50,000 keys. One client may delete half of them", () => {
+  test("lets one client delete two ranges of 10,000 keys, but not a third", () => {
     const bench = filled(30_000);
     const sameBatch = true;
     for (let run = 0; run < 2; run++)
@@ -187,7 +187,7 @@ describe("all commands of a batch together", () => {
     expect(bench.execute(deleteRange("", null))).toMatchObject({ deleted: 10_000, next: null });
   });
 
-  test("never get BUSY for a command that no batch could execute", () => {
+  test("answers TXN_TOO_LARGE instead of BUSY to a command that no batch could execute", () => {
     const bench = new Bench(new ManyKeys(100_000));
     const counts = (length: number) =>
       txn(
@@ -199,7 +199,7 @@ describe("all commands of a batch together", () => {
   });
 });
 
-test("a page without values ends after 4 MiB of older versions, because the store reads their values", () => {
+test("a keys-only page ends after 4 MiB of older versions, because the store must read their values", () => {
   const bench = filled(100, { valueBytes: MIB / 2 });
   bench.store.commit(many(100, (index) => ({ key: String(index).padStart(6, "0"), value: utf8("2"), lease: "" })));
   const page = (revision: number) => bench.execute(rangeAt("", null, { revision, keysOnly: true }));
@@ -229,7 +229,7 @@ test("when the reply is full, only commands with small results are executed", ()
   expect(execute(deleteRange("000000", "000001"))).toMatchObject({ deleted: 1 });
 });
 
-test("a command needs more disk when it may write, and more memory only for new keys", () => {
+test("a command counts as disk growth if it may put, and as memory growth only if it may add a key", () => {
   const { commands } = filled(1);
   const grows = (command: Parameters<Bench["execute"]>[0]) => [
     commands.grows(command, "disk"),

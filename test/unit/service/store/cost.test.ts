@@ -24,11 +24,11 @@ function filled(): KvService {
 }
 
 it.each<[string, StoreCommand, number]>([
-  ["looked at", { type: "count", ...ALL, revision: 0 }, KEY_COST],
+  ["counted", { type: "count", ...ALL, revision: 0 }, KEY_COST],
   ["compared", { type: "txn", conditions: [COMPARISON], success: [], failure: [] }, KEY_COST],
   ["returned", { type: "rangeAt", ...PAGE, revision: 0 }, KEY_COST + ENTRY_COST],
   ["returned by the first release's range", { type: "range", ...PAGE }, KEY_COST + ENTRY_COST],
-])("keys that are %s cost the same, ordered or not", (_, command, each) => {
+])("keys that are %s have the same cost in ordered and unordered requests", (_, command, each) => {
   const service = filled();
   service.query(bytes(command));
   expect(service.queryCost).toBe(KEYS * each);
@@ -36,7 +36,7 @@ it.each<[string, StoreCommand, number]>([
   expect(service.executionCost).toBe(KEYS * each);
 });
 
-it("a deleted key costs as much as a command, and the next put costs nothing", () => {
+it("each key of a deleteRange is charged like a command, and the next put has no extra cost", () => {
   const service = filled();
   service.execute(bytes({ type: "deleteRange", ...ALL }), CONTEXT);
   expect(service.executionCost).toBe(KEYS * (KEY_COST + COMMAND_COST));
@@ -44,7 +44,7 @@ it("a deleted key costs as much as a command, and the next put costs nothing", (
   expect(service.executionCost).toBe(0);
 });
 
-it("operations that the cost of a request leaves out are counted afterwards", () => {
+it("transaction operations above the per-request maximum are counted separately from the request's cost", () => {
   const transaction = bytes({ type: "txn", conditions: [], success: Array(999).fill(put("k")), failure: [] });
   expect(uncountedCommands([transaction])).toBe(0);
   expect(uncountedCommands(Array(15).fill(transaction))).toBe(15_000 - REQUEST_COMMANDS_MAX);

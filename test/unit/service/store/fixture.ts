@@ -1,4 +1,4 @@
-/** What the tests of the store's commands share: a store in memory, and results in a form that is easy to compare. */
+/** Shared by the tests of store commands: an in-memory store, and results in a form that is easy to compare. */
 import { bytesOf, type Digest, EMPTY, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import {
   type Comparison,
@@ -21,10 +21,10 @@ export type Plain = Readonly<Record<string, unknown>>;
 
 const NO_SUCH_LEASE = { type: "refused", code: "LEASE_NOT_FOUND", message: "there is no such lease" } as const;
 
-/** A lease for these tests: its id has eight times this character. */
+/** A lease id made of this character, repeated eight times. */
 export const lease = (character: string): Uint8Array => bytesOf(character.repeat(8));
 
-/** Shows so many keys in ranges without an end, and no others. It is fast where only their number matters. */
+/** Generates `count` keys for unbounded range scans. It is fast where only their number matters. */
 export class ManyKeys extends ModelStore {
   readonly #count: number;
 
@@ -39,7 +39,7 @@ export class ManyKeys extends ModelStore {
   }
 }
 
-/** Commands on a store in memory. The client may use every lease but those of "x". */
+/** Commands on an in-memory store. The client may use every lease whose id does not start with "x". */
 export class Bench {
   readonly store: ModelStore;
   readonly leases: LeaseRights = { refusal: (id) => (id.startsWith("x") ? NO_SUCH_LEASE : null) };

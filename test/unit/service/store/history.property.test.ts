@@ -35,7 +35,7 @@ const step = fc.record({
   restart: fc.boolean(),
 });
 const script = fc.record({
-  /** So many batches are executed at level 1, and the others at the level `raisedTo`. */
+  /** The first `raisedAfter` batches run at level 1, and the rest at level `raisedTo`. */
   raisedAfter: fc.integer({ min: 0, max: 8 }),
   raisedTo: fc.constantFrom(2, 4),
   steps: fc.array(step, { minLength: 1, maxLength: 25, size: "max" }),
@@ -58,7 +58,7 @@ function* run(bench: StoreBench, { raisedAfter, raisedTo, steps }: Script): Gene
   }
 }
 
-test("every revision that is kept reads as it did, also after a restart", () => {
+test("reads at every retained revision match a model that keeps all versions, also after a restart", () => {
   fc.assert(
     fc.property(script, (given) => {
       const bench = new StoreBench();
@@ -77,7 +77,7 @@ test("every revision that is kept reads as it did, also after a restart", () => 
   );
 });
 
-test("entries and memory are functions of the history, whenever the store was loaded again", () => {
+test("the store's entries and memory estimate do not depend on when it restarts", () => {
   fc.assert(
     fc.property(script, (given) => {
       const steady = new StoreBench();

@@ -10,7 +10,7 @@ import type { Plain } from "./fixture.ts";
 export type Leaf = StoreCommandOf<
   "put" | "get" | "delete" | "range" | "getAt" | "rangeAt" | "count" | "set" | "deleteRange"
 >;
-/** A transaction with its operations as they are, not encoded. */
+/** A transaction with unencoded operations. */
 export interface Tree {
   readonly type: "tree";
   readonly conditions: readonly Comparison[];
@@ -41,7 +41,7 @@ const keysIn = (state: State, range: { from: Uint8Array; to: Uint8Array | null }
 export class Interpreter {
   /** From level 4 on, other transactions are refused, and the ids of leases have another order. */
   readonly #isLevel4: boolean;
-  /** Has the transaction that is executed changed anything? */
+  /** Whether the current transaction has changed anything. */
   #hasChanged = false;
   /** The store at each revision. */
   readonly states: State[] = [new Map()];
@@ -63,7 +63,7 @@ export class Interpreter {
   /** Executes a transaction, or an operation alone. A refusal is its code. */
   execute(step: Leaf | Tree): Plain | string {
     try {
-      const refuses = this.#isLevel4 ? isAgainstEtcd : (steps: Steps) => pathsOf(steps).some(writesTwice);
+      const refuses = this.#isLevel4 ? etcdRejects : (steps: Steps) => pathsOf(steps).some(writesTwice);
       if (step.type === "tree" && [step.success, step.failure].some(refuses)) return "DUPLICATE_KEY";
       this.#hasChanged = false;
       const state = new Map(this.newest);
@@ -96,12 +96,13 @@ export class Interpreter {
       const { value, createRevision, modRevision, version, lease } = entry ?? zero;
       const actual = [value, createRevision, modRevision, version, lease][target];
       if (actual === null || actual === undefined) return false;
-      if (target === 4 && this.#isLevel4) return isSo(relation, idOf(actual as string), idOf(operand as string));
-      return isSo(relation, actual, operand);
+      if (target === 4 && this.#isLevel4)
+        return relationHolds(relation, idOf(actual as string), idOf(operand as string));
+      return relationHolds(relation, actual, operand);
     });
   }
 
-  /** The revision of what stands in a transaction: the next one as soon as there is a change. */
+  /** The revision seen inside a transaction: the next one as soon as it has changed something. */
   get #reached(): number {
     return this.revision + (this.#hasChanged ? 1 : 0);
   }
@@ -184,7 +185,7 @@ function idOf(lease: string): bigint {
   return BigInt.asIntN(64, BigInt(`0x0${hex(lease)}`));
 }
 
-function isSo(relation: number, actual: string | number | bigint, operand: string | number | bigint): boolean {
+function relationHolds(relation: number, actual: string | number | bigint, operand: string | number | bigint): boolean {
   return [actual === operand, actual !== operand, actual < operand, actual > operand][relation] === true;
 }
 
@@ -192,9 +193,9 @@ function isSo(relation: number, actual: string | number | bigint, operand: strin
  * Whether etcd refuses these steps: two of them could write the same key, and one of the two writes puts it. But an inner transaction may
  * delete what an earlier inner transaction puts.
  */
-function isAgainstEtcd(steps: Steps): boolean {
+function etcdRejects(steps: Steps): boolean {
   return steps.some((step, at) => {
-    if (step.type === "tree" && [step.success, step.failure].some(isAgainstEtcd)) return true;
+    if (step.type === "tree" && [step.success, step.failure].some(etcdRejects)) return true;
     return steps.slice(at + 1).some((later) => {
       const areInner = step.type === "tree" && later.type === "tree";
       return leavesOf(step).some((first) =>

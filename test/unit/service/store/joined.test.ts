@@ -1,4 +1,4 @@
-/** The parts of level 2 together, in a replica's executor: transactions, leases, history, and the older commands beside them. */
+/** The features of level 2 together in an executor: transactions, leases, history, and the older commands. */
 import { expect, test } from "vitest";
 import { bytesOf, utf8 } from "../../../../protocol/base/bytes.ts";
 import { encodeStoreCommand, type StoreCommand } from "../../../../protocol/store/store-commands.ts";
@@ -13,7 +13,7 @@ const put = (key: string, lease: Uint8Array | null = null): StoreCommand =>
     ? { type: "set", key: utf8(key), value: utf8("v"), lease, ifRevision: null }
     : { type: "put", key: utf8(key), value: utf8("v"), ifRevision: null };
 
-test("keys go with their lease, older puts free them, and a restart changes nothing", () => {
+test("lease expiry deletes attached keys, a plain put detaches a key, and both survive a restart", () => {
   const replica = new Raised();
   expect(replica.run({ type: "grantLease", id: LEASE, seconds: 5 })).toMatchObject([{ type: "leaseGranted" }]);
   replica.run(put("kept", LEASE), put("gone", LEASE), put("plain"));
@@ -31,7 +31,7 @@ test("keys go with their lease, older puts free them, and a restart changes noth
   expect(replica.run(put("late", LEASE))).toMatchObject([{ type: "refused", code: "LEASE_NOT_FOUND" }]);
 });
 
-test("a transaction has one revision, and what was before it can be read until it is forgotten", () => {
+test("a transaction creates one revision, and earlier revisions stay readable until they are compacted", () => {
   const replica = new Raised();
   replica.run(put("a"));
   const [before] = replica.run({ type: "history" });
@@ -56,7 +56,7 @@ test("a transaction has one revision, and what was before it can be read until i
   expect(replica.run(past)).toEqual([{ type: "compacted", oldest: 2 }]);
 });
 
-test("level 4: a key that a transaction puts under a lease and deletes again is not under the lease", () => {
+test("level 4: a key that one transaction puts with a lease and then deletes is not attached to the lease", () => {
   const replica = new Raised(4);
   const other = bytesOf("lease--2");
   const grants = [LEASE, other].map((id) => ({ type: "grantLease", id, seconds: 5 }) as const);

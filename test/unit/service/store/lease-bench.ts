@@ -50,7 +50,7 @@ class MapState implements ServiceState {
 /** Keeps only the newest version of each key, so that it is fast with many keys. */
 export class NewestStore implements Store {
   readonly #versions = new Map<string, Version>();
-  /** How many keys each commit deleted, if any. */
+  /** The number of keys deleted by each commit that deleted any. */
   readonly pieces: number[] = [];
   readonly compacted = 0;
   revision = 0;
@@ -82,7 +82,7 @@ export class NewestStore implements Store {
 
 export interface LeaseBenchOptions {
   readonly limits?: LeaseLimits;
-  /** What lies under the store with leases. */
+  /** The store that the LeasedStore wraps. */
   readonly base?: Store;
 }
 
@@ -105,7 +105,7 @@ export class LeaseBench {
     this.leases = new Leases(this.state, this.store, () => LEVEL_2, { limits: this.#limits, access: BY_RIGHTS });
   }
 
-  /** Everything in memory is lost, and loaded again. */
+  /** Discards everything in memory and reloads it. */
   restart(): void {
     this.store = new LeasedStore(this.base);
     this.leases = new Leases(this.state, this.store, () => LEVEL_2, { limits: this.#limits, access: BY_RIGHTS });
@@ -117,12 +117,12 @@ export class LeaseBench {
     return [...this.state.entries.keys()].sort(byteOrder);
   }
 
-  /** The entries in words, to compare. */
+  /** The entries as comparable text. */
   entries(): string[] {
     return this.names().map((name) => JSON.stringify([name, latin1(this.state.get(name) as Uint8Array)]));
   }
 
-  /** A batch this much later. */
+  /** Executes a batch `passedMs` later. */
   batch(passedMs: number, work: () => void = () => {}): void {
     this.nowMs += passedMs;
     this.instance += 1;
@@ -149,7 +149,7 @@ export class LeaseBench {
     return this.run({ type: "grantLease", id: idOf(name), seconds }, client);
   }
 
-  /** The seconds of each lease, 0 for one that is gone. */
+  /** Renews leases. Returns the TTL of each, or 0 if it is gone. */
   keep(names: readonly string[], client: Digest = ALICE): readonly number[] {
     return this.result(this.run({ type: "keepLeases", ids: names.map(idOf) }, client), "leasesKept").seconds;
   }

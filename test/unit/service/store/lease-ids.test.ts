@@ -1,4 +1,4 @@
-/** Nobody takes over a lease (docs/internals/store.md, "Lease ids"). */
+/** No client can take over another client's lease by reusing its id (docs/internals/store.md, "Lease ids"). */
 import { describe, expect, test } from "vitest";
 import { bytesOf, type Digest, fromHex, hex, latin1, utf8 } from "../../../../protocol/base/bytes.ts";
 import { LEVEL_ENTRY } from "../../../../protocol/base/levels.ts";
@@ -66,7 +66,7 @@ class Cluster extends Bench {
     return result.id;
   }
 
-  /** Returns the id of a lease that the replicas chose, and that is over. */
+  /** Returns the id of a revoked lease whose id the replicas assigned. */
   ended(): Uint8Array {
     const id = this.grant();
     expect(this.run(ALICE, { type: "revokeLease", id }).type).toBe("leaseRevoked");
@@ -102,7 +102,7 @@ async function restored(snapshot: StoredMap, name: string): Promise<Cluster> {
   return new Cluster(store, nodeCrypto.sha256(utf8(name)));
 }
 
-describe("an id that the replicas chose", () => {
+describe("a lease id assigned by the replicas", () => {
   test("is never granted again, also after a restart", () => {
     const cluster = clusterAt(LEVEL_6);
     const id = cluster.ended();
@@ -112,7 +112,7 @@ describe("an id that the replicas chose", () => {
     expect(hex(cluster.grant())).not.toBe(hex(id));
   });
 
-  test("below level 6 is not granted again after the raise, and a lease with such an id goes on", () => {
+  test("is not reused after the upgrade to level 6, and a live lease from level 5 can still be renewed", () => {
     const cluster = clusterAt(LEVEL_5);
     const [ended, living] = [cluster.ended(), cluster.grant()];
     cluster.raise();
@@ -121,7 +121,7 @@ describe("an id that the replicas chose", () => {
     expect(cluster.choose(BOB, fromHex("0000000000000003")).type).toBe("leaseGranted");
   });
 
-  test("is not granted in a cluster from a snapshot, whether it is older or younger than the snapshot", async () => {
+  test("is not reused in a cluster restored from a snapshot, whether assigned before or after the snapshot", async () => {
     const cluster = clusterAt(LEVEL_5);
     const ids = [cluster.ended()];
     cluster.run(ALICE, put("kept", new Uint8Array(0)));
@@ -139,7 +139,7 @@ describe("an id that the replicas chose", () => {
     expect(new Set(ids.map(hex)).size).toBe(ids.length);
   });
 
-  test("is for all clients with all rights", () => {
+  test("can be used and revoked by any client with all rights", () => {
     const cluster = clusterAt(LEVEL_6);
     const id = cluster.grant();
     expect(cluster.run(BOB, put("a", id)).type).toBe("written");
@@ -147,9 +147,9 @@ describe("an id that the replicas chose", () => {
   });
 });
 
-describe("an id that a client chose", () => {
+describe("a lease id chosen by a client", () => {
   test.each([[null], [["a/"]]])(
-    "may be chosen again, and its former owner does not reach the new lease (%j)",
+    "can be reused by another client, and the former owner cannot access the new lease (%j)",
     (reads) => {
       const cluster = clusterAt(LEVEL_6, reads);
       for (const [former, owner] of [
@@ -173,7 +173,7 @@ describe("an id that a client chose", () => {
     expect(clusterAt(LEVEL_6).choose(ALICE, fromHex(id)).type).toBe("leaseGranted");
   });
 
-  test("is revoked by a client with all rights that names the owner", () => {
+  test("can be revoked by a client with all rights that names the owner", () => {
     const cluster = clusterAt(LEVEL_6, ["a/"]);
     const revoke = (client: Digest, owner: Digest) =>
       cluster.run(client, { type: "revokeLeaseOf", id: CHOSEN, owner: bytesOf(owner) });
@@ -185,7 +185,7 @@ describe("an id that a client chose", () => {
   });
 });
 
-test("below level 6, the command that names the owner is none, also in a transaction", () => {
+test("below level 6, revokeLeaseOf is an unknown command, also in a transaction", () => {
   const cluster = clusterAt(LEVEL_5);
   const command = { type: "revokeLeaseOf", id: cluster.grant(), owner: bytesOf(ALICE) } as const;
   expect(cluster.run(ALICE, command)).toEqual(NO_COMMAND);

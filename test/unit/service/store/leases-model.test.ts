@@ -1,4 +1,4 @@
-/** Random batches with leases, beside a model that is written to be obviously right (docs/internals/store.md, "Leases"). */
+/** Random batches with leases, compared with a simple reference model (docs/internals/store.md, "Leases"). */
 
 import { expect, test } from "vitest";
 import { type Digest, utf8 } from "../../../../protocol/base/bytes.ts";
@@ -12,7 +12,7 @@ import { BY_RIGHTS, id, idOf, LeaseBench, NewestStore } from "./lease-bench.ts";
 const NAMES = ["a", "b", "c", "d", "e", "f"];
 const KEYS = ["1", "2", "3", "4", "5", "6", "7", "8"];
 const CLIENTS = [ALICE, BOB];
-/** Usual distances of batches, jumps, and a standstill of an hour. */
+/** Typical intervals between batches, jumps, and a one-hour stall. */
 const PASSED_MS = [0, 1, 250, 999, 1_000, 1_001, 5_000, 3_600_000];
 
 interface Modelled {
@@ -22,12 +22,12 @@ interface Modelled {
   endMs: number;
 }
 
-/** Everything in plain lists, looked through from the start each time. */
+/** Plain lists with linear search. */
 class Model {
   leases: Modelled[] = [];
   keys = new Map<string, string>();
   clockMs = 0;
-  /** What ended, in order. */
+  /** The expired leases, in order. */
   readonly ended: string[] = [];
 
   begin(passedMs: number): void {
@@ -67,7 +67,7 @@ class Model {
   }
 }
 
-/** One random command, at both. */
+/** Runs one random command on both the bench and the model. */
 function step(bench: LeaseBench, model: Model, random: Random): void {
   const name = random.pick(NAMES);
   const client = random.pick(CLIENTS);
@@ -98,7 +98,7 @@ function step(bench: LeaseBench, model: Model, random: Random): void {
   }
 }
 
-test("leases, keys and the clock are as in the model, whatever happens and whenever a replica restarts", () => {
+test("leases, their keys and their TTLs match a reference model under random commands and restarts", () => {
   for (let seed = 0; seed < 40; seed++) {
     const random = seeded(seed);
     const bench = new LeaseBench();
@@ -124,7 +124,7 @@ test("leases, keys and the clock are as in the model, whatever happens and whene
   }
 });
 
-/** Leases as a service of their own. A command is the name of a lease that is granted for five seconds, or kept. */
+/** Leases as a standalone service. A command is the name of a lease, which is granted for five seconds or renewed. */
 class LeaseService implements Service {
   readonly #leases: Leases;
   #loaded = false;
@@ -155,7 +155,7 @@ class LeaseService implements Service {
   }
 }
 
-test("the same batches give the same entries, however they are divided into groups, and also across restarts", () => {
+test("lease entries and wake-up times do not depend on when a replica flushes or restarts", () => {
   const run = (cut: Random, group: number, restart: number): string[] => {
     const bench = new Bench({ service: (state) => new LeaseService(state) });
     const random = seeded(7);

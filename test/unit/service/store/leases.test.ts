@@ -8,7 +8,7 @@ import { ALICE, BOB } from "../fixtures.ts";
 import { id, idOf, LeaseBench, type LeaseCommand, NewestStore } from "./lease-bench.ts";
 import { ModelStore } from "./model-store.ts";
 
-/** A bench with the lease `a` of ten seconds, and the key `k` under it. */
+/** A bench with lease `a`, and key `k` attached to it. */
 function leased(seconds = 10): LeaseBench {
   const bench = new LeaseBench();
   bench.batch(0, () => {
@@ -20,8 +20,8 @@ function leased(seconds = 10): LeaseBench {
 
 const refusal = (code: string) => expect.objectContaining({ type: "refused", code });
 
-describe("the end of a lease", () => {
-  test("takes its keys with it, and no others", () => {
+describe("lease expiry", () => {
+  test("deletes the lease's keys and no others", () => {
     const bench = leased();
     bench.put("other", "");
     bench.pass(9);
@@ -31,7 +31,7 @@ describe("the end of a lease", () => {
     expect(bench.keep(["a"])).toEqual([0]);
   });
 
-  test("does not come in the batch in which the lease is kept", () => {
+  test("is postponed by a renewal in the very batch in which the lease would expire", () => {
     const bench = leased();
     bench.pass(9);
     bench.batch(1_000, () => expect(bench.keep(["a"])).toEqual([10]));
@@ -41,7 +41,7 @@ describe("the end of a lease", () => {
     expect(bench.keys()).toEqual([]);
   });
 
-  test("comes one second earlier after a standstill of an hour, not at once", () => {
+  test("counts a one-hour cluster stall as only one second of the TTL", () => {
     const bench = leased();
     bench.pass(3);
     bench.batch(3_600_000);
@@ -52,7 +52,7 @@ describe("the end of a lease", () => {
     expect(bench.keys()).toEqual([]);
   });
 
-  test("does not come closer by the time in which there was no lease", () => {
+  test("does not count time from before the grant against the TTL", () => {
     const bench = leased(5);
     bench.pass(5);
     bench.batch(900);
@@ -62,7 +62,7 @@ describe("the end of a lease", () => {
     expect(bench.show("b").lease.leftMs).toBe(4_100);
   });
 
-  test("spares a key that was put again without the lease, or under another one", () => {
+  test("spares a key that was overwritten without a lease or with another lease", () => {
     const bench = leased();
     bench.put("freed", "a");
     bench.put("moved", "a");
@@ -77,7 +77,7 @@ describe("the end of a lease", () => {
     expect(bench.keys()).toEqual(["freed"]);
   });
 
-  test("comes for many in the order of their ends, then of their ids, each at a revision of its own", () => {
+  test("processes leases by expiry time, then by id, each at its own revision", () => {
     const model = new ModelStore();
     const bench = new LeaseBench({ base: model });
     const grant = (name: string): void => {
@@ -96,8 +96,8 @@ describe("the end of a lease", () => {
   });
 });
 
-describe("many at once", () => {
-  test("100,000 leases end in several batches, each of which wants the next one at once", () => {
+describe("expiring or revoking leases in bulk", () => {
+  test("100,000 leases expire over several batches, each of which requests the next immediately", () => {
     const bench = new LeaseBench();
     const count = 100_000;
     bench.batch(0, () => {
@@ -116,7 +116,7 @@ describe("many at once", () => {
     expect(bench.leases.wakeMs).toBeNull();
   });
 
-  test("a lease with many keys ends in pieces; it cannot be kept or used after the first, and a restart changes nothing", () => {
+  test("a lease with many keys expires in chunks, is unusable after the first, and continues after a restart", () => {
     const base = new NewestStore();
     const bench = new LeaseBench({ base });
     const count = 2 * ENDED_MAX + 100;
@@ -144,7 +144,7 @@ describe("many at once", () => {
     bench.batch(0, () => expect(bench.grant("a", 5)).toMatchObject({ type: "leaseGranted" }));
   });
 
-  test("a revocation deletes 10,000 keys itself, and the others follow", () => {
+  test("a revocation deletes 10,000 keys immediately and the rest at the end of the batch", () => {
     const base = new NewestStore();
     const bench = new LeaseBench({ base });
     bench.batch(0, () => {
@@ -158,7 +158,7 @@ describe("many at once", () => {
     expect(bench.state.entries.size).toBe(1);
   });
 
-  test("a client can revoke leases with many keys only in several batches", () => {
+  test("a client gets BUSY for its third revocation of 10,000 keys in one batch", () => {
     const bench = new LeaseBench();
     const names = ["a", "b", "c"];
     bench.batch(0, () => {
@@ -174,7 +174,7 @@ describe("many at once", () => {
     expect(bench.keys()).toEqual([]);
   });
 
-  test("names of keys are bounded, too: long ones end in smaller pieces", () => {
+  test("long key names make an expiring lease delete its keys in smaller chunks", () => {
     const base = new NewestStore();
     const bench = new LeaseBench({ base });
     const long = "x".repeat(4_000);
@@ -188,8 +188,8 @@ describe("many at once", () => {
   });
 });
 
-describe("who may do what", () => {
-  test("only its client, and clients with all rights, may keep, revoke, see or use a lease", () => {
+describe("lease permissions and limits", () => {
+  test("only the owner and clients with all rights may renew, revoke, inspect or attach a lease", () => {
     const bench = leased();
     const bob = { client: BOB, allRights: false };
     const keep: LeaseCommand = { type: "keepLeases", ids: [idOf("mine"), idOf("a")] };
@@ -212,7 +212,7 @@ describe("who may do what", () => {
     });
   });
 
-  test("there is a bound for each client, and one for all; an ended lease makes room", () => {
+  test("leases are limited per client and in total, and an expired lease frees its slot", () => {
     const bench = new LeaseBench({ limits: { leasesMax: 3, leasesPerClientMax: 2 } });
     const granted = expect.objectContaining({ type: "leaseGranted" });
     bench.batch(0, () => {
@@ -227,8 +227,8 @@ describe("who may do what", () => {
   });
 });
 
-describe("commands", () => {
-  test("wrong arguments are refused", () => {
+describe("lease commands", () => {
+  test("reject an out-of-range TTL, a zero or duplicate id, and an unknown lease", () => {
     const bench = leased();
     const grant = (seconds: number, lease: Uint8Array | null = null) =>
       bench.run({ type: "grantLease", id: lease, seconds });
@@ -240,7 +240,7 @@ describe("commands", () => {
     expect(bench.revoke("b")).toEqual(refusal("LEASE_NOT_FOUND"));
   });
 
-  test("a chosen id is new, also after a restart, and never one that a client has taken", () => {
+  test("assign ids that are never reused, even after a restart, and skip ids that clients chose", () => {
     const bench = new LeaseBench();
     const chosen = (): string =>
       latin1(bench.result(bench.run({ type: "grantLease", id: null, seconds: 5 }), "leaseGranted").id);
@@ -255,13 +255,13 @@ describe("commands", () => {
     bench.batch(0, () => expect(chosen()).toBe(number(4)));
   });
 
-  test("an id that is named twice is kept once, and one that is gone counts as 0", () => {
+  test("renew a lease that is listed twice only once, and return TTL 0 for a missing one", () => {
     const bench = leased();
     bench.batch(1_000, () => expect(bench.keep(["a", "b", "a"])).toEqual([10, 0, 10]));
     expect(bench.names()).toHaveLength(2);
   });
 
-  test("when the reply is full, larger answers are refused and nothing is kept", () => {
+  test("get BUSY when the reply is full, and renew nothing", () => {
     const bench = leased();
     bench.pass(3);
     bench.replyFull = true;
@@ -275,7 +275,7 @@ describe("commands", () => {
     expect(bench.show("a").lease.leftMs).toBe(7_000);
   });
 
-  test("the keys of a lease, and all leases, come in pages", () => {
+  test("paginate the keys of a lease and the list of all leases", () => {
     const bench = new LeaseBench();
     bench.allRights = true;
     bench.batch(0, () => {
@@ -304,8 +304,8 @@ describe("commands", () => {
   });
 });
 
-describe("entries", () => {
-  test("a damaged one is found when the state is loaded", () => {
+describe("stored lease entries", () => {
+  test("are rejected on load if they are corrupt, duplicated or missing", () => {
     const bench = leased();
     const [clock, name] = bench.names() as [string, string];
     const value = bench.state.get(name) as Uint8Array;
@@ -321,7 +321,7 @@ describe("entries", () => {
     expect(() => bench.restart()).toThrow("lacks the lease of a key");
   });
 
-  test("without leases nothing is written", () => {
+  test("are not written while no lease exists", () => {
     const bench = new LeaseBench();
     bench.pass(3);
     expect(bench.names()).toEqual([]);

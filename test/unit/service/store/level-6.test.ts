@@ -1,4 +1,4 @@
-/** What level 6 changes in the store: its limits, a raised revision, and history that ends without further writes. */
+/** What level 6 changes in the store: its limits, raiseRevision, and history that expires without further writes. */
 import { describe, expect, test } from "vitest";
 import { EMPTY, utf8 } from "../../../../protocol/base/bytes.ts";
 import { FRAME_BYTES_MAX, RAISED_REVISION_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
@@ -28,8 +28,8 @@ function idle(replica: Raised, seconds: number): number {
   return batches;
 }
 
-describe("limits", () => {
-  test("a value has up to 1.5 MiB", () => {
+describe("store limits at level 6", () => {
+  test("a value may have up to 1.5 MiB", () => {
     const replica = new Raised(6);
     expect(replica.run(sized("a", VALUE_BYTES_MAX))).toMatchObject([{ type: "written" }]);
     expect(replica.run(txn([], [sized("b", VALUE_BYTES_MAX)]))).toMatchObject([{ type: "txn" }]);
@@ -39,7 +39,7 @@ describe("limits", () => {
     expect(found?.type === "found" && found.value.length).toBe(VALUE_BYTES_MAX);
   });
 
-  test.each([0, 1, 2, 5])("at level %i, a longer value gets the answers of the released replicas", (level) => {
+  test.each([0, 1, 2, 5])("at level %i, a value above 1 MiB gets the same errors as in earlier releases", (level) => {
     const replica = new Raised(level);
     const decoded = MIB + 64 * 1024;
     const message = `the value has ${decoded} bytes; at most ${MIB} are allowed`;
@@ -68,7 +68,7 @@ describe("limits", () => {
         ),
     ],
     [
-      "64 inner transactions of 64 puts",
+      "64 nested transactions of 64 puts",
       () =>
         txn(
           [],
@@ -80,7 +80,7 @@ describe("limits", () => {
           ),
         ),
     ],
-    ["16 levels", () => nested(16)],
+    ["16 levels of nesting", () => nested(16)],
   ])("a transaction with %s needs level 6", (_, make) => {
     const [earlier, replica] = [new Raised(5), new Raised(6)];
     for (const each of [earlier, replica]) each.run(sized("large", 50_000));
@@ -88,7 +88,7 @@ describe("limits", () => {
     expect(replica.run(make())).toMatchObject([{ type: "txn", succeeded: true }]);
   });
 
-  test("a reply fits a frame, and a transaction that does not fit it changes nothing", () => {
+  test("a transaction whose results would overflow the reply frame is refused and changes nothing", () => {
     const replica = new Raised(6);
     replica.run(sized("large", MIB));
     const reads = (count: number) => many(count, () => get("large"));
@@ -102,7 +102,7 @@ describe("limits", () => {
     expect(replica.run(txn([], reads(8)))).toMatchObject([{ code: "TXN_TOO_LARGE" }]);
   });
 
-  test("results without any operation count for the frame, too, and inner results are paid for", () => {
+  test("results of empty transactions count towards the frame limit, and nested results are charged", () => {
     const replica = new Raised(6);
     replica.run(sized("large", 1500 * 1024));
     const reads = txn(
@@ -121,7 +121,7 @@ describe("limits", () => {
     expect(costOf(txn([], [txn([], [reads])]))).toBeGreaterThan(2 * (costOf(reads) ?? Number.NaN));
   });
 
-  test("one revision has no more changes than released clients can watch", () => {
+  test("a transaction is refused if it has more changes than older clients can watch in one revision", () => {
     const replica = new Raised(6);
     for (let part = 0; part < 4; part++) replica.run(...many(8_192, (at) => put(`k${part}/${at}`, "")));
     const puts = many(2, (i) =>
@@ -135,8 +135,8 @@ describe("limits", () => {
   });
 });
 
-describe("a raised revision", () => {
-  test.each([0, 2])("ends the history and survives a restart, with %i keys", (keys) => {
+describe("raiseRevision", () => {
+  test.each([0, 2])("compacts the history and survives a restart, with %i keys", (keys) => {
     const replica = new Raised(6);
     for (let at = 0; at < keys; at++) replica.run(put(`k${at}`, "old"), put(`k${at}`, "new"));
     const revision = 2 ** 40;
@@ -150,7 +150,7 @@ describe("a raised revision", () => {
     expect(replica.run({ type: "history" })).toMatchObject([{ revision: revision + 1, oldest: revision }]);
   });
 
-  test("never goes back, and leaves room for later changes", () => {
+  test("never lowers the revision, and rejects one above the maximum", () => {
     const replica = new Raised(6);
     expect(replica.run({ type: "raiseRevision", revision: 0 })).toEqual([{ type: "compacted", oldest: 0 }]);
     replica.run(put("a", ""), put("a", ""), put("a", ""));
@@ -163,7 +163,7 @@ describe("a raised revision", () => {
   });
 });
 
-describe("without further writes", () => {
+describe("history cleanup on an idle store", () => {
   function deleted(level: number): Raised {
     const replica = new Raised(level);
     replica.run(...many(3_000, (at) => put(`k${at}`, "v")));
@@ -174,7 +174,7 @@ describe("without further writes", () => {
   test.each([
     [5, 6_000],
     [6, 0],
-  ])("at level %i, %i entries are left of keys that were deleted and compacted", (level, left) => {
+  ])("at level %i, leaves %i entries of keys that were deleted and compacted", (level, left) => {
     const replica = deleted(level);
     replica.run({ type: "compact", revision: 3_001 });
     idle(replica, 40);
@@ -183,7 +183,7 @@ describe("without further writes", () => {
     expect(replica.run(put("next", ""))).toMatchObject([{ modRevision: 3_002 }]);
   });
 
-  test("a compaction counts for the disk only when its entries are removed", () => {
+  test("counts a compaction as freed disk space only once its entries are removed", () => {
     const replica = deleted(6);
     replica.run({ type: "compact", revision: 3_001 });
     replica.batch([], replica.nowMs + 40_000);
@@ -192,7 +192,7 @@ describe("without further writes", () => {
     expect(replica.executor.space).toMatchObject({ compactions: 1, currentBytes: 0 });
   });
 
-  test("the history ends when its time is over, and not before", () => {
+  test("removes changes when the retention time has passed, and not before", () => {
     const replica = deleted(6);
     expect(idle(replica, 3_599)).toBe(0);
     expect(changeEntries(replica)).toBe(6_000);

@@ -1,6 +1,6 @@
 /**
- * A store in memory that keeps every version, for tests of what is built on `Store & StoreHistory`. It is written to be obviously right,
- * not to be fast, and checks that callers keep the contract.
+ * An in-memory store that keeps every version, for tests of code built on `Store & StoreHistory`. It favours simplicity
+ * over speed, and asserts that callers follow the contract.
  */
 import { copyOf } from "../../../../protocol/base/bytes.ts";
 import { assert } from "../../../../protocol/base/errors.ts";
@@ -31,7 +31,7 @@ export class ModelStore implements Store, StoreHistory {
     return this.#compacted;
   }
 
-  /** Forgets what was before this revision, so that it is the oldest one that can be read. */
+  /** Makes this revision the oldest readable one. */
   compact(revision: number): void {
     assert(revision >= this.#compacted && revision <= this.#revision, "this revision can be read");
     this.#compacted = revision;

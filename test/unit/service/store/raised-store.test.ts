@@ -1,4 +1,4 @@
-/** The key-value service at level 2, through an executor: what clients of older commands see, the UPGRADE, HISTORY, and damage. */
+/** The key-value service at level 2, through an executor: older commands, the UPGRADE, HISTORY, and corruption. */
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { EMPTY, hex, utf8 } from "../../../../protocol/base/bytes.ts";
@@ -87,7 +87,7 @@ test("older commands get the same answers at level 2, from the UPGRADE on and af
 });
 
 describe("the UPGRADE to level 2", () => {
-  test("leaves what was written before as it is, and later changes get entries of their own", () => {
+  test("leaves existing entries unchanged, and stores later changes as separate entries", () => {
     const at = bench();
     at.one(request({ sequence: 1, commands: [put("a", "1"), put("b", "1"), put("b", "2")] }));
     at.write();
@@ -105,7 +105,7 @@ describe("the UPGRADE to level 2", () => {
     expect([names(at, "t").length, names(at, "v").length]).toEqual([1, 1]);
   });
 
-  test("below it nobody has further entries, and they count as damage", () => {
+  test("is required for history entries: level 1 writes none and rejects them as corrupt", () => {
     const at = bench();
     at.one(request());
     at.write();
@@ -114,7 +114,7 @@ describe("the UPGRADE to level 2", () => {
     expect(() => at.executor.load(name, EMPTY)).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 
-  test("a service that knows no further entries refuses them when they are loaded", () => {
+  test("does not let a custom service load history entries that it does not support", () => {
     const service: Service = { load: () => undefined, execute: () => EMPTY, query: () => null };
     const store = new Map([["mlevel", Uint8Array.of(0, 0, 0, 2)]]).set("v", EMPTY);
     const open = (): Bench => new Bench({ levelNewest: 2, store, service: () => service });
@@ -122,14 +122,14 @@ describe("the UPGRADE to level 2", () => {
   });
 });
 
-describe("HISTORY", () => {
+describe("a HISTORY statement", () => {
   const stateOf = (service: KvService | undefined) => {
     const answer = service?.query(encodeStoreCommand({ type: "history" }));
     return answer && decodeStoreResult(answer);
   };
   const retention: Retention = { seconds: 60, changes: 2, bytes: 1000 };
 
-  test("sets how much is kept, also after a restart", () => {
+  test("sets the retention limits, which survive a restart", () => {
     let service: KvService | undefined;
     const store = new Map([["mlevel", Uint8Array.of(0, 0, 0, 2)]]);
     const make = (...given: ConstructorParameters<typeof KvService>): KvService => {
@@ -148,7 +148,7 @@ describe("HISTORY", () => {
     expect(names(at, "l").length).toBe(3);
   });
 
-  test("is no statement below level 2, and other bytes are refused", () => {
+  test("is rejected as unknown below level 2, and as invalid with a malformed or out-of-range body", () => {
     const at = bench();
     const message = "the bytes are no statement";
     expect(order(at, encodeRetention(retention))).toEqual({ type: "refused", code: "INVALID_ARGUMENT", message });
@@ -160,7 +160,7 @@ describe("HISTORY", () => {
   });
 });
 
-describe("entries that are not as they were written are damage", () => {
+describe("the level 2 store reports STORAGE_DAMAGED", () => {
   function written(): Bench {
     const at = bench();
     at.one(request({ sequence: 1, commands: [put("a", "old"), put("b", "old")] }));
@@ -175,7 +175,7 @@ describe("entries that are not as they were written are damage", () => {
     return at;
   }
 
-  test.each(["ka", "kb", "l", "t", "v"])("one that begins with %s is missing", (start) => {
+  test.each(["ka", "kb", "l", "t", "v"])("if an entry with the prefix %s is missing", (start) => {
     const at = written();
     const [name = ""] = names(at, start);
     expect(at.store.delete(name)).toBe(true);
@@ -186,7 +186,7 @@ describe("entries that are not as they were written are damage", () => {
     expect(next).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 
-  test("a deleted one has returned", () => {
+  test("if a deleted entry reappears", () => {
     const at = written();
     const [former = ""] = names(at, "v");
     const value = at.store.get(former) as Uint8Array;
@@ -196,7 +196,7 @@ describe("entries that are not as they were written are damage", () => {
     expect(() => at.restart()).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 
-  test("a value that the disk does not return is reported when it is read", () => {
+  test("if a value is missing from the disk when it is read", () => {
     const at = written();
     for (const name of names(at, "l")) at.store.delete(name);
     const read = (): unknown => resultsOf(at.one(request({ sequence: 3, commands: [get("a")] })));

@@ -34,7 +34,7 @@ function fill(bench: Bench, keys: number, value: (index: number) => Uint8Array =
   return writes.map(({ key }) => key);
 }
 
-test("a key is read as it was at each revision, and 0 is the newest", () => {
+test("getAt returns a key's value at any revision, where 0 means the current one", () => {
   const bench = written();
   const entry = (revision: number) => bench.execute(getAt("a", revision)).entry as Plain | null;
   expect([1, 2, 3, 4, 5, 0].map((revision) => entry(revision)?.value ?? null)).toEqual(["1", "2", "2", null, "3", "3"]);
@@ -46,7 +46,7 @@ test("a key is read as it was at each revision, and 0 is the newest", () => {
   expect(bench.execute(getAt("c"))).toEqual({ type: "entryAt", revision: 5, entry: null });
 });
 
-test("a range and a count are read as they were, too", () => {
+test("rangeAt and count return the keys that existed at the given revision", () => {
   const bench = written();
   const keys = (revision: number) =>
     (bench.execute(rangeAt("", null, { revision })).entries as Plain[]).map(({ key }) => key);
@@ -54,7 +54,7 @@ test("a range and a count are read as they were, too", () => {
   expect([1, 3, 4, 0].map((revision) => bench.execute(count("", null, revision)).count)).toEqual([1, 2, 1, 2]);
 });
 
-test("what was compacted is not read, and what is not reached is refused or must be ordered", () => {
+test("a read at a compacted revision fails, and one at a future revision must be ordered and is refused", () => {
   const bench = written();
   bench.store.compact(3);
   for (const read of [
@@ -72,7 +72,7 @@ test("what was compacted is not read, and what is not reached is refused or must
   }
 });
 
-test("the versions of a key are listed from the newest on, in pages", () => {
+test("the versions of a key are listed newest first, in pages", () => {
   const bench = written();
   const listed = (command: KeyCommand) => {
     const { versions: found, more } = bench.execute(command);
@@ -107,9 +107,9 @@ test("the versions of a key are listed from the newest on, in pages", () => {
   expect(bench.execute(versions(""))).toMatchObject({ code: "KEY_EMPTY" });
 });
 
-test("the pages of a range follow each other without a gap, forwards and backwards, whatever ends them", () => {
+test("range pages cover all keys in both directions, whether they end by bytes, limit or keys scanned", () => {
   const bench = new Bench();
-  // Large values end pages by their bytes. Of the other keys most are deleted, so pages end by the keys that were looked at.
+  // Large values end pages by bytes. Most other keys are deleted, so those pages end by the number of keys scanned.
   const all = fill(bench, 25_000, (index) => new Uint8Array(index < 30 ? 20_000 : 0));
   bench.execute(deleteRange(all[100] as string, all[10_100] as string));
   bench.execute(deleteRange(all[10_100] as string, all[20_100] as string));
@@ -133,20 +133,20 @@ test("the pages of a range follow each other without a gap, forwards and backwar
   }
 });
 
-test("one entry always fits a page", () => {
+test("a range page returns one entry even if it exceeds the byte limit", () => {
   const bench = new Bench();
   fill(bench, 2, () => new Uint8Array(1_000_000));
   const page = bench.execute(rangeAt("", null));
   expect([(page.entries as Plain[]).length, page.next]).toEqual([1, "000001"]);
 });
 
-test("a long count goes on where it ended", () => {
+test("a count stops after 100,000 keys and can be resumed from the returned key", () => {
   const bench = new Bench(new ManyKeys(100_001));
   expect(bench.execute(count("", null))).toEqual({ type: "counted", revision: 0, next: "100000", count: 100_000 });
   expect(bench.execute(count("100000", null))).toMatchObject({ next: null, count: 1 });
 });
 
-test("commands that only read are answered without ordering, and others are not", () => {
+test("read-only commands are answered without ordering, and commands that may write are not", () => {
   const bench = written();
   for (const read of [getAt("a"), rangeAt("a", null), count("a", null), versions("a"), txn([], [getAt("a")], [])]) {
     expect(bench.query(read)).toEqual(bench.execute(read));

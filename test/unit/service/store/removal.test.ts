@@ -11,8 +11,8 @@ const LATER_MS = 60_000;
 
 const changesOf = (bench: StoreBench): number => [...bench.disk.keys()].filter((name) => name.startsWith("l")).length;
 
-describe("removal", () => {
-  test("after a compaction waits until the changes are 30 seconds old, so that readers can go on", () => {
+describe("removal of old versions", () => {
+  test("waits after a compaction until the changes are 30 seconds old, so that readers can continue", () => {
     const bench = new StoreBench();
     for (const value of ["1", "2", "3"]) bench.batch([[write("a", value)]]);
     expect(bench.store.compact(3)).toBe(3);
@@ -26,7 +26,7 @@ describe("removal", () => {
     bench.check();
   });
 
-  test("asks for a batch when compacted changes are old enough, and until all of them are removed", () => {
+  test("requests a batch once compacted changes are old enough, and more until all are removed", () => {
     const bench = new StoreBench();
     for (let count = 0; count < 3; count++) bench.batch(Array.from({ length: 1_000 }, () => [write("a", `${count}`)]));
     expect(bench.store.wakeMs).toBeNull();
@@ -43,7 +43,7 @@ describe("removal", () => {
     }
   });
 
-  test("is complete after few batches, whatever was removed before", () => {
+  test("finishes in fewer than five batches after random writes and compactions", () => {
     const random = seeded(5);
     for (let round = 0; round < 50; round++) {
       const bench = new StoreBench();
@@ -61,14 +61,14 @@ describe("removal", () => {
     }
   });
 
-  test("keeps young changes also if the history is kept for less than 30 seconds", () => {
+  test("keeps changes for 30 seconds even if the retention time is shorter", () => {
     const bench = new StoreBench();
     bench.store.retain({ ...DEFAULT_RETENTION, seconds: 0 });
     for (let count = 0; count < 6; count++) bench.batch([[write("a", `${count}`)]], 10_000);
     expect(bench.store.compacted).toBe(2);
   });
 
-  test("from level 4 on, keeps a large deletion for 30 seconds, even if the history should be shorter", () => {
+  test("from level 4 on, keeps a large deletion for 30 seconds even if it exceeds the retention limit", () => {
     const names = Array.from({ length: 200 }, (_, index) => `${index}`);
     const oldestAt = (level: number): number[] => {
       const bench = new StoreBench(level);
@@ -84,7 +84,7 @@ describe("removal", () => {
     expect(oldestAt(4)).toEqual([0, 0, 2]);
   });
 
-  test("from level 4 on, keeps at most 100,000 young changes", () => {
+  test("from level 4 on, keeps at most 100,000 changes under the 30-second minimum", () => {
     const nothing = { get: () => undefined, set: () => undefined, delete: () => undefined };
     const state = { ...nothing, named: nothing };
     const store = new KvStore({ state, level: () => 4, written: () => undefined });
@@ -97,7 +97,7 @@ describe("removal", () => {
     expect(oldest).toEqual([0, 0, 1]);
   });
 
-  test("passes at most 1,000 changes in a batch without changes, and reads keep to the new bound at once", () => {
+  test("processes at most 1,000 changes per empty batch, while reads obey the compaction immediately", () => {
     const bench = new StoreBench();
     for (let round = 0; round < 25; round++) {
       bench.batch(Array.from({ length: 100 }, (_, index) => [write("a", `${round}/${index}`)]));
@@ -106,7 +106,7 @@ describe("removal", () => {
     expect(bench.store.compact(2_400)).toBe(2_400);
     bench.batch([], LATER_MS);
     expect(() => bench.store.find("a", 2_399)).toThrow("only kept revisions are read");
-    // Each change that is passed removes the version before it, and the first one has none.
+    // Each processed change removes the version before it, and the first one has none.
     const left = [1_501, 501, 101, 101];
     for (const count of left) {
       expect(changesOf(bench)).toBe(count);
@@ -118,7 +118,7 @@ describe("removal", () => {
     }
   });
 
-  test("never removes a revision in part", () => {
+  test("never removes only part of a revision", () => {
     const bench = new StoreBench();
     const all = (value: string | null) => Array.from({ length: 1_500 }, (_, index) => write(`${index}`, value));
     bench.batch([all("1"), all("2"), [write("last", "1")]]);
@@ -131,13 +131,13 @@ describe("removal", () => {
     expect(bench.store.size).toBe(1_501);
   });
 
-  test("frees the memory of deleted keys once their deletion is passed, but keeps the newest change", () => {
+  test("frees the memory of deleted keys, but keeps the store's newest change", () => {
     const bench = new StoreBench();
     const before = bench.store.heldBytes;
     bench.batch([[write("a", "1")], [write("a", null)]]);
     bench.store.compact(2);
     bench.batch([], LATER_MS);
-    // The deletion tells the store revision, so it stays, and with it the version that it replaced.
+    // The store revision is derived from the deletion, so it stays, along with the version that it replaced.
     expect([bench.store.size, bench.store.holds("a"), changesOf(bench)]).toEqual([0, true, 2]);
     bench.restart();
     expect(bench.store.revision).toBe(2);
@@ -150,7 +150,7 @@ describe("removal", () => {
     expect(bench.store.heldBytes - before).toBeLessThan(200);
   });
 
-  test("goes by batch time: what is older than the bound, to 10 seconds", () => {
+  test("drops changes older than the retention time, by batch time and with 10-second granularity", () => {
     const bench = new StoreBench();
     bench.store.retain({ ...DEFAULT_RETENTION, seconds: 60 });
     for (let count = 0; count < 12; count++) bench.batch([[write("a", `${count}`)]], 10_000);
@@ -164,7 +164,7 @@ describe("removal", () => {
   });
 });
 
-describe("reading", () => {
+describe("reading old versions", () => {
   test("finds each of many versions of one key, also after removals and a restart", () => {
     const bench = new StoreBench();
     const versions = 3_000;
@@ -178,7 +178,7 @@ describe("reading", () => {
     }
   });
 
-  test("a caller can also count the keys that did not exist. At the newest revision the store does not examine them", () => {
+  test("scanAll includes absent keys at older revisions, but skips deleted keys at the current one", () => {
     const bench = new StoreBench();
     bench.batch([[write("a", "1"), write("b", "1")], [write("a", null)]]);
     const seen = (at: number) => [...bench.store.scanAll(EVERY_KEY, at)].map(([key, version]) => `${key}${!!version}`);
@@ -193,7 +193,7 @@ describe("reading", () => {
   });
 });
 
-test("entries of leases are kept with the store", () => {
+test("lease entries written through the store survive a restart, and deleted ones stay deleted", () => {
   const bench = new StoreBench();
   bench.store.named.set("o1", utf8("a lease"));
   bench.store.named.set("o2", utf8("another"));

@@ -61,7 +61,7 @@ const batches = fc.array(
   { minLength: 1, maxLength: 25, size: "max" },
 );
 
-test.each([2, 6])("answers and state do not depend on restarts and groups, at level %i", (level) => {
+test.each([2, 6])("results and state do not depend on when a replica flushes or restarts, at level %i", (level) => {
   fc.assert(
     fc.property(batches, (all) => {
       const open = () => new Bench({ levelNewest: level, store: new Map([["mlevel", Uint8Array.of(0, 0, 0, level)]]) });

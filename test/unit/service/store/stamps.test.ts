@@ -50,8 +50,8 @@ const leased = (key: string, lease: Uint8Array): StoreCommand => ({
 const resultIn = (results: Uint8Array | null | undefined) =>
   decodeStoreResult(decodeResults(results ?? EMPTY)[0] as Uint8Array);
 
-/** Such as `alice 5`: the writer, and the milliseconds since the start. */
-function told(wire: WireStamp): string {
+/** Formats a stamp like `alice 5`: the writer, and the milliseconds since the start. */
+function stampText(wire: WireStamp): string {
   const stamp = stampIn(wire);
   if (!stamp) return "none";
   const writer = stamp.writer === ALICE ? "alice" : stamp.writer === BOB ? "bob" : stamp.writer && hex(stamp.writer);
@@ -86,9 +86,9 @@ class Cluster extends Bench {
 
   stamps(command: StoreCommand): string[] {
     const result = this.ask(stamped(command));
-    if (result?.type === "stampedEntryAt") return result.entry ? [told(result.entry)] : [];
-    if (result?.type === "stampedPageAt") return result.entries.map(told);
-    if (result?.type === "stampedVersions") return result.versions.map(told);
+    if (result?.type === "stampedEntryAt") return result.entry ? [stampText(result.entry)] : [];
+    if (result?.type === "stampedPageAt") return result.entries.map(stampText);
+    if (result?.type === "stampedVersions") return result.versions.map(stampText);
     throw new Error(JSON.stringify(result));
   }
 
@@ -128,8 +128,8 @@ class Cluster extends Bench {
   }
 }
 
-describe("a change", () => {
-  test("of each kind has the stamp of its request, also after a restart", () => {
+describe("a change's stamp (writer and time)", () => {
+  test("matches the request for every kind of write, also after a restart", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.batch([cluster.requestOf(ALICE, put("a", "1")), cluster.requestOf(BOB, put("a", "2"))], START_MS + 1);
     cluster.run(2, BOB, remove("a"));
@@ -145,7 +145,7 @@ describe("a change", () => {
     }
   });
 
-  test("by the end of a lease has no writer, and by its revocation the client that revoked it", () => {
+  test("has no writer for a lease expiry, and names the revoking client for a revocation", () => {
     const cluster = Cluster.at(LEVEL_6);
     const [ends, revoked] = [cluster.grant(0), cluster.grant(0)];
     cluster.run(1, ALICE, txn([], [leased("ends", ends), leased("revoked", revoked)]));
@@ -155,7 +155,7 @@ describe("a change", () => {
     expect(cluster.stamps(versions("revoked"))).toEqual(["bob 2", "alice 1"]);
   });
 
-  test("keeps its stamp when the rest of its transaction is removed", () => {
+  test("is kept when the rest of its transaction is trimmed from the history", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, txn([], [put("a", "1"), put("b", "1")]));
     cluster.run(2, BOB, put("a", "2"));
@@ -165,7 +165,7 @@ describe("a change", () => {
     expect(cluster.stamps(rangeAt("", "z"))).toEqual(["bob 2", "alice 1"]);
   });
 
-  test("has its stamp before the value, counted in the size of the store", () => {
+  test("is stored before the value and counts towards the history size", () => {
     const [before, stamps] = [Cluster.at(LEVEL_5), Cluster.at(LEVEL_6)] as const;
     for (const cluster of [before, stamps]) cluster.run(0, ALICE, put("a", "1"));
     expect(stamps.history.kept?.bytes).toBe((before.history.kept?.bytes ?? 0) + STAMP_BYTES);
@@ -178,7 +178,7 @@ describe("a change", () => {
     ]);
   });
 
-  test("whose stamp is cut is malformed", () => {
+  test("is rejected as malformed if it is truncated", () => {
     const stamp = writeStamp(new Writer(), 2 ** 48 - 1, BOB).finish();
     const entry = writeChange(
       new Writer(),
@@ -192,8 +192,8 @@ describe("a change", () => {
   });
 });
 
-describe("below level 6", () => {
-  test("nothing is stamped, and the commands are none", () => {
+describe("stamps (writer and time) below level 6", () => {
+  test("are not recorded, and the stamp commands are unknown", () => {
     const cluster = Cluster.at(LEVEL_5);
     cluster.run(1, ALICE, put("old", "1"));
     const commands: StoreCommand[] = [{ type: "now" }, stamped(getAt("old")), { type: "name", client: bytesOf(BOB) }];
@@ -204,7 +204,7 @@ describe("below level 6", () => {
     expect(cluster.stamps(versions("old"))).toEqual(["bob 3", "none"]);
   });
 
-  test("a state with stamps is damaged", async () => {
+  test("are rejected as corrupt when the state is loaded", async () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, put("a", "1"));
     const refounded = await cluster.refounded(LEVEL_6);
@@ -213,7 +213,7 @@ describe("below level 6", () => {
 });
 
 describe("the time of a revision", () => {
-  test("is that of the first batch at level 6 for the revision that this batch finds", () => {
+  test("is the time of the first level 6 batch, for the last revision written before the upgrade", () => {
     const cluster = Cluster.at(LEVEL_5);
     cluster.run(1, ALICE, put("a", "1"));
     cluster.run(2, ALICE, put("a", "2"));
@@ -225,7 +225,7 @@ describe("the time of a revision", () => {
     expect([1, 2, 3, 4].map((revision) => cluster.timeOf(revision))).toEqual([null, 7, 9, null]);
   });
 
-  test("stays known for the newest one when its change is removed, and for the oldest one", () => {
+  test("stays known for the newest and the oldest revision after the history is trimmed", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, put("a", "1"));
     cluster.run(2, ALICE, remove("a"));
@@ -237,7 +237,7 @@ describe("the time of a revision", () => {
     expect([cluster.history.compacted, cluster.timeOf(3)]).toEqual([3, 2 * HOURS_2]);
   });
 
-  test("is that of the batch for a raised one", () => {
+  test("is the batch time for a revision set by raiseRevision", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, put("a", "1"));
     cluster.run(5, ALICE, { type: "raiseRevision", revision: 100 });
@@ -246,7 +246,7 @@ describe("the time of a revision", () => {
     expect(cluster.timeOf(100)).toBe(5);
   });
 
-  test("cannot be lost unnoticed", () => {
+  test("has a stored entry whose loss is detected as corruption", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.batch([], START_MS);
     cluster.restart();
@@ -255,8 +255,8 @@ describe("the time of a revision", () => {
   });
 });
 
-describe("founding from a snapshot", () => {
-  test("keeps stamps, also a second time, and dates the new revision", async () => {
+describe("founding a cluster from a snapshot", () => {
+  test("preserves each key's writer and time, even twice in a row, and timestamps the new revision", async () => {
     const old = Cluster.at(LEVEL_5);
     old.run(1, ALICE, put("a", "1"));
     old.setLevel(LEVEL_6);
@@ -275,7 +275,7 @@ describe("founding from a snapshot", () => {
     });
   });
 
-  test("drops them for a charter below level 6, which could not load them", async () => {
+  test("drops the stamps if the new cluster is below level 6 and could not load them", async () => {
     const old = Cluster.at(LEVEL_6);
     old.run(1, ALICE, put("a", "1"));
     expect((await old.refounded(LEVEL_6, LEVEL_5)).ask(getAt("a"))).toMatchObject({
@@ -285,7 +285,7 @@ describe("founding from a snapshot", () => {
 });
 
 describe("a stamped read", () => {
-  test("needs the rights of its command, and waits for its revision", () => {
+  test("needs the same rights as the wrapped read, and is refused for a future revision", () => {
     const { accessRules } = new KvService(new Map(), () => LEVEL_6);
     const access = accessRules.access(encodeStoreCommand(stamped(rangeAt("a", "b"))));
     expect(access).toEqual({ reads: [{ from: "a", to: "b" }], writes: [] });
@@ -295,7 +295,7 @@ describe("a stamped read", () => {
     expect(cluster.run(1, BOB, stamped(watchOf()))).toEqual(NO_COMMAND);
   });
 
-  test("counts stamps, and the values that it reads for them, in the size of a page", () => {
+  test("counts the stamps, and the values read to get them, towards the page size", () => {
     const cluster = Cluster.at(LEVEL_6);
     const small = Array.from({ length: 7_000 }, (_, at) => put(`k${1_000 + at}`, ""));
     for (let at = 0; at < small.length; at += 1_000) cluster.run(1, ALICE, txn([], small.slice(at, at + 1_000)));
@@ -306,7 +306,7 @@ describe("a stamped read", () => {
 });
 
 describe("a stamped watch", () => {
-  test("gets the stamp with the first change of each revision that it wants, and shares no report with a plain one", () => {
+  test("gets a stamp with the first matching change of each revision, while a plain watch gets none", () => {
     const cluster = Cluster.at(LEVEL_6);
     cluster.run(1, ALICE, txn([], [put("a", "1"), put("b", "1"), put("c", "1")]));
     cluster.run(2, BOB, remove("b"));
@@ -318,7 +318,7 @@ describe("a stamped watch", () => {
     bench.settle();
     expect(plain.results).toMatchObject([{ type: "changes" }]);
     const changes = reader.results.flatMap((result) => (result.type === "stampedChanges" ? result.changes : []));
-    expect(changes.map((change) => `${latin1(change.key)} ${told(change)}`)).toEqual([
+    expect(changes.map((change) => `${latin1(change.key)} ${stampText(change)}`)).toEqual([
       "b alice 1",
       "c none",
       "b bob 2",
@@ -327,7 +327,7 @@ describe("a stamped watch", () => {
     expect(bench.receive(reader, stamped(watch))).toBeNull();
   });
 
-  test("gets the largest deletion in one frame", () => {
+  test("fits the largest possible range deletion into one frame", () => {
     const stamp = () => ({ timeMs: START_MS, writer: ALICE });
     const revision = 2 ** 40;
     const changes = Array.from({ length: RANGE_DELETED_KEYS_MAX }, (_, at) => {
@@ -342,9 +342,9 @@ describe("a stamped watch", () => {
   });
 });
 
-test("a listener is told of the stored changes, and then of the new ones", () => {
+test("a store listener receives the stored changes at startup, and then the new ones", () => {
   const cluster = Cluster.at(1);
-  const heard: string[] = [];
+  const received: string[] = [];
   const listening = () =>
     new Cluster({
       store: new Map(cluster.store),
@@ -354,7 +354,7 @@ test("a listener is told of the stored changes, and then of the new ones", () =>
           wants: (key) => key !== "other",
           changed: (change) => {
             const value = change.version ? latin1(change.version.value()) : "-";
-            heard.push(`${change.key}=${value}${change.stamp?.()?.writer === BOB ? " by bob" : ""}`);
+            received.push(`${change.key}=${value}${change.stamp?.()?.writer === BOB ? " by bob" : ""}`);
           },
         });
         return service;
@@ -369,10 +369,10 @@ test("a listener is told of the stored changes, and then of the new ones", () =>
     request({ client: BOB, session: START_MS + 1, commands: [encodeStoreCommand(put("c", "3"))] }),
     START_MS + 3,
   );
-  expect(heard).toEqual(["a=1", "b=2 by bob", "a=- by bob", "c=3 by bob"]);
+  expect(received).toEqual(["a=1", "b=2 by bob", "a=- by bob", "c=3 by bob"]);
 });
 
-test("the name of a client is the present one, also when the old one was cached", () => {
+test("the name command returns a client's current name, even if the old one was cached", () => {
   const bench = new Governed({ level: LEVEL_6, names: [{ key: bytesOf(BOB), name: "bob/old" }] });
   const commands = [encodeStoreCommand({ type: "name", client: bytesOf(BOB) })];
   const name = () => resultIn(bench.executor.query(request({ commands }))?.result);

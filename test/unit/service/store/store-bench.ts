@@ -1,4 +1,4 @@
-/** A store on a Map for a disk, batch by batch, beside a model that keeps every version of every key. */
+/** A store with a Map as its disk, run batch by batch and compared with a model that keeps every version. */
 import { expect } from "vitest";
 import { hex, utf8 } from "../../../../protocol/base/bytes.ts";
 import type { NamedEntries, ServiceState } from "../../../../server/service/contract.ts";
@@ -70,7 +70,7 @@ export class StoreBench {
     return new KvStore({ state, level: () => this.level, written: (key) => this.written.push(key) });
   }
 
-  /** Starts again from what is stored. */
+  /** Restarts from the stored entries. */
   restart(): void {
     const { seconds, changes, bytes } = this.store.state();
     this.store = this.#open();
@@ -132,11 +132,11 @@ export class StoreBench {
         expect(shown(store.find(key, revision))).toBe(state.get(key)?.text ?? "deleted");
       }
     }
-    const told = [...store.changes(store.compacted)].map(textOf);
+    const actual = [...store.changes(store.compacted)].map(textOf);
     const made = this.changes.flatMap((changes, revision) =>
       changes.map(([key, text]) => ({ revision, line: `${revision} ${key} ${text}` })),
     );
-    expect(told).toEqual(made.filter(({ revision }) => revision > store.compacted).map(({ line }) => line));
+    expect(actual).toEqual(made.filter(({ revision }) => revision > store.compacted).map(({ line }) => line));
   }
 
   /** The changes of one key that can still be read, newest first, as the model has them. */
@@ -153,7 +153,7 @@ export class StoreBench {
     return lines;
   }
 
-  /** The same as the store has them. */
+  /** The same changes according to the store. */
   changesOf(key: string, below = this.store.revision + 1): string[] {
     return [...this.store.changesOf(key, below)].map(textOf);
   }

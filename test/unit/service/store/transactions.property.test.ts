@@ -1,6 +1,6 @@
 /**
- * Random transactions, nested and with ranges, against a direct interpretation (interpreter.ts). Keys are few, so that operations often
- * meet each other.
+ * Random transactions, nested and with ranges, compared with a reference interpreter (interpreter.ts). There are few
+ * keys, so that operations often overlap.
  */
 import fc from "fast-check";
 import { expect, test } from "vitest";
@@ -77,14 +77,14 @@ const alone = operation.filter((step): step is Exclude<Leaf, { type: "put" | "ge
   ["set", "deleteRange", "getAt", "rangeAt", "count"].includes(step.type),
 );
 
-/** With them every run begins, so that there is something to compare and to read. */
+/** Every run starts with these writes, so that there is something to compare and to read. */
 const FIRST = [set("a", "1"), set("bb", "2", { lease: lease("l") }), set("a", "2"), set("c", "")];
 
-/** Makes the revision that lies so far back the oldest one that can be read. */
+/** Compacts up to `back` revisions before the current one. */
 const compaction = fc.record({ type: constant("compaction" as const), back: fc.nat(1) });
 
 /** A refusal as its code, and a page without the key at which the next one begins. */
-function judged(result: Plain): unknown {
+function normalized(result: Plain): unknown {
   if (result.type === "refused") return result.code;
   if (result.type === "compacted") return result.type;
   if (result.type === "pageAt") {
@@ -92,13 +92,13 @@ function judged(result: Plain): unknown {
     return { ...rest, more: next !== null };
   }
   if (result.type !== "txn") return result;
-  return { ...result, results: (result.results as Plain[]).map(judged) };
+  return { ...result, results: (result.results as Plain[]).map(normalized) };
 }
 
 const LEVELS = [LEVEL_2, LEVEL_4];
 
 test.each(LEVELS)(
-  "level %i: transactions do what a direct interpretation does, and a refused one changes nothing",
+  "level %i: random transactions match a reference interpreter, and a refused one changes nothing",
   (level) => {
     const seen = new Set<unknown>();
     const step = fc.oneof(
@@ -120,10 +120,10 @@ test.each(LEVELS)(
           const command: KeyCommand = step.type === "tree" ? transaction(step) : step;
           const query = bench.query(command);
           const before = bench.store.revision;
-          const result = judged(bench.execute(command));
+          const result = normalized(bench.execute(command));
           expect(result).toEqual(interpreter.execute(step));
           // What can be answered without ordering gives the same, and has changed nothing.
-          if (query) expect([judged(query), before]).toEqual([result, bench.store.revision]);
+          if (query) expect([normalized(query), before]).toEqual([result, bench.store.revision]);
           expect(bench.store.revision).toBe(interpreter.revision);
           seen.add(typeof result === "string" ? result : "executed");
         }
@@ -135,7 +135,7 @@ test.each(LEVELS)(
   },
 );
 
-test("no bytes make execution fail, and a refusal changes nothing", () => {
+test("a transaction with randomly corrupted bytes never throws, and changes nothing if refused", () => {
   let executed = 0;
   const damages = fc.array(fc.tuple(fc.nat(), fc.nat(255)), { minLength: 1, maxLength: 3 });
   fc.assert(
@@ -148,12 +148,12 @@ test("no bytes make execution fail, and a refusal changes nothing", () => {
       const bench = new Bench();
       for (const first of FIRST) bench.execute(first);
       const { revision: before } = bench.store;
-      const isSound = accessOf(command, LEVEL_2) !== null;
+      const isWellFormed = accessOf(command, LEVEL_2) !== null;
       bench.commands.grows(command, "memory");
       bench.query(command);
       expect(bench.store.revision).toBe(before);
       const { type } = bench.execute(command);
-      if (type === "txn") expect(isSound).toBe(true);
+      if (type === "txn") expect(isWellFormed).toBe(true);
       else expect(bench.store.revision).toBe(before);
     }),
     { numRuns: searched(5_000) },

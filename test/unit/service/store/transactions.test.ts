@@ -30,7 +30,7 @@ function benchWith(entries: Readonly<Record<string, string>>): Bench {
 const resultsOf = (result: Plain) => result.results as Plain[];
 const refusedAs = (code: string) => expect.objectContaining({ type: "refused", code });
 
-describe("comparisons", () => {
+describe("transaction comparisons", () => {
   // a was written twice and b once, at revisions 1 to 3. The key c is absent.
   const bench = benchWith({ a: "1", b: "2" });
   bench.execute(set("a", "3", { lease: lease("l") }));
@@ -49,7 +49,7 @@ describe("comparisons", () => {
     expect([holds("b", "lease", "=", ""), holds("b", "lease", ">", "")]).toEqual([true, false]);
   });
 
-  test("an absent key has zeros for numbers and no lease, and fails every comparison of values", () => {
+  test("treat an absent key as revision 0, version 0 and no lease, and fail on its value", () => {
     const relations = ["=", "!=", "<", ">"] as const;
     expect(relations.map((relation) => holds("c", "value", relation, ""))).toEqual([false, false, false, false]);
     expect(relations.map((relation) => holds("c", "version", relation, 0))).toEqual([true, false, false, false]);
@@ -57,7 +57,7 @@ describe("comparisons", () => {
     expect(relations.map((relation) => holds("c", "lease", relation, ""))).toEqual([true, false, false, false]);
   });
 
-  test("a range holds when each of its keys does, and one without keys is like an absent key", () => {
+  test("hold for a range if they hold for every key, and treat an empty range as an absent key", () => {
     expect([holds("a", "modRevision", ">", 1, null), holds("a", "modRevision", ">", 2, null)]).toEqual([true, false]);
     expect([holds("", "value", ">", "1", "b"), holds("", "value", ">", "2", null)]).toEqual([true, false]);
     expect([holds("c", "createRevision", "=", 0, null), holds("c", "value", "!=", "1", null)]).toEqual([true, false]);
@@ -65,14 +65,14 @@ describe("comparisons", () => {
     expect([holds("b", "version", "=", 0, "a"), holds("b", "version", "=", 1, "a")]).toEqual([true, false]);
   });
 
-  test("all of them must hold, and without any the transaction succeeds", () => {
+  test("must all hold for the transaction to succeed, and an empty list succeeds", () => {
     const both = (value: string) => [compare("a", "value", "=", "3"), compare("b", "value", "=", value)];
     expect(bench.execute(txn(both("2"), [])).succeeded).toBe(true);
     expect(bench.execute(txn(both("x"), [])).succeeded).toBe(false);
     expect(bench.execute(txn([], []))).toEqual({ type: "txn", succeeded: true, revision: 3, results: [] });
   });
 
-  test("those of inner transactions are judged before any change", () => {
+  test("in a nested transaction see the state before the outer transaction's writes", () => {
     const inner = txn([compare("a", "value", "=", "3")], [get("a")], [get("b")]);
     const bench = benchWith({ a: "3" });
     const result = bench.execute(txn([], [put("a", "4"), inner]));
@@ -80,8 +80,8 @@ describe("comparisons", () => {
   });
 });
 
-describe("operations", () => {
-  test("run in order, and a read sees what stands before it", () => {
+describe("transaction operations", () => {
+  test("run in order, so a read sees the writes before it", () => {
     const bench = benchWith({ a: "1", b: "2", c: "3" });
     const all = rangeAt("", null, { keysOnly: true });
     const steps = [get("a"), put("a", "4"), get("a"), remove("b"), get("b"), put("bb", "5"), all, count("", "c")];
@@ -100,7 +100,7 @@ describe("operations", () => {
     expect(results[7]).toMatchObject({ count: 2, revision: 4 });
   });
 
-  test("a read at a revision does not see the changes of its transaction", () => {
+  test("do not see the transaction's own writes when reading at an explicit revision", () => {
     const bench = benchWith({ a: "1", b: "2" });
     const results = resultsOf(bench.execute(txn([], [put("a", "3"), getAt("a", 2), getAt("a"), getAt("a", 1)])));
     expect(results.slice(1)).toMatchObject([
@@ -110,7 +110,7 @@ describe("operations", () => {
     ]);
   });
 
-  test("all changes have one revision, the next one, and raise the version by one", () => {
+  test("share one new revision, and increment each written key's version by one", () => {
     const bench = benchWith({ a: "1", b: "2" });
     const inner = txn([], [put("c", "3")]);
     const result = bench.execute(txn([], [put("a", "3"), remove("b"), inner]));
@@ -124,21 +124,21 @@ describe("operations", () => {
     expect([...bench.store.changes(2)].map(({ key }) => key)).toEqual(["a", "b", "c"]);
   });
 
-  test("without a change there is no new revision", () => {
+  test("create no new revision if they change nothing", () => {
     const bench = benchWith({ a: "1" });
     const result = bench.execute(txn([], [get("a"), remove("b"), deleteRange("b", null)]));
     expect(result).toMatchObject({ revision: 1, results: [{}, { type: "absent" }, { deleted: 0 }] });
     expect(bench.store.revision).toBe(1);
   });
 
-  test("only those of the chosen branch run", () => {
+  test("run only in the branch that the comparisons select", () => {
     const bench = benchWith({ a: "1" });
     const command = txn([compare("a", "version", "=", 1)], [put("a", "then")], [put("a", "else")]);
     expect([bench.execute(command).succeeded, bench.entries]).toEqual([true, { a: "then" }]);
     expect([bench.execute(command).succeeded, bench.entries]).toEqual([false, { a: "else" }]);
   });
 
-  test("ranges that are deleted may overlap", () => {
+  test("may delete overlapping ranges", () => {
     const bench = benchWith({ a: "1", b: "2", c: "3" });
     const result = bench.execute(txn([], [remove("b"), deleteRange("a", "c"), deleteRange("", null), remove("a")]));
     expect(resultsOf(result)).toMatchObject([{ type: "deleted" }, { deleted: 1 }, { deleted: 1 }, { type: "absent" }]);
@@ -146,14 +146,14 @@ describe("operations", () => {
   });
 });
 
-describe("a transaction is refused as a whole, and changes nothing,", () => {
+describe("transaction validation", () => {
   const refuses = (code: string, steps: readonly StoreCommand[], failure: readonly StoreCommand[] = []) => {
     const bench = benchWith({ a: "1" });
     expect(bench.execute(txn([], [put("z", "1"), ...steps], failure))).toEqual(refusedAs(code));
     expect([bench.entries, bench.store.revision]).toEqual([{ a: "1" }, 1]);
   };
 
-  test("when a key could be put twice, or put and deleted, in either branch", () => {
+  test("refuses a transaction that could put a key twice, or put and delete it, in either branch", () => {
     const either = (success: StoreCommand, failure: StoreCommand) => txn([], [success], [failure]);
     refuses("DUPLICATE_KEY", [put("b", "1"), put("b", "1")]);
     refuses("DUPLICATE_KEY", [put("b", "1"), set("b", "2")]);
@@ -169,22 +169,23 @@ describe("a transaction is refused as a whole, and changes nothing,", () => {
     refuses("DUPLICATE_KEY", [txn([], [deleteRange("a", "c")]), txn([], [], [txn([], [put("b", "1")])])]);
   });
 
-  test("but two branches of one transaction may write the same key", () => {
+  test("allows the success and failure branches to write the same key", () => {
     const bench = new Bench();
     const inner = txn([compare("a", "version", "=", 0)], [put("a", "1")], [deleteRange("a", "b")]);
     expect(bench.execute(txn([], [inner, put("b", "1")], [put("a", "2")]))).toMatchObject({ succeeded: true });
     expect(bench.entries).toEqual({ a: "1", b: "1" });
   });
 
-  test("when it keeps the value or the lease of an absent key", () => {
+  test("refuses a transaction that tries to keep the value or lease of an absent key", () => {
     refuses("CONFLICT", [set("b", null)]);
     refuses("CONFLICT", [set("b", "1", { lease: null })]);
     refuses("CONFLICT", [txn([], [set("b", null)])]);
   });
 
-  test("when the client has no such lease", () => refuses("LEASE_NOT_FOUND", [set("b", "1", { lease: lease("x") })]));
+  test("refuses a transaction with an unknown lease", () =>
+    refuses("LEASE_NOT_FOUND", [set("b", "1", { lease: lease("x") })]));
 
-  test("when it reads a revision that is not reached, or not kept", () => {
+  test("refuses a transaction that reads a future or compacted revision", () => {
     refuses("FUTURE_REVISION", [getAt("a", 2)]);
     refuses("FUTURE_REVISION", [count("a", "b", 3)]);
     const bench = benchWith({ a: "1", b: "2" });
@@ -193,7 +194,7 @@ describe("a transaction is refused as a whole, and changes nothing,", () => {
     expect(bench.store.revision).toBe(2);
   });
 
-  test("when a key or value of either branch is not allowed", () => {
+  test("refuses a transaction with an invalid key, value or lease id, even in the branch not taken", () => {
     refuses("KEY_EMPTY", [get("")]);
     refuses("KEY_EMPTY", [], [put("", "1")]);
     refuses("KEY_TOO_LARGE", [], [remove("k".repeat(4_097))]);
@@ -201,23 +202,23 @@ describe("a transaction is refused as a whole, and changes nothing,", () => {
     refuses("INVALID_ARGUMENT", [], [set("b", "1", { lease: utf8("short") })]);
   });
 
-  test("when an operation has a condition of its own", () => {
+  test("refuses a transaction in which an operation has its own ifRevision condition", () => {
     refuses("INVALID_ARGUMENT", [{ ...put("b", "1"), ifRevision: 0 }]);
     refuses("INVALID_ARGUMENT", [], [{ ...remove("b"), ifRevision: 0 }]);
     refuses("INVALID_ARGUMENT", [set("b", "1", { ifRevision: 0 })]);
   });
 
-  test("when a comparison is none", () => {
+  test("refuses a transaction with a malformed comparison", () => {
     const bench = benchWith({ a: "1" });
-    const sound = compare("a", "version", "=", 1);
-    const execute = (fault: object) => bench.execute(txn([{ ...sound, ...fault }], []));
+    const valid = compare("a", "version", "=", 1);
+    const execute = (fault: object) => bench.execute(txn([{ ...valid, ...fault }], []));
     expect(execute({})).toMatchObject({ succeeded: true });
     expect(execute({ target: 5 })).toEqual(refusedAs("INVALID_ARGUMENT"));
     expect(execute({ relation: 4 })).toEqual(refusedAs("INVALID_ARGUMENT"));
     expect(execute({ target: 4, bytes: utf8("short") })).toEqual(refusedAs("INVALID_ARGUMENT"));
   });
 
-  test("when it contains anything but operations", () => {
+  test("refuses a transaction that contains an unsupported or malformed command", () => {
     const key = utf8("b");
     const others: StoreCommand[] = [
       { type: "cas", key, expect: 0, value: key },
@@ -245,8 +246,8 @@ describe("a transaction is refused as a whole, and changes nothing,", () => {
   });
 });
 
-describe("a value or lease that is kept", () => {
-  test("stays as it is, while the other one changes", () => {
+describe("a set that keeps the existing value or lease", () => {
+  test("changes only the lease or only the value", () => {
     const bench = new Bench();
     bench.execute(set("a", "1", { lease: lease("l") }));
     bench.execute(set("a", "2", { lease: null }));
@@ -260,7 +261,7 @@ describe("a value or lease that is kept", () => {
     expect([bench.entries, bench.store.find("a")?.lease]).toEqual([{ a: "3" }, ""]);
   });
 
-  test("is a conflict for an absent key, when the command is alone", () => {
+  test("returns a conflict for an absent key outside a transaction", () => {
     const bench = benchWith({ a: "1" });
     const conflict = { type: "conflict", modRevision: 0 };
     expect([bench.execute(set("b", null)), bench.execute(set("b", "1", { lease: null }))]).toEqual([
@@ -274,12 +275,12 @@ describe("a value or lease that is kept", () => {
   });
 });
 
-describe("from level 4 on, as in etcd", () => {
+describe("etcd-compatible transactions from level 4 on", () => {
   const etcdBench = (): Bench => new Bench(new ModelStore(), LEVEL_4);
   const inner = (...steps: StoreCommand[]) => txn([], steps);
   const DUPLICATE = refusedAs("DUPLICATE_KEY");
 
-  test("an inner transaction may delete what an earlier inner transaction has put", () => {
+  test("a nested transaction may delete a key that an earlier nested transaction put", () => {
     const bench = etcdBench();
     const result = bench.execute(inner(inner(put("a", "1")), inner(deleteRange("a", "c")), inner(getAt("a"))));
     expect(result).toMatchObject({ succeeded: true, revision: 1 });
@@ -288,15 +289,15 @@ describe("from level 4 on, as in etcd", () => {
       { results: [{ deleted: 1 }] },
       { results: [{ entry: null }] },
     ]);
-    const told = [...bench.store.changes(0)].map(({ key, revision, version }) => [key, revision, version !== null]);
-    expect(told).toEqual([
+    const changes = [...bench.store.changes(0)].map(({ key, revision, version }) => [key, revision, version !== null]);
+    expect(changes).toEqual([
       ["a", 1, true],
       ["a", 1, false],
     ]);
     expect(bench.execute(set("a", "2"))).toMatchObject({ createRevision: 2, version: 1 });
   });
 
-  test("a key is never put after its deletion, nor put twice, nor put and deleted by the same transaction", () => {
+  test("a key cannot be put twice, put after its deletion, or put and deleted in the same transaction", () => {
     const bench = etcdBench();
     const [puts, deletes] = [put("a", "1"), remove("a")];
     for (const steps of [
@@ -318,7 +319,7 @@ describe("from level 4 on, as in etcd", () => {
     expect(bench.execute(inner(txn([], [puts], [deletes]), inner(deletes)))).toMatchObject({ revision: 1 });
   });
 
-  test("the ids of leases are compared as signed numbers, and no lease is 0", () => {
+  test("lease ids are compared as signed numbers, with no lease counting as 0", () => {
     const [negative, positive] = [lease("\xf0"), lease("l")];
     const holdsAt = (level: number) => {
       const bench = new Bench(new ModelStore(), level);
