@@ -1,6 +1,6 @@
 /**
- * Appends instances for ever and prints the number of each once it is acknowledged: `append-child DIRECTORY`. The test that
- * starts it kills it. Goes on after the newest instance it finds.
+ * `append-child DIRECTORY`: appends instances after the newest one in the journal, and prints the number of each once
+ * it is acknowledged. The test that starts it kills it.
  */
 import { writeSync } from "node:fs";
 import { openStorage } from "../../../storage/directory/on-disk.ts";
@@ -13,7 +13,7 @@ const applied = { ...storage.state.applied };
 
 let next = 0;
 
-/** Several of these keep several appends in flight; the state follows behind. */
+/** Concurrent calls keep several appends in flight. State writes lag behind the journal. */
 async function run(): Promise<void> {
   for (;;) {
     const record = records[next++];

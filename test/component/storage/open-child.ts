@@ -1,4 +1,4 @@
-/** Opens a directory in a process of its own, and says how that ended. */
+/** Opens a directory in a separate process and prints the outcome. */
 import { QuorateError } from "../../../protocol/base/errors.ts";
 import { openStorage } from "../../../storage/directory/on-disk.ts";
 import { FOUNDING } from "../../unit/storage/history.ts";

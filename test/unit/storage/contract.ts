@@ -7,9 +7,9 @@ import { stateContract } from "./state-contract.ts";
 import { truncationContract } from "./truncation-contract.ts";
 
 export interface StorageHarness {
-  /** Opens the same directory every time. It is prepared, so the first opening founds it. */
+  /** Opens the same directory every time. It is prepared, so the first open initializes it. */
   open(founding?: Founding): Promise<Storage>;
-  /** Everything is gone, the permission to found too. */
+  /** Deletes everything, including the marker that permits initialization. */
   lose(): Promise<void>;
   dispose(): Promise<void>;
 }
@@ -56,7 +56,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
     }
 
     describe("journal", () => {
-      it("is empty when founded, and still when opened again", async () => {
+      it("is empty after initialization, and still after reopening", async () => {
         const empty = {
           founding: FOUNDING,
           base: { instance: 0, digest: FOUNDING.genesis },
@@ -73,7 +73,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(await storage.journal.read(1)).toBeNull();
       });
 
-      it("gives back every record exactly, at once and after opening again", async () => {
+      it("returns every record unchanged, before and after reopening", async () => {
         const records = historyOf({ count: 20, accepted: (instance) => instance % 3 !== 0 });
         await appendAll(storage, records);
         for (const next of [async () => storage, reopen]) {
@@ -88,7 +88,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(plain(summary.newestAccepted)).toEqual(plain(at(records, 20)));
       });
 
-      it("takes the highest instance with a certificate as newest accept record", async () => {
+      it("reports the highest instance with a certificate as the newest accept record", async () => {
         const records = historyOf({ count: 5, accepted: (instance) => instance <= 3 });
         await appendAll(storage, records);
         const { summary } = (await reopen()).journal;
@@ -96,7 +96,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(plain(summary.newestAccepted)).toEqual(plain(at(records, 3)));
       });
 
-      it("keeps the batch of the largest size and the empty one", async () => {
+      it("stores a batch of the maximum size and one with an empty request", async () => {
         const records = historyOf({ count: 2, bytes: 4 * 1024 * 1024 - 64 });
         await appendAll(storage, records);
         const empty = historyOf({ count: 1, bytes: 0 });
@@ -105,7 +105,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(plain(await storage.journal.read(1))).toEqual(plain(at(empty, 1)));
       });
 
-      it("replaces the record of an instance by a later one", async () => {
+      it("replaces an instance's record when the instance is appended again", async () => {
         const records = historyOf({ count: 4, accepted: (instance) => instance < 4 });
         await appendAll(storage, records);
         const certificate = { view: 0, regency: 3, instance: 4, digest: at(records, 4).digest, votes: [] };
@@ -119,7 +119,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(journal.summary.regency).toEqual({ view: 0, regency: 3, wanted: 3 });
       });
 
-      it("writes appends in flight at once in the order of the calls", async () => {
+      it("writes concurrent appends in call order", async () => {
         const records = historyOf({ count: 300 });
         const resolved: number[] = [];
         await Promise.all(
@@ -128,14 +128,14 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
           ),
         );
         expect(resolved).toEqual(records.map((record) => record.instance));
-        // The same instance twice in flight: the later call stands.
+        // Of two concurrent appends of the same instance, the later one wins.
         const twice = [at(records, 300), { ...at(records, 300), regency: 9 }];
         await appendAll(storage, twice);
         expect((await storage.journal.read(300))?.regency).toBe(9);
         expect((await reopen()).journal.summary.newestAccepted?.regency).toBe(9);
       });
 
-      it("holds what was acknowledged when it is closed with appends in flight", async () => {
+      it("completes in-flight appends when it is closed", async () => {
         const appends = appendAll(storage, historyOf({ count: 50 }));
         await storage.close();
         await appends;
@@ -143,7 +143,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(storage.journal.summary.last).toBe(50);
       });
 
-      it("keeps the newest regency of the newest view", async () => {
+      it("keeps the highest regency of the newest view", async () => {
         for (const [view, regency] of [
           [0, 2],
           [0, 5],
@@ -157,7 +157,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect((await reopen()).journal.summary.regency).toEqual({ view: 2, regency: 1, wanted: 1 });
       });
 
-      it("gives ranges in order within their limits", async () => {
+      it("returns ranges in order, within the record and byte limits", async () => {
         const records = historyOf({ count: 30, bytes: 1000 });
         await appendAll(storage, records);
         const all = { maxRecords: 1000, maxBytes: 1e9 };
@@ -176,7 +176,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(await range({ ...all, from: 7, to: 9, maxRecords: 0 })).toEqual([]);
       });
 
-      it("takes a gap as our bug", async () => {
+      it("throws InvariantViolation for an append that would leave a gap", async () => {
         const records = historyOf({ count: 9 });
         await appendAll(storage, records.slice(0, 3));
         expect(() => storage.journal.append([asAppend(at(records, 5))])).toThrow(InvariantViolation);
@@ -184,7 +184,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect((await reopen()).journal.summary.last).toBe(9);
       });
 
-      it("refuses appends once closed, with a code", async () => {
+      it("fails journal and state writes with STORAGE_FAILED after close", async () => {
         await storage.close();
         expect((await codeOf(storage.journal.append([{ type: "started" }]))).code).toBe("STORAGE_FAILED");
         const group = { changes: new Map(), applied: { instance: 1, digest: "", timestampMs: 0 } };
@@ -192,23 +192,23 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
       });
     });
 
-    describe("clean stop (section 4, restart rules)", () => {
+    describe("a clean-stop record (section 4, restart rules)", () => {
       const messages = [Buffer.from([1, 2, 3]), Buffer.alloc(0), Buffer.alloc(100_000, 7)];
       const hexes = (found: readonly Uint8Array[] | null) => found?.map((bytes) => Buffer.from(bytes).toString("hex"));
 
-      it("gives its messages back exactly, as often as nothing is written after it", async () => {
+      it("returns its messages unchanged on every reopen until something else is written", async () => {
         await appendAll(storage, historyOf({ count: 3 }));
         await storage.journal.append([{ type: "cleanStop", messages }]);
         expect(hexes((await reopen()).journal.summary.cleanStop)).toEqual(hexes(messages));
         expect(hexes((await reopen()).journal.summary.cleanStop)).toEqual(hexes(messages));
       });
 
-      it("tells a clean stop without messages from none", async () => {
+      it("is returned as an empty list, not as null, if it has no messages", async () => {
         await storage.journal.append([{ type: "cleanStop", messages: [] }]);
         expect((await reopen()).journal.summary.cleanStop).toEqual([]);
       });
 
-      it("is erased by the start after it", async () => {
+      it("is erased by the next start record", async () => {
         await storage.journal.append([{ type: "regency", view: 0, regency: 4 }]);
         await storage.journal.append([{ type: "cleanStop", messages }]);
         await reopen();
@@ -221,10 +221,10 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
       });
 
       it.each([
-        ["an instance", (records: InstanceRecord[]) => asAppend(at(records, 4))],
-        ["an instance replaced", (records: InstanceRecord[]) => asAppend({ ...at(records, 3), regency: 1 })],
-        ["a regency", () => ({ type: "regency", view: 0, regency: 1 }) as const],
-      ])("does not count after %s", async (_, later) => {
+        ["a new instance", (records: InstanceRecord[]) => asAppend(at(records, 4))],
+        ["a replacement record", (records: InstanceRecord[]) => asAppend({ ...at(records, 3), regency: 1 })],
+        ["a regency record", () => ({ type: "regency", view: 0, regency: 1 }) as const],
+      ])("is ignored once %s is appended after it", async (_, later) => {
         const records = historyOf({ count: 4 });
         await appendAll(storage, records.slice(0, 3));
         await storage.journal.append([{ type: "cleanStop", messages }]);
@@ -234,17 +234,17 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect((await reopen()).journal.summary).toMatchObject({ cleanStop: null, regency: { view: 0, regency: 2 } });
       });
 
-      it("does not count when an instance follows in the same write", async () => {
+      it("is ignored if an instance follows it in the same write", async () => {
         const [first] = historyOf({ count: 1 });
         await storage.journal.append([{ type: "cleanStop", messages }, asAppend(first as InstanceRecord)]);
         expect((await reopen()).journal.summary).toMatchObject({ cleanStop: null, last: 1 });
       });
     });
 
-    describe("state", () => {
+    describe("state store", () => {
       const binary = String.fromCharCode(...Array.from({ length: 256 }, (_, byte) => byte));
 
-      it("stands at the genesis at first", async () => {
+      it("is initially empty and at the genesis position", async () => {
         const genesis = { instance: 0, digest: FOUNDING.genesis, timestampMs: 0 };
         expect(storage.state.applied).toEqual(genesis);
         expect((await reopen()).state.applied).toEqual(genesis);
@@ -252,7 +252,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(await entriesOf(storage)).toEqual([]);
       });
 
-      it("keeps changes and where they stand, binary keys and values, empty ones too", async () => {
+      it("persists binary and empty keys and values, deletions and the applied position", async () => {
         const records = historyOf({ count: 3 });
         await appendAll(storage, records);
         const changes = new Map<string, Uint8Array | null>([
@@ -291,7 +291,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         }
       });
 
-      it("orders entries by bytes and ends before `to`", async () => {
+      it("returns ranges in byte order, excluding the end key", async () => {
         const [record] = historyOf({ count: 1 });
         await appendAll(storage, [record as InstanceRecord]);
         const keys = ["a", "a\0", "aa", "b", "\x7f", "\x80", "\xfe\xff", "B"];
@@ -307,7 +307,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(await found("b", "a")).toEqual([]);
       });
 
-      it("writes groups in flight at once in the order of the calls", async () => {
+      it("applies concurrent writes in call order", async () => {
         const records = historyOf({ count: 40 });
         await appendAll(storage, records);
         await Promise.all(
@@ -323,26 +323,29 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(storage.state.applied.instance).toBe(40);
       });
 
-      it("takes a group at or below the last one as our bug", () => {
+      it("throws InvariantViolation for a write that does not advance the applied instance", () => {
         const group = { changes: new Map(), applied: { instance: 0, digest: "", timestampMs: 0 } };
         expect(() => storage.state.write(group)).toThrow(InvariantViolation);
       });
     });
 
     describe("opening", () => {
-      it("refuses a second server", async () => {
+      it("fails with STORAGE_LOCKED while the directory is already open", async () => {
         expect((await codeOf(harness.open())).code).toBe("STORAGE_LOCKED");
         await appendAll(storage, historyOf({ count: 1 }));
         expect((await reopen()).journal.summary.last).toBe(1);
       });
 
-      it.each(["cluster", "replica", "genesis"] as const)("refuses a directory of another %s", async (field) => {
-        const other = { ...FOUNDING, [field]: field === "replica" ? 3 : "x".repeat(32) };
-        expect(await refusalOfReopening(other)).toMatchObject({ code: "CLUSTER_MISMATCH", detail: { field } });
-        storage = await harness.open();
-      });
+      it.each(["cluster", "replica", "genesis"] as const)(
+        "refuses a directory that belongs to another %s",
+        async (field) => {
+          const other = { ...FOUNDING, [field]: field === "replica" ? 3 : "x".repeat(32) };
+          expect(await refusalOfReopening(other)).toMatchObject({ code: "CLUSTER_MISMATCH", detail: { field } });
+          storage = await harness.open();
+        },
+      );
 
-      it("begins as forgotten when everything is lost, and stays so until it remembers", async () => {
+      it("marks the journal as forgotten after total data loss, until a 'remembered' record is appended", async () => {
         await storage.close();
         await harness.lose();
         storage = await harness.open();
@@ -363,7 +366,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect((await reopen()).journal.summary).toMatchObject({ forgotten: null, last: 7 });
       });
 
-      it("notices a batch that is not the one its digest says", async () => {
+      it("quarantines a journal with a batch that does not match its digest", async () => {
         const records = historyOf({ count: 3 });
         const wrong = { ...at(records, 2), batch: Buffer.from("not the batch") };
         await appendAll(storage, [at(records, 1), wrong, at(records, 3)]);
@@ -372,21 +375,21 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         expect(await repairsOfReopening()).toMatchObject([{ store: "journal", setAside: "aside/journal-1" }]);
       });
 
-      it("notices a history that does not continue", async () => {
+      it("quarantines a journal with a broken hash chain", async () => {
         const records = historyOf({ count: 4 });
         const [, other] = historyOf({ count: 2, bytes: 7 });
         await appendAll(storage, [at(records, 1), other as InstanceRecord, at(records, 3), at(records, 4)]);
         expect(await repairsOfReopening()).toMatchObject([{ store: "journal", setAside: "aside/journal-1" }]);
       });
 
-      it("notices a history that starts from another genesis", async () => {
+      it("quarantines a journal whose hash chain does not start at the genesis digest", async () => {
         const [, second] = historyOf({ count: 2 });
         await appendAll(storage, [{ ...(second as InstanceRecord), instance: 1 }]);
         expect(await repairsOfReopening()).toMatchObject([{ store: "journal", setAside: "aside/journal-1" }]);
         expect(storage.journal.summary).toMatchObject({ last: 0, forgotten: { until: null, regency: 0 } });
       });
 
-      it("notices a state ahead of its journal: the journal lost its end", async () => {
+      it("quarantines a journal that ends before the state's applied instance", async () => {
         const records = historyOf({ count: 5 });
         await appendAll(storage, records.slice(0, 3));
         const applied = { instance: 5, digest: at(records, 5).digest, timestampMs: 1 };
@@ -402,12 +405,12 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
         });
         expect([storage.journal.base.instance, storage.journal.last]).toEqual([5, 5]);
         expect(() => storage.journal.append([asAppend(at(records, 5))])).toThrow(InvariantViolation);
-        // And once more: the first was set aside for ever.
+        // A second quarantined journal does not replace the first.
         await storage.state.write({ changes: new Map(), applied: { ...applied, instance: 9 } });
         expect(await repairsOfReopening()).toMatchObject([{ store: "journal", setAside: "aside/journal-2" }]);
       });
 
-      it("notices a state of another history", async () => {
+      it("quarantines a state whose history digest differs from the journal's", async () => {
         await appendAll(storage, historyOf({ count: 5 }));
         const applied = { instance: 3, digest: "z".repeat(32), timestampMs: 1 };
         await storage.state.write({ changes: new Map(), applied });
@@ -420,7 +423,7 @@ export function storageContract(name: string, makeHarness: () => Promise<Storage
     truncationContract({ storage: () => storage, reopen });
     stateContract({ storage: () => storage, reopen });
 
-    it("says how much disk it uses", async () => {
+    it("reports the disk usage of the journal and the state", async () => {
       const before = await storage.diskUse();
       const records = historyOf({ count: 1, bytes: 100_000 });
       await appendAll(storage, records);

@@ -39,8 +39,8 @@ export function generator(seed: number): (below: number) => number {
 }
 
 /**
- * Appends and closes `sessions` times, so that old records lie in tables and the newest in a log; every fifth instance brings
- * a regency. With `keep`, all but the newest so many are dropped at the end of each session.
+ * Appends and closes `sessions` times, so that old records are in tables and the newest in LevelDB's log. Every fifth
+ * instance also writes a regency. With `keep`, each session ends by truncating all but the newest `keep` instances.
  */
 export async function fill(
   directory: string,
@@ -83,7 +83,7 @@ function stateAt(instance: number): Map<string, string> {
   return new Map([...state].sort(([a], [b]) => (a < b ? -1 : 1)));
 }
 
-/** Both stores stand at exact instances of what `fill` wrote. @throws QuorateError STORAGE_DAMAGED from reading entries */
+/** Checks that both stores hold an exact prefix of what `fill` wrote. @throws QuorateError STORAGE_DAMAGED */
 export async function expectPrefix(storage: Storage, records: readonly InstanceRecord[]): Promise<void> {
   const { base, last, regency, newestAccepted, forgotten } = storage.journal.summary;
   const end = Math.max(base.instance, last);

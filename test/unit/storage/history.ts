@@ -1,4 +1,4 @@
-/** Journal records with true digests, the same for the same arguments: what the storage tests write and compare with. */
+/** Deterministic journal records with valid digests, for the storage tests. */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import type { QuorateError } from "../../../protocol/base/errors.ts";
@@ -25,7 +25,7 @@ export function historyOf(options: {
   return records;
 }
 
-/** A record of this instance after the history of that digest. */
+/** The record of this instance that follows the history with digest `previous`. */
 export function following(
   previous: Digest,
   { instance, bytes, accepted }: { instance: number; bytes: number; accepted: boolean },

@@ -1,4 +1,4 @@
-/** What every implementation must do about the state (storage/base/contract.ts): snapshots, notes, staging, install, condemn. */
+/** The state store's part of the contract (storage/base/contract.ts): snapshots, notes, staging, install, condemn. */
 import { describe, expect, it } from "vitest";
 import { assert, InvariantViolation } from "../../../protocol/base/errors.ts";
 import { CHUNK_BYTES_TARGET } from "../../../protocol/base/limits.ts";
@@ -57,8 +57,8 @@ function group(instance: number, changes: Record<string, string | null>) {
 export function stateContract(harness: { storage(): Storage; reopen(): Promise<Storage> }): void {
   const { storage, reopen } = harness;
 
-  describe("snapshots (section 6)", () => {
-    it("show the entries of their instance, whatever is written later", async () => {
+  describe("state snapshots (section 6)", () => {
+    it("keep showing the entries at their instance despite later writes", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       const many = Object.fromEntries(Array.from({ length: 1500 }, (_, index) => [`k${index}`, `v${index}`]));
       await storage().state.write(group(3, many));
@@ -81,7 +81,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       await later.close();
     });
 
-    it("are of no group on its way, and end with the store", async () => {
+    it("cannot be taken during a write, and fail after the store is closed", async () => {
       await appendAll(storage(), historyOf({ count: 2 }));
       const writing = storage().state.write(group(1, { a: "1" }));
       expect(() => storage().state.snapshot()).toThrow(InvariantViolation);
@@ -92,8 +92,8 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
   });
 
-  describe("notes", () => {
-    it("are kept beside the entries, replaced and removed", async () => {
+  describe("metadata notes", () => {
+    it("can be written, replaced and removed, separately from the state entries", async () => {
       await appendAll(storage(), historyOf({ count: 2 }));
       const { state } = storage();
       expect(state.note("roots")).toBeNull();
@@ -114,8 +114,8 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
   });
 
-  describe("a state under construction (section 6)", () => {
-    it("keeps its chunks across restarts and drops what is not retained", async () => {
+  describe("a staged state (section 6)", () => {
+    it("keeps its chunks across restarts and drops those not passed to retain()", async () => {
       const staged = await storage().stage();
       expect(staged.held.size).toBe(0);
       const [one, two, three, four] = [1, 2, 3, 4].map(imageChunk) as [
@@ -140,7 +140,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(await stateOf(storage().state)).toEqual({});
     });
 
-    it("takes no chunk that overlaps another: dropping it would take entries of the other with it", async () => {
+    it("rejects a chunk whose key range overlaps another chunk's", async () => {
       const staged = await storage().stage();
       expect(await staged.add([chunk(1), chunk(3)])).toBe(true);
       const names: readonly (readonly string[])[] = [["1b"], ["0", "1a"], ["3c", "4"], ["0", "9"], ["1bb", "2"]];
@@ -158,7 +158,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(await stateOf(state)).toEqual(Object.fromEntries(all.map(([key, value]) => [key, value.toString()])));
     });
 
-    it("begins anew when it was completed and not installed, and when it is thrown away", async () => {
+    it("starts empty again if it was completed but not installed, or was discarded", async () => {
       const state = await (async () => {
         const staged = await storage().stage();
         await staged.add([chunk(1)]);
@@ -176,7 +176,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
   });
 
-  describe("installing a state (section 6)", () => {
+  describe("installing a transferred state (section 6)", () => {
     /** Stages chunks 1 and 2 at instance 20 and executes one more on top. */
     async function completed(): Promise<void> {
       const staged = await storage().stage();
@@ -189,7 +189,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       x: "21",
     });
 
-    it("puts it in the place of the live one, and the journal begins above it", async () => {
+    it("replaces the live state and starts the journal after it", async () => {
       const records = historyOf({ count: 25 });
       await appendAll(storage(), records.slice(0, 8));
       await storage().journal.append([{ type: "regency", view: 0, regency: 6 }]);
@@ -220,10 +220,10 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
 
     it.each([
-      ["the journal's own, when that is newer", 8, 5, 8],
-      ["that of the transfer, when the journal has none", 0, 5, 5],
-      ["none, when there is none", 0, 0, null],
-    ])("keeps as certificate %s", async (_, accepted, given, kept) => {
+      ["the journal's certificate if that is newer", 8, 5, 8],
+      ["the transfer's certificate if the journal has none", 0, 5, 5],
+      ["no certificate if neither the journal nor the transfer has one", 0, 0, null],
+    ])("keeps %s", async (_, accepted, given, kept) => {
       const records = historyOf({ count: 8, accepted: (instance) => instance <= accepted });
       await appendAll(storage(), records);
       await completed();
@@ -232,7 +232,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(summary.keptCertificate?.instance ?? null).toBe(kept);
     });
 
-    it("leaves a journal that reaches beyond it as it is", async () => {
+    it("leaves a journal unchanged that extends beyond the installed state", async () => {
       await appendAll(storage(), historyOf({ count: 25 }));
       await storage().journal.truncate(23);
       await completed();
@@ -243,7 +243,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(storage().state.applied.instance).toBe(21);
     });
 
-    it("takes the place of the newest record, when that accepted another batch than was decided there", async () => {
+    it("discards the journal's newest record if it accepted a different batch than was decided", async () => {
       const records = historyOf({ count: 23 });
       const other = following(at(records, 20).digest, { instance: 21, bytes: 50, accepted: true });
       await appendAll(storage(), [...records.slice(0, 20), other]);
@@ -264,7 +264,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect((await reopen()).journal.summary).toMatchObject({ first: 22, last: 23 });
     });
 
-    it("stands where the journal ends with the same batch: that stays as it is", async () => {
+    it("keeps a journal that ends at the same instance with the same batch", async () => {
       await appendAll(storage(), historyOf({ count: 21 }));
       await completed();
       await storage().install(null);
@@ -272,7 +272,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(storage().repairs).toEqual([]);
     });
 
-    it("of another history than where an empty journal begins is noticed: that was decided", async () => {
+    it("quarantines a state whose history digest conflicts with an empty journal's base", async () => {
       await completed();
       await storage().install(null);
       await reopen();
@@ -283,7 +283,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(storage().repairs).toMatchObject([{ store: "state", setAside: "aside/state-1" }]);
     });
 
-    it("of another history than the journal's is noticed", async () => {
+    it("quarantines a state whose history digest conflicts with the journal's records", async () => {
       await appendAll(storage(), historyOf({ count: 25 }));
       const staged = await storage().stage();
       await staged.complete({ ...appliedAt(20), digest: "z".repeat(32) });
@@ -295,7 +295,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
   });
 
   describe("condemn", () => {
-    it("the state: set aside, and begun anew under the same journal", async () => {
+    it("quarantines the state, starts an empty one and keeps the journal", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       await storage().state.write(group(4, { a: "1" }));
       expect(await storage().condemn("state")).toBe("aside/state-1");
@@ -306,7 +306,7 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect((await storage().diskUse()).asideBytes).toBeGreaterThan(0);
     });
 
-    it("the journal: set aside, and begun anew as forgotten where the state stands", async () => {
+    it("quarantines the journal and starts a forgotten one at the state's instance", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       await storage().state.write(group(4, { a: "1" }));
       expect(await storage().condemn("journal")).toBe("aside/journal-1");
@@ -322,8 +322,8 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
     });
   });
 
-  describe("another history", () => {
-    it("both stores are set aside and begun anew; the note about it stays", async () => {
+  describe("setHistoryAside", () => {
+    it("quarantines both stores, starts empty ones and keeps the report from the first incident", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       await storage().state.write(group(4, { a: "1" }));
       expect(await storage().keptHistory()).toBeNull();
@@ -333,14 +333,14 @@ export function stateContract(harness: { storage(): Storage; reopen(): Promise<S
       expect(await storage().keptHistory()).toEqual(kept);
       expect(storage().state.applied.instance).toBe(0);
       expect(storage().journal.summary).toMatchObject({ last: 0, forgotten: { until: null, regency: 0 } });
-      // Once more: the note is that of the first time.
+      // A second call keeps the first note.
       const later = await storage().setHistoryAside({ detail: "again", sinceMs: 8 });
       expect(later.stores).toEqual(["aside/journal-2", "aside/state-2"]);
       expect(await (await reopen()).keptHistory()).toEqual(kept);
     });
   });
 
-  it("a state below the beginning of the log is sound: the caller transfers", async () => {
+  it("opens without repairs when the state is older than the truncated log, leaving the caller to transfer", async () => {
     await appendAll(storage(), historyOf({ count: 9 }));
     await storage().state.write(group(2, { a: "1" }));
     await storage().journal.truncate(6);

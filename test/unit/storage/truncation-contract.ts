@@ -1,4 +1,4 @@
-/** What every implementation must do about the beginning of its log (storage/base/contract.ts): `truncate`, `base`, `digestAt`. */
+/** The part of the contract about the start of the log (storage/base/contract.ts): `truncate`, `base`, `digestAt`. */
 import { describe, expect, it } from "vitest";
 import { InvariantViolation } from "../../../protocol/base/errors.ts";
 import type { Storage } from "../../../storage/base/contract.ts";
@@ -8,8 +8,8 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
   const { storage, reopen } = harness;
   const journal = () => storage().journal;
 
-  describe("truncation (section 6)", () => {
-    it("drops what is below and nothing else, at once and after opening again", async () => {
+  describe("journal truncation (section 6)", () => {
+    it("drops exactly the records below the given instance, also after reopening", async () => {
       const records = historyOf({ count: 30 });
       await appendAll(storage(), records.slice(0, 25));
       const before = journal().logBytes;
@@ -37,7 +37,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
       expect(storage().repairs).toEqual([]);
     });
 
-    it("keeps the newest certificate of what it drops, across further truncations", async () => {
+    it("keeps the newest certificate of the dropped records, across later truncations", async () => {
       const records = historyOf({ count: 40, accepted: (instance) => instance === 3 || instance === 7 });
       await appendAll(storage(), records);
       await journal().truncate(5);
@@ -53,7 +53,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
       );
     });
 
-    it("is written in the order of appends", async () => {
+    it("is applied in call order with concurrent appends", async () => {
       const records = historyOf({ count: 20 });
       const regency = journal().append([{ type: "regency", view: 0, regency: 2 }]);
       await Promise.all([
@@ -69,7 +69,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
       expect(storage().repairs).toEqual([]);
     });
 
-    it("does nothing for what is gone already, and takes what is not held as our bug", async () => {
+    it("does nothing for records already dropped, and throws InvariantViolation outside the log", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       await journal().truncate(4);
       await journal().truncate(4);
@@ -79,7 +79,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
       expect(() => journal().append([asAppend(at(historyOf({ count: 9 }), 3))])).toThrow(InvariantViolation);
     });
 
-    it("keeps regency and what was forgotten; a clean stop ends", async () => {
+    it("keeps the regency and the forgotten marker, but invalidates a clean-stop record", async () => {
       await appendAll(storage(), historyOf({ count: 9 }));
       await journal().append([{ type: "regency", view: 1, regency: 4 }]);
       await journal().append([{ type: "forgotten", until: 20, regency: 5 }]);
@@ -93,7 +93,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
       });
     });
 
-    it("leaves a journal that takes any number of rounds", async () => {
+    it("keeps the journal intact through repeated appends, truncations and reopens", async () => {
       const records = historyOf({ count: 200, bytes: 10 });
       for (let from = 0; from < 200; from += 20) {
         await appendAll(storage(), records.slice(from, from + 20));
@@ -106,7 +106,7 @@ export function truncationContract(harness: { storage(): Storage; reopen(): Prom
       expect((await reopen()).journal.summary).toMatchObject({ first: 180, last: 200, founding: FOUNDING });
     });
 
-    it("stops a read that is under way without taking it for damage", async () => {
+    it("does not make a concurrent range read fail or return wrong records", async () => {
       const records = historyOf({ count: 300, bytes: 10 });
       await appendAll(storage(), records);
       const reading = journal().range({ from: 1, to: 300, maxRecords: 300, maxBytes: 1e9 });

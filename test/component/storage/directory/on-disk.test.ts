@@ -1,4 +1,4 @@
-/** Storage on LevelDB: the contract, and what only real directories can show (docs/internals/formats.md). */
+/** Storage on LevelDB: the contract, and tests that need real directories (docs/internals/formats.md). */
 import { execFileSync, spawn } from "node:child_process";
 import { chmod, cp, mkdir, readdir, rename, rm, stat, symlink, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -43,8 +43,8 @@ async function withLevel(
   }
 }
 
-/** Opens a directory whose journal nobody can find any more. */
-async function forgottenJournal(): Promise<Storage> {
+/** Opens a directory whose journal is missing, and checks that the new journal is marked as forgotten. */
+async function openWithLostJournal(): Promise<Storage> {
   const storage = await open();
   expect(storage.repairs).toMatchObject([{ store: "journal", setAside: null }]);
   expect(storage.repairs[0]?.reason).toContain("missing");
@@ -52,19 +52,19 @@ async function forgottenJournal(): Promise<Storage> {
   return storage;
 }
 
-describe("founding", () => {
-  it("takes the marker that prepareDirectory leaves, once", async () => {
+describe("initializing a data directory", () => {
+  it("consumes the marker from prepareDirectory on the first open", async () => {
     await prepare();
     expect((await stat(directory)).mode & 0o777).toBe(0o700);
     expect(await names()).toEqual([FOUNDING_MARKER]);
     await (await open()).close();
     expect(await names()).toEqual(["journal", "state"]);
     await rm(join(directory, "journal"), { recursive: true });
-    await (await forgottenJournal()).close();
+    await (await openWithLostJournal()).close();
     expect(await names()).toEqual(["journal", "state"]);
   });
 
-  it("makes the mode of an existing directory 0700 and refuses one that holds anything", async () => {
+  it("sets an existing empty directory to mode 0700 and rejects a non-empty one", async () => {
     await prepare();
     await rm(join(directory, FOUNDING_MARKER));
     await chmod(directory, 0o755);
@@ -73,42 +73,42 @@ describe("founding", () => {
     expect((await codeOf(prepare())).code).toBe("DIRECTORY_EXISTS");
   });
 
-  it("says what is wrong when the directory cannot be made", async () => {
+  it("fails with a one-line STORAGE_FAILED error if the directory cannot be created", async () => {
     await writeFile(join(root, "file"), "");
     const refusal = await codeOf(prepareDirectory({ directory: join(root, "file", "data"), clusterId: CLUSTER_ID }));
     expect(refusal.code).toBe("STORAGE_FAILED");
     expect(refusal.message).not.toContain("\n");
   });
 
-  it("without a marker is of a journal that has forgotten: a missing or empty directory", async () => {
-    await (await forgottenJournal()).close();
+  it("treats a missing or empty directory without a marker as a lost journal", async () => {
+    await (await openWithLostJournal()).close();
     expect((await stat(directory)).mode & 0o777).toBe(0o700);
     const storage = await open();
     expect([storage.repairs, storage.journal.summary.forgotten]).toEqual([[], { until: null, regency: 0 }]);
     await storage.close();
     await rm(directory, { recursive: true });
     await mkdir(directory);
-    await (await forgottenJournal()).close();
+    await (await openWithLostJournal()).close();
   });
 
-  it("with a marker beside a state is of a journal that has forgotten", async () => {
+  it("treats a missing journal as lost if a state store exists, even with a marker", async () => {
     await fill(directory, { perSession: 2, sessions: 1, bytes: 10 });
     await rm(join(directory, "journal"), { recursive: true });
     await writeFile(join(directory, FOUNDING_MARKER), JSON.stringify({ format: 1, clusterId: CLUSTER_ID }));
-    const storage = await forgottenJournal();
+    const storage = await openWithLostJournal();
     expect(storage.journal.base.instance).toBe(2);
     await storage.close();
     expect(await names()).toEqual(["journal", "state"]);
   });
 
-  it("is repeated as forgotten when an otherwise empty journal lost its record of it", async () => {
+  it("treats an initialized journal whose records were all deleted as lost", async () => {
     await prepare();
     await (await open()).close();
     await withLevel("journal", (level) => level.clear());
-    await (await forgottenJournal()).close();
+    await (await openWithLostJournal()).close();
   });
 
-  it("does not found a journal again that holds records, marker or not: it is set aside", async () => {
+  it("quarantines a non-empty journal that lacks its initial record, with or without a marker", async () => {
     await fill(directory, { perSession: 2, sessions: 1, bytes: 10 });
     for (let attempt = 1; attempt <= 2; attempt++) {
       await withLevel("journal", (level) => level.del(FOUNDING_KEY as Buffer));
@@ -122,7 +122,7 @@ describe("founding", () => {
     expect(await names(join(directory, "aside"))).toEqual(["journal-1", "journal-2"]);
   });
 
-  it("leaves alone what lies there without CURRENT: LevelDB would delete it", async () => {
+  it("quarantines all files of a journal without a CURRENT file, which LevelDB would delete", async () => {
     await fill(directory, { perSession: 3, sessions: 3, bytes: 10 });
     const before = await names(join(directory, "journal"));
     await rm(join(directory, "journal", "CURRENT"));
@@ -130,7 +130,7 @@ describe("founding", () => {
     expect(await names(join(directory, "aside", "journal-1"))).toEqual(before.filter((name) => name !== "CURRENT"));
   });
 
-  it("only deletes a marker that a crash left beside a founded journal", async () => {
+  it("deletes a marker left by a crash and keeps the initialized journal", async () => {
     await fill(directory, { perSession: 2, sessions: 1, bytes: 10 });
     await writeFile(join(directory, FOUNDING_MARKER), JSON.stringify({ format: 1, clusterId: CLUSTER_ID }));
     const storage = await open();
@@ -139,7 +139,7 @@ describe("founding", () => {
     expect(await names()).toEqual(["journal", "state"]);
   });
 
-  it("refuses the marker of another cluster, and one that is none", async () => {
+  it("rejects a marker that is malformed or belongs to another cluster", async () => {
     await prepareDirectory({ directory, clusterId: "00".repeat(32) });
     expect((await codeOf(open())).code).toBe("CLUSTER_MISMATCH");
     for (const content of ["", "{", "null", '{"format":1,"clusterId":"zz"}', '{"format":2}']) {
@@ -150,8 +150,8 @@ describe("founding", () => {
   });
 });
 
-describe("opening", () => {
-  it("names the directory and what to do when another server has it", async () => {
+describe("opening a data directory", () => {
+  it("fails with STORAGE_LOCKED and names the directory if it is already open", async () => {
     await prepare();
     const storage = await open();
     try {
@@ -179,7 +179,7 @@ describe("opening", () => {
     await (await open()).close();
   });
 
-  it("says that it cannot be read, not that it is damaged, where it links to a disk that is not there", async () => {
+  it("reports a dangling symlink to an unmounted disk as STORAGE_FAILED, not as corruption", async () => {
     await symlink(join(root, "unmounted", "data"), directory);
     await expect(open()).rejects.toMatchObject({ code: "STORAGE_FAILED", message: expect.stringContaining(directory) });
   });
@@ -194,7 +194,7 @@ describe("opening", () => {
     expect(await codeOf(open())).toMatchObject({ code: "STORAGE_FORMAT", detail: { found: 1, expected: 4 } });
   });
 
-  it("notices any record lost from the middle of the journal", async () => {
+  it("detects the loss of any single journal record", async () => {
     await fill(directory, { perSession: 12, sessions: 1, bytes: 10 });
     const keys: Buffer[] = [];
     await withLevel("journal", async (level) => {
@@ -206,14 +206,14 @@ describe("opening", () => {
       await cp(directory, copy, { recursive: true });
       await withLevel("journal", (level) => level.del(key), copy);
       const storage = await open(copy);
-      // The newest instance is no middle: here the state, which had executed it, gives the loss away.
+      // Losing the newest instance leaves no gap. It is detected because the state has already executed it.
       expect([index, storage.repairs.map(({ store }) => store)]).toEqual([index, ["journal"]]);
       await storage.close();
       await rm(copy, { recursive: true });
     }
   });
 
-  it("takes no notice of records that were dropped from the journal and have come back", async () => {
+  it("ignores truncated journal records that reappear", async () => {
     await fill(directory, { perSession: 12, sessions: 1, bytes: 10 });
     const before = new Map<string, [Buffer, Buffer]>();
     await withLevel("journal", async (level) => {
@@ -245,7 +245,7 @@ describe("opening", () => {
     }
   });
 
-  it("notices a group lost from the middle of the state", async () => {
+  it("detects a lost write in the state store and quarantines the store", async () => {
     await fill(directory, { perSession: 3, sessions: 1, bytes: 10 });
     const copy = join(root, "copy");
     await cp(directory, copy, { recursive: true });
@@ -266,7 +266,7 @@ describe("opening", () => {
     await repaired.close();
   });
 
-  it("rebuilds nothing by itself but starts the state anew when it is gone", async () => {
+  it("starts with an empty state store and keeps the journal if the state directory is missing", async () => {
     await fill(directory, { perSession: 3, sessions: 2, bytes: 10 });
     await rm(join(directory, "state"), { recursive: true });
     const storage = await open();
@@ -276,12 +276,12 @@ describe("opening", () => {
     await storage.close();
   });
 
-  it("keeps the first and the newest three of the journals it sets aside, and what is evidence", async () => {
+  it("keeps the first and the three newest quarantined journals, plus any kept as evidence", async () => {
     await fill(directory, { perSession: 2, sessions: 1, bytes: 10 });
     const storage = await open();
     await storage.setHistoryAside({ detail: "another history", sinceMs: 1 });
     for (let times = 0; times < 6; times++) await (await open()).condemn("journal");
-    // journal-1 is evidence; of the others, 2 is the first one.
+    // journal-1 is evidence, so journal-2 counts as the first.
     expect(await names(join(directory, "aside"))).toEqual([
       "journal-1",
       "journal-2",
@@ -298,7 +298,7 @@ describe("opening", () => {
     await again.close();
   });
 
-  it("sets a journal aside whose tables are gone", async () => {
+  it("quarantines a journal with a missing table file", async () => {
     await fill(directory, { perSession: 3, sessions: 3, bytes: 10 });
     const table = (await names(join(directory, "journal"))).find((name) => name.endsWith(".ldb"));
     await rm(join(directory, "journal", table ?? ""));
@@ -308,22 +308,22 @@ describe("opening", () => {
     await storage.close();
   });
 
-  it("closes what it opened when it refuses", async () => {
+  it("releases the directory when opening fails", async () => {
     await fill(directory, { perSession: 3, sessions: 1, bytes: 10 });
     await codeOf(openStorage({ directory, founding: { ...FOUNDING, replica: 9 } }));
     await (await open()).close();
   });
 });
 
-describe("a directory that is deleted while it is open", () => {
+describe("a data directory that is deleted while open", () => {
   const DELETED = [
-    ["the whole of it", ".", "journal"],
+    ["the whole directory", ".", "journal"],
     ["the journal", "journal", "journal"],
     ["the state", "state", "state"],
-    ["CURRENT of the state", "state/CURRENT", "state"],
+    ["the state's CURRENT file", "state/CURRENT", "state"],
   ] as const;
 
-  it.each(DELETED)("%s: is noticed, and begun anew as if it had been missing", async (_, path, lost) => {
+  it.each(DELETED)("detects the deletion of %s and recreates the store on the next open", async (_, path, lost) => {
     await fill(directory, { perSession: 3, sessions: 2, bytes: 10 });
     const storage = await open();
     expect(await storage.lost()).toBeNull();
@@ -337,7 +337,7 @@ describe("a directory that is deleted while it is open", () => {
     await anew.close();
   });
 
-  it("and replaced by a copy: it is the copy that is set aside", async () => {
+  it("detects that a copy replaced the directory and quarantines the copy's journal", async () => {
     await fill(directory, { perSession: 3, sessions: 2, bytes: 10 });
     await cp(directory, join(root, "copy"), { recursive: true });
     const storage = await open();
@@ -351,7 +351,7 @@ describe("a directory that is deleted while it is open", () => {
     await anew.close();
   });
 
-  it("a write that needs a new file finds the store damaged", async () => {
+  it("fails with STORAGE_DAMAGED when a write needs a new file", async () => {
     await prepare();
     const storage = await open();
     await rm(directory, { recursive: true });
@@ -394,8 +394,8 @@ describe("durability", () => {
   });
 });
 
-describe("memtables", () => {
-  it("of replicas that write the same are full at different moments", async () => {
+describe("LevelDB memtables", () => {
+  it("fill up at different times on replicas that write the same data", async () => {
     const mebibytes = historyOf({ count: 17, bytes: 1024 * 1024 });
     const writtenUntilFull = async (replica: number): Promise<number> => {
       const path = join(root, `replica ${replica}`);

@@ -1,4 +1,4 @@
-/** What a start takes for damage, and what for an error of the system (docs/internals/formats.md, "At open"). */
+/** Which errors at startup count as corruption, and which as system errors (docs/internals/formats.md, "At open"). */
 import { execFileSync, spawn } from "node:child_process";
 import { once } from "node:events";
 import { cp, readdir, readFile, rm, symlink, writeFile } from "node:fs/promises";
@@ -24,8 +24,8 @@ async function filesOf(store: "journal" | "state", kind: RegExp): Promise<string
   return (await readdir(folder)).filter((name) => kind.test(name)).map((name) => join(store, name));
 }
 
-describe("a damaged table", () => {
-  it("is noticed where LevelDB compacts it as soon as it opens the store", async () => {
+describe("a corrupt LevelDB table", () => {
+  it("is detected even if LevelDB would compact it right after opening the store", async () => {
     // Four tables of level 0 are due for a compaction.
     await fill(directory, { perSession: 5, sessions: 6, bytes: 100 });
     const tables = await filesOf("state", /\.ldb$/);
@@ -48,7 +48,7 @@ describe("a damaged table", () => {
     expect(damaged).toBeGreaterThan(1);
   });
 
-  it("of a journal that another server has open is left to that one", async () => {
+  it("is not quarantined while another server has the journal open", async () => {
     await fill(directory, { perSession: 5, sessions: 2, bytes: 100 });
     const child = fileURLToPath(new URL("../append-child.ts", import.meta.url));
     const server = spawn(process.execPath, ["--import", "tsx", child, directory], {
@@ -69,7 +69,7 @@ describe("a damaged table", () => {
     await storage.close();
   });
 
-  it("that LevelDB does not use any more is no damage", async () => {
+  it("is ignored if LevelDB no longer references it", async () => {
     await fill(directory, { perSession: 5, sessions: 2, bytes: 100 });
     await writeFile(join(directory, "state", "999999.ldb"), "what a crash left of a table");
     const storage = await open();
@@ -81,28 +81,31 @@ describe("a damaged table", () => {
 /** Reading it fails with EIO, as from a bad sector. */
 const UNREADABLE = "/proc/self/mem";
 
-describe.skipIf(process.platform !== "linux")("a file whose place on the disk cannot be read (EIO)", () => {
-  it.each([
-    ["a table of the journal", "journal", /\.ldb$/],
-    ["the log of the journal", "journal", /\.log$/],
-    ["a table of the state", "state", /\.ldb$/],
-    ["the log of the state", "state", /\.log$/],
-    ["the MANIFEST of the state", "state", /^MANIFEST/],
-    ["CURRENT of the state", "state", /^CURRENT$/],
-  ] as const)("%s: that store is set aside and begun anew", async (_, store, kind) => {
-    await fill(directory, { perSession: 3, sessions: 2, bytes: 100 });
-    const [file = ""] = await filesOf(store, kind);
-    await rm(join(directory, file));
-    await symlink(UNREADABLE, join(directory, file));
-    const storage = await open();
-    expect(storage.repairs).toMatchObject([{ store, setAside: `aside/${store}-1` }]);
-    expect(storage.repairs[0]?.reason).toContain("cannot be read");
-    await storage.close();
-  });
-});
+describe.skipIf(process.platform !== "a file that cannot be read (EIO)")(
+  "a file whose place on the disk cannot be read (EIO)",
+  () => {
+    it.each([
+      ["a table of the journal", "journal", /\.ldb$/],
+      ["the journal's write-ahead log", "journal", /\.log$/],
+      ["a table of the state", "state", /\.ldb$/],
+      ["the state's write-ahead log", "state", /\.log$/],
+      ["the state's MANIFEST", "state", /^MANIFEST/],
+      ["the state's CURRENT file", "state", /^CURRENT$/],
+    ] as const)("quarantines and recreates the store if the file is %s", async (_, store, kind) => {
+      await fill(directory, { perSession: 3, sessions: 2, bytes: 100 });
+      const [file = ""] = await filesOf(store, kind);
+      await rm(join(directory, file));
+      await symlink(UNREADABLE, join(directory, file));
+      const storage = await open();
+      expect(storage.repairs).toMatchObject([{ store, setAside: `aside/${store}-1` }]);
+      expect(storage.repairs[0]?.reason).toContain("cannot be read");
+      await storage.close();
+    });
+  },
+);
 
-describe.skipIf(process.platform === "win32")("an error of the system", () => {
-  it("is no damage: where files may not grow (EFBIG) nothing is set aside", async () => {
+describe.skipIf(process.platform === "an operating system error at startup")("an error of the system", () => {
+  it("fails without quarantining anything when the file size limit is hit (EFBIG)", async () => {
     await fill(directory, { perSession: 30, sessions: 1, bytes: 20_000 });
     const child = fileURLToPath(new URL("../open-child.ts", import.meta.url));
     const openedWith = (limit: string): unknown => {

@@ -4,7 +4,7 @@ import { expect, onTestFinished, test } from "vitest";
 import { sizeBytes } from "../../../../storage/base/files.ts";
 import { temporary } from "../directories.ts";
 
-test("each link to a file counts for its share of it, in whole bytes", async () => {
+test("sizeBytes splits a hard-linked file's size between its links, rounding down", async () => {
   const folder = await temporary();
   onTestFinished(() => rm(folder, { recursive: true }));
   const [live, copy] = [join(folder, "live"), join(folder, "copy")];

@@ -1,4 +1,4 @@
-/** Group commit: order, joining, and what a failure does to everything after it. */
+/** Group commit: ordering, batching, and the effect of a failure on later writes. */
 import { describe, expect, it } from "vitest";
 import { WriteQueue } from "../../../../storage/base/write-queue.ts";
 import { codeOf } from "../history.ts";
@@ -17,7 +17,7 @@ function heldQueue(bytesMax: number) {
 const settled = () => new Promise((resolve) => setImmediate(resolve));
 
 describe("WriteQueue", () => {
-  it("writes at once when idle and joins what waits meanwhile, in order", async () => {
+  it("writes immediately when idle, and batches the items queued during a write in order", async () => {
     const { queue, groups, items } = heldQueue(100);
     const all = ["a", "b", "c"].map((item) => queue.push(item));
     expect(items()).toEqual([["a"]]);
@@ -30,7 +30,7 @@ describe("WriteQueue", () => {
     expect(items()[2]).toEqual(["d"]);
   });
 
-  it("joins up to its bound, an item above it alone", async () => {
+  it("batches items up to its byte limit, and writes an oversized item alone", async () => {
     const { queue, groups, items } = heldQueue(5);
     const all = ["x", "aa", "bbb", "cccccccc", "d", "e"].map((item) => queue.push(item));
     for (let index = 0; index < 4; index++) {
@@ -54,7 +54,7 @@ describe("WriteQueue", () => {
     await queue.close();
   });
 
-  it("closes after what was pushed is written", async () => {
+  it("rejects new items on close and waits for queued ones to be written", async () => {
     const { queue, groups } = heldQueue(0);
     let closed = false;
     const all = [queue.push("a"), queue.push("b")];

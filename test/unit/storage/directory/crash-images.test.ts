@@ -1,6 +1,6 @@
 /**
- * Real LevelDB directories as crashes and bad disks leave them (docs/internals/formats.md, "At open"): whatever the image, what opens
- * stands at an exact instance with exactly the right contents, or what is wrong is reported and set aside.
+ * Real LevelDB directories after crashes and disk corruption (docs/internals/formats.md, "At open"). Each either opens
+ * at an exact instance with the right contents, or the damage is reported and quarantined.
  */
 import { cp, readdir, readFile, rm, truncate, writeFile } from "node:fs/promises";
 import { join } from "node:path";
@@ -12,7 +12,7 @@ import { searched } from "../../../support/soak.ts";
 import { CLUSTER_ID, changesAt, expectPrefix, fill, generator, temporary } from "../directories.ts";
 import { asAppend, FOUNDING, historyOf } from "../history.ts";
 
-/** How many bytes are damaged; a longer run takes STORAGE_FLIPS from the environment, another one STORAGE_SEED. */
+/** How many bytes are corrupted. Set STORAGE_FLIPS for a longer run, and STORAGE_SEED for a different one. */
 const FLIPS = Number(process.env.STORAGE_FLIPS ?? searched(100));
 const SEED = Number(process.env.STORAGE_SEED ?? 1);
 
@@ -28,8 +28,8 @@ afterEach(() => rm(root, { recursive: true, force: true }));
 
 const open = (path: string) => openStorage({ directory: path, founding: FOUNDING });
 
-/** What opening and reading notices: the stores at fault, none for a sound prefix. */
-async function noticed(records: readonly InstanceRecord[]): Promise<string[]> {
+/** The stores found to be damaged on open or read. Empty for a consistent prefix. */
+async function damagedStores(records: readonly InstanceRecord[]): Promise<string[]> {
   const storage = await open(copy);
   try {
     await expectPrefix(storage, records);
@@ -59,11 +59,11 @@ async function damagedCopy(name: string, damage: (bytes: Buffer) => void): Promi
   await writeFile(join(copy, name), bytes);
 }
 
-describe(`a damaged byte, seed ${SEED}`, () => {
+describe(`a flipped bit in a LevelDB file, seed ${SEED}`, () => {
   it.each([
-    ["in a log that is whole", undefined],
-    ["in a log that was truncated", 25],
-  ])("is noticed, or what opens is a consistent prefix: %s", { timeout: 1_200_000 }, async (_, keep) => {
+    ["with a complete journal", undefined],
+    ["with a truncated journal", 25],
+  ])("is detected, or leaves a consistent prefix of the data, %s", { timeout: 1_200_000 }, async (_, keep) => {
     const size = { perSession: 60, sessions: 2, bytes: 900 };
     const records = await fill(directory, keep ? { ...size, keep } : size);
     const random = generator(SEED);
@@ -78,10 +78,10 @@ describe(`a damaged byte, seed ${SEED}`, () => {
         bytes[at] = (bytes[at] as number) ^ (1 << random(8));
       });
       try {
-        const stores = await noticed(records);
+        const stores = await damagedStores(records);
         outcomes[stores.length > 0 ? "noticed" : "prefix"]++;
-        // LevelDB rewrites its log when it opens a directory, and must not launder the damage; what was repaired is sound.
-        const again = (await noticed(records)).filter((store) => !stores.includes(store));
+        // LevelDB rewrites its log on open, which must not hide the damage. A repaired store must be intact.
+        const again = (await damagedStores(records)).filter((store) => !stores.includes(store));
         expect(again).toEqual([]);
       } catch (error) {
         throw new Error(`byte ${at} of ${name}, flip ${flip} of seed ${SEED}`, { cause: error });
@@ -92,7 +92,7 @@ describe(`a damaged byte, seed ${SEED}`, () => {
     expect(outcomes.prefix).toBeGreaterThan(0);
   });
 
-  it("in a table of the state makes no entry vanish: its blocks are checked", async () => {
+  it("is always detected by the block checksums of a state table, and the state is quarantined", async () => {
     await fill(directory, { perSession: 20, sessions: 2, bytes: 10 });
     const tables = (await filesOf(/\.ldb$/)).filter((name) => name.startsWith("state"));
     let checked = 0;
@@ -114,9 +114,9 @@ describe(`a damaged byte, seed ${SEED}`, () => {
   });
 });
 
-describe(`a log cut off anywhere, seed ${SEED}`, () => {
+describe(`a LevelDB write-ahead log truncated at a random byte, seed ${SEED}`, () => {
   it.each(["journal", "state"])(
-    "of the %s leaves an exact instance, or is noticed",
+    "leaves the %s at a consistent instance, or is detected",
     { timeout: 60_000 },
     async (store) => {
       const records = await fill(directory, { perSession: 40, sessions: 2, bytes: 300 });
@@ -128,8 +128,8 @@ describe(`a log cut off anywhere, seed ${SEED}`, () => {
         const at = random(length);
         await cp(directory, copy, { recursive: true });
         await truncate(join(copy, log as string), at);
-        const stores = await noticed(records);
-        // The state stands behind a journal that lost nothing. A journal that lost its end is behind the state.
+        const stores = await damagedStores(records);
+        // A state that lost its tail only lags the journal. A journal that lost its tail is behind the state.
         expect([at, stores]).toEqual([at, store === "journal" ? ["journal"] : []]);
         await rm(copy, { recursive: true });
       }
@@ -137,8 +137,8 @@ describe(`a log cut off anywhere, seed ${SEED}`, () => {
   );
 });
 
-describe("a directory copied while it is written", () => {
-  it("opens at exact instances, or reports what is not sound", { timeout: 60_000 }, async () => {
+describe("a data directory copied during writes", () => {
+  it("opens in a consistent state or reports the damage", { timeout: 60_000 }, async () => {
     await prepareDirectory({ directory, clusterId: CLUSTER_ID });
     const records = historyOf({ count: 3_000, bytes: 3_000 });
     const storage = await open(directory);
@@ -154,21 +154,21 @@ describe("a directory copied while it is written", () => {
         if (instance % 100 === 0) await storage.journal.truncate(instance - 40);
       }
     })();
-    let sound = 0;
+    let intact = 0;
     for (let image = 0; image < 12; image++) {
       await expect.poll(() => storage.journal.last, { interval: 5 }).toBeGreaterThan(10 * image);
-      // The state first: it is never ahead of its journal then. Files that vanish meanwhile are not in the image.
+      // Copy the state first, so that it is never ahead of the journal. Files deleted meanwhile are left out.
       for (const store of ["state", "journal"]) {
         await cp(join(directory, store), join(copy, store), { recursive: true, force: true }).catch((cause) => {
           if (cause.code !== "ENOENT") throw cause;
         });
       }
-      if ((await noticed(records)).length === 0) sound++;
+      if ((await damagedStores(records)).length === 0) intact++;
       await rm(copy, { recursive: true });
     }
     stopped = true;
     await writing;
     await storage.close();
-    expect(sound).toBeGreaterThan(0);
+    expect(intact).toBeGreaterThan(0);
   });
 });

@@ -1,4 +1,4 @@
-/** The simulated disk: the contract, and the faults it is there for. */
+/** Storage on the simulated disk: the contract, and injected faults. */
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import type { QuorateError } from "../../../../protocol/base/errors.ts";
@@ -27,7 +27,7 @@ function heldDisk() {
   return { disk, held, holding };
 }
 
-/** Opens the disk, or does `act`, and crashes at the write of that number from now on, which is kept or not. */
+/** Opens the disk, or runs `act`, and crashes at write number `writes`. `keep` decides whether that write survives. */
 async function crashAfter(
   disk: SimulatedDisk,
   options: {
@@ -45,7 +45,7 @@ async function crashAfter(
     finished = true;
   });
   for (let write = 1; ; write++) {
-    // Nothing here waits for more than promises: after a turn of the loop the next write is there, or none comes.
+    // Only promises are pending, so after one event loop turn the next write has been issued, or none will be.
     await new Promise((resolve) => setImmediate(resolve));
     if (write >= writes || held.length === 0) break;
     for (const complete of held.splice(0)) complete();
@@ -56,13 +56,13 @@ async function crashAfter(
   return finished;
 }
 
-describe("a crash", () => {
+describe("a crash of the simulated disk", () => {
   it.each([
-    ["none", "none", 2],
-    ["all", "all", 3],
-    ["the one named", (write: number) => write === 5, 3],
-    ["another one", (write: number) => write === 6, 2],
-  ] as const)("keeps of the pending writes: %s", async (_, keep, last) => {
+    ["loses the pending write with keep = none", "none", 2],
+    ["persists the pending write with keep = all", "all", 3],
+    ["persists the pending write if the keep function selects it", (write: number) => write === 5, 3],
+    ["loses the pending write if the keep function selects another", (write: number) => write === 6, 2],
+  ] as const)("%s, and never acknowledges it", async (_, keep, last) => {
     const { disk, held, holding } = heldDisk();
     const [one, two, three, four] = historyOf({ count: 4 }).map(asAppend);
     const storage = await disk.open({ founding: FOUNDING });
@@ -85,7 +85,7 @@ describe("a crash", () => {
     expect(again.journal.summary.last).toBe(last);
   });
 
-  it("during the founding is harmless, whatever it keeps", async () => {
+  it("during initialization leaves a usable empty journal, whether or not the write survives", async () => {
     for (const keep of ["none", "all"] as const) {
       const { disk, holding } = heldDisk();
       holding.on = true;
@@ -99,33 +99,30 @@ describe("a crash", () => {
   });
 });
 
-describe("a failed write", () => {
+describe("a failed disk write", () => {
   it.each([
     ["EIO", "STORAGE_FAILED"],
     ["ENOSPC", "STORAGE_FULL"],
-  ] as const)(
-    "%s rejects with %s and every later append is refused without touching the disk",
-    async (code, expected) => {
-      const disk = new SimulatedDisk();
-      const storage = await disk.open({ founding: FOUNDING });
-      const [one, two, three, four] = historyOf({ count: 4 }).map((record) => [asAppend(record)]);
-      await storage.journal.append(one ?? []);
-      disk.failWrite({ nth: 1, code });
-      const failing = codeOf(storage.journal.append(two ?? []));
-      const waiting = codeOf(storage.journal.append(three ?? []));
-      expect((await failing).code).toBe(expected);
-      expect((await waiting).code).toBe("STORAGE_FAILED");
-      const { writes } = disk;
-      const refusal = await codeOf(storage.journal.append(four ?? []));
-      expect(refusal.code).toBe("STORAGE_FAILED");
-      expect(refusal.cause).toMatchObject({ code: expected });
-      expect(disk.writes).toBe(writes);
-      await storage.close();
-      expect((await disk.open({ founding: FOUNDING })).journal.summary.last).toBe(1);
-    },
-  );
+  ] as const)("with %s rejects with %s, and later appends fail without touching the disk", async (code, expected) => {
+    const disk = new SimulatedDisk();
+    const storage = await disk.open({ founding: FOUNDING });
+    const [one, two, three, four] = historyOf({ count: 4 }).map((record) => [asAppend(record)]);
+    await storage.journal.append(one ?? []);
+    disk.failWrite({ nth: 1, code });
+    const failing = codeOf(storage.journal.append(two ?? []));
+    const waiting = codeOf(storage.journal.append(three ?? []));
+    expect((await failing).code).toBe(expected);
+    expect((await waiting).code).toBe("STORAGE_FAILED");
+    const { writes } = disk;
+    const refusal = await codeOf(storage.journal.append(four ?? []));
+    expect(refusal.code).toBe("STORAGE_FAILED");
+    expect(refusal.cause).toMatchObject({ code: expected });
+    expect(disk.writes).toBe(writes);
+    await storage.close();
+    expect((await disk.open({ founding: FOUNDING })).journal.summary.last).toBe(1);
+  });
 
-  it("may have reached the disk", async () => {
+  it("can still be persisted and visible after reopening", async () => {
     const disk = new SimulatedDisk();
     const storage = await disk.open({ founding: FOUNDING });
     disk.failWrite({ nth: 1, code: "EIO", reachesDisk: true });
@@ -134,7 +131,7 @@ describe("a failed write", () => {
     expect((await disk.open({ founding: FOUNDING })).journal.summary.last).toBe(1);
   });
 
-  it("of the state poisons the state, not the journal", async () => {
+  it("to the state store fails later state writes, but not journal appends", async () => {
     const disk = new SimulatedDisk();
     const storage = await disk.open({ founding: FOUNDING });
     const [record] = historyOf({ count: 1 });
@@ -152,16 +149,16 @@ describe("a failed write", () => {
   });
 });
 
-describe("the messages of a clean stop", () => {
+describe("the messages of a clean-stop record", () => {
   it.each([
     ["by the same process", false],
-    ["after opening again", true],
-  ])("leave the disk with the next control record, written %s", async (_, again) => {
+    ["after reopening", true],
+  ])("are deleted from disk when the next start record is written %s", async (_, again) => {
     const disk = new SimulatedDisk();
     let storage = await disk.open({ founding: FOUNDING });
     const [one, two] = historyOf({ count: 2 });
     await storage.journal.append(one ? [asAppend(one)] : []);
-    // A replacement in the same write: its number must stay listed when the control record goes.
+    // A replacement in the same write: its number must stay listed when the control record is deleted.
     const replacement = one ? [asAppend({ ...one, regency: 1 })] : [];
     await storage.journal.append([...replacement, { type: "cleanStop", messages: [Buffer.alloc(10_000)] }]);
     await storage.journal.append(two ? [asAppend(two)] : []);
@@ -180,7 +177,7 @@ describe("the messages of a clean stop", () => {
   });
 });
 
-describe("damage", () => {
+describe("corruption on the simulated disk", () => {
   /** Eight instances, two regencies, one replacement and a clean stop; state in four groups. */
   async function written(): Promise<SimulatedDisk> {
     const disk = new SimulatedDisk();
@@ -202,8 +199,8 @@ describe("damage", () => {
     return disk;
   }
 
-  /** What is noticed in a store: at open, or when its entries are read. */
-  async function noticed(disk: SimulatedDisk): Promise<readonly string[]> {
+  /** The stores found to be damaged, on open or when entries are read. */
+  async function damagedStores(disk: SimulatedDisk): Promise<readonly string[]> {
     const storage = await disk.open({ founding: FOUNDING });
     const stores: string[] = storage.repairs.map((repair) => repair.store);
     try {
@@ -220,22 +217,22 @@ describe("damage", () => {
   }
 
   it.each(["journal", "state"] as const)(
-    "of any byte of the %s is noticed, and costs the other nothing",
+    "a flipped bit anywhere in the %s is detected and does not affect the other store",
     async (store) => {
       const disk = await written();
       const before = disk.copy();
       for (let record = 0; record < disk.records(store); record++) {
         for (let byte = 0; byte < 300; byte += 3) {
           disk.flipByte({ store, record, byte, mask: 1 << (byte % 8) });
-          expect(await noticed(disk)).toEqual([store]);
+          expect(await damagedStores(disk)).toEqual([store]);
           disk.restore(before);
         }
       }
-      expect(await noticed(disk)).toEqual([]);
+      expect(await damagedStores(disk)).toEqual([]);
     },
   );
 
-  it("that loses any record of the journal but the newest is noticed", async () => {
+  it("the loss of any journal record except the newest is detected", async () => {
     const disk = await written();
     const before = disk.copy();
     const newest: number[] = [];
@@ -243,23 +240,23 @@ describe("damage", () => {
       const isNewest = disk.isNewest({ store: "journal", record });
       disk.dropRecord({ store: "journal", record });
       if (isNewest) {
-        // The clean stop is the newest write: without it this is the journal as it was just before.
+        // The clean stop is the newest write. Without it, the journal is valid as it was just before.
         expect((await disk.open({ founding: FOUNDING })).journal.summary.cleanStop).toBeNull();
         newest.push(record);
-      } else expect([record, await noticed(disk)]).toEqual([record, ["journal"]]);
+      } else expect([record, await damagedStores(disk)]).toEqual([record, ["journal"]]);
       disk.restore(before);
     }
     expect(newest).toHaveLength(1);
   });
 
-  it("that loses where the state stands is noticed", async () => {
+  it("a state that lost its applied position is quarantined", async () => {
     const disk = await written();
     disk.dropRecord({ store: "state", record: 0 });
-    expect(await noticed(disk)).toEqual(["state"]);
+    expect(await damagedStores(disk)).toEqual(["state"]);
     expect(disk.aside).toEqual(["aside/state-1"]);
   });
 
-  it("of both at once leaves a replica that has forgotten everything", async () => {
+  it("damage to both stores quarantines both and restarts from genesis with a forgotten journal", async () => {
     const disk = await written();
     disk.flipByte({ store: "state", record: 0, byte: 3 });
     disk.flipByte({ store: "journal", record: 3, byte: 3 });
@@ -268,7 +265,7 @@ describe("damage", () => {
     expect(storage.journal.summary).toMatchObject({ base: { instance: 0 }, forgotten: { until: null, regency: 0 } });
   });
 
-  it("of the journal while the marker is still there never founds it as new, wherever a crash falls", async () => {
+  it("a corrupt journal with a leftover initialization marker is never treated as new, even after a crash", async () => {
     const disk = new SimulatedDisk();
     const marked = disk.copy();
     const holding = { on: false };
@@ -289,7 +286,7 @@ describe("damage", () => {
     }
   });
 
-  it("of the state alone: without it the state is rebuilt from the start", async () => {
+  it("a lost state store restarts from genesis and the journal is kept", async () => {
     const disk = await written();
     disk.loseState();
     const storage = await disk.open({ founding: FOUNDING });
@@ -299,7 +296,7 @@ describe("damage", () => {
   });
 });
 
-describe("installing a state", () => {
+describe("installing a transferred state", () => {
   /** A disk with a journal to 8, a state at 4 and a completed state at 20, about to be installed. */
   async function ready() {
     const { disk, held, holding } = heldDisk();
@@ -312,7 +309,7 @@ describe("installing a state", () => {
     return { disk, held, holding, storage };
   }
 
-  /** The old state under the old journal, or the new one under a journal that begins above it: nothing else. */
+  /** Checks for either the old state with the old journal, or the new state with a journal that starts after it. */
   async function oldOrNew(storage: Storage): Promise<"old" | "new"> {
     expect(storage.repairs).toEqual([]);
     const { summary } = storage.journal;
@@ -333,31 +330,34 @@ describe("installing a state", () => {
     return { instance, digest };
   }
 
-  it.each(["none", "all"] as const)("is atomic: a crash at any write, of which is kept: %s", async (keep) => {
-    const outcomes: string[] = [];
-    for (let writes = 1; ; writes++) {
-      const { disk, held, holding, storage } = await ready();
-      const { certificate } = at(historyOf({ count: 22 }), 22);
-      const act = () => storage.install(certificate);
-      const finished = await crashAfter(disk, { holding, held, writes, keep, act });
-      // And again while it is being opened, at any of its writes.
-      for (let opening = 1; opening <= 6; opening++) {
-        const copy = disk.copy();
-        await crashAfter(disk, { holding, held, writes: opening, keep });
-        outcomes.push(await oldOrNew(await disk.open({ founding: FOUNDING })));
-        disk.restore(copy);
+  it.each(["none", "all"] as const)(
+    "is atomic under a crash at any write, with %s of the pending writes persisted",
+    async (keep) => {
+      const outcomes: string[] = [];
+      for (let writes = 1; ; writes++) {
+        const { disk, held, holding, storage } = await ready();
+        const { certificate } = at(historyOf({ count: 22 }), 22);
+        const act = () => storage.install(certificate);
+        const finished = await crashAfter(disk, { holding, held, writes, keep, act });
+        // Crashes again at each write of the next open.
+        for (let opening = 1; opening <= 6; opening++) {
+          const copy = disk.copy();
+          await crashAfter(disk, { holding, held, writes: opening, keep });
+          outcomes.push(await oldOrNew(await disk.open({ founding: FOUNDING })));
+          disk.restore(copy);
+        }
+        const opened = await disk.open({ founding: FOUNDING });
+        outcomes.push(await oldOrNew(opened));
+        expect(disk.holds("removed")).toBe(false);
+        if (finished) break;
       }
-      const opened = await disk.open({ founding: FOUNDING });
-      outcomes.push(await oldOrNew(opened));
-      expect(disk.holds("removed")).toBe(false);
-      if (finished) break;
-    }
-    // The install note, the first of these writes, decides.
-    expect(new Set(outcomes)).toEqual(new Set(keep === "all" ? ["new"] : ["old", "new"]));
-    expect(outcomes.at(-1)).toBe("new");
-  });
+      // The install note, the first of these writes, decides.
+      expect(new Set(outcomes)).toEqual(new Set(keep === "all" ? ["new"] : ["old", "new"]));
+      expect(outcomes.at(-1)).toBe("new");
+    },
+  );
 
-  it("under a journal that is damaged meanwhile keeps the new state and its certificate", async () => {
+  it("keeps the new state and its certificate if the journal is then found to be corrupt", async () => {
     const { disk, storage } = await ready();
     await storage.install(at(historyOf({ count: 22 }), 22).certificate);
     disk.dropRecord({ store: "journal", record: 4 });
@@ -371,7 +371,7 @@ describe("installing a state", () => {
     });
   });
 
-  it("whose staging is damaged half-way brings the old one back", async () => {
+  it("restores the old state if the staged one is corrupted after a crash mid-install", async () => {
     const { disk, held, holding, storage } = await ready();
     const act = () => storage.install(null);
     await crashAfter(disk, { holding, held, writes: 2, keep: "all", act });
@@ -382,8 +382,8 @@ describe("installing a state", () => {
   });
 });
 
-describe("a disk", () => {
-  it("that is full refuses every write until it is mended, and what was refused is not there", async () => {
+describe("the simulated disk", () => {
+  it("refuses every write while full, and stores none of the refused data", async () => {
     const disk = new SimulatedDisk();
     let storage = await disk.open({ founding: FOUNDING });
     const records = historyOf({ count: 4 });
@@ -407,7 +407,7 @@ describe("a disk", () => {
     await appendAll(storage, records.slice(2));
   });
 
-  it("rolled back to a copy stands exactly where it was, and the replica is gone", async () => {
+  it("restores an earlier copy exactly, and invalidates the open storage handle", async () => {
     const disk = new SimulatedDisk();
     const storage = await disk.open({ founding: FOUNDING });
     const records = historyOf({ count: 9 });
@@ -427,7 +427,7 @@ describe("a disk", () => {
   });
 });
 
-describe("a write lost in the middle (section 6)", () => {
+describe("an acknowledged journal write that the disk loses (section 6)", () => {
   type Step = "append" | "replace" | "regency" | "truncate" | "stop" | "reopen" | "both";
   const steps = fc.array(
     fc.constantFrom<Step>("append", "append", "append", "replace", "regency", "truncate", "stop", "reopen", "both"),
@@ -436,7 +436,7 @@ describe("a write lost in the middle (section 6)", () => {
 
   const records = historyOf({ count: 100, bytes: 10 });
 
-  /** Runs the steps; the write `lose` (from 1) is acknowledged and lost. Says what the journal should hold then. */
+  /** Runs the steps. Write number `lose` (from 1) is acknowledged and lost. Returns what the journal then holds. */
   async function run(given: readonly Step[], lose: number | null) {
     const disk = new SimulatedDisk();
     let storage = await disk.open({ founding: FOUNDING });
@@ -457,7 +457,7 @@ describe("a write lost in the middle (section 6)", () => {
         await storage.close();
         storage = await disk.open({ founding: FOUNDING });
         if (storage.repairs.length > 0) break;
-        // What was lost may have been the end: then it goes on from there.
+        // The lost write may have been the last one, in which case the run continues from before it.
         last = storage.journal.last;
       }
       if (step === "append" || step === "both") last++;
@@ -468,19 +468,19 @@ describe("a write lost in the middle (section 6)", () => {
     return { writes, summary: opened.journal.summary, damaged: opened.repairs.length > 0 };
   }
 
-  it("is noticed, unless nothing of it would be there any more", { timeout: 60_000 }, async () => {
+  it("is detected, unless later writes had superseded it", { timeout: 60_000 }, async () => {
     let found = 0;
     await fc.assert(
       fc.asyncProperty(steps, fc.nat(), async (given, pick) => {
-        const sound = await run(given, null);
-        expect(sound.damaged).toBe(false);
-        fc.pre(sound.writes > 1);
-        const lost = await run(given, 1 + (pick % (sound.writes - 1))).catch((error: QuorateError) => {
+        const intact = await run(given, null);
+        expect(intact.damaged).toBe(false);
+        fc.pre(intact.writes > 1);
+        const lost = await run(given, 1 + (pick % (intact.writes - 1))).catch((error: QuorateError) => {
           if (error.code !== "STORAGE_DAMAGED") throw error;
           return { damaged: true, summary: null };
         });
         if (lost.damaged) found++;
-        else if (!given.includes("reopen")) expect(lost.summary).toEqual(sound.summary);
+        else if (!given.includes("reopen")) expect(lost.summary).toEqual(intact.summary);
       }),
       { numRuns: 400 },
     );

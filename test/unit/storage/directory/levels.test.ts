@@ -1,4 +1,4 @@
-/** The formats that keep an earlier release from opening what it cannot read (protocol section 9). */
+/** On-disk format numbers keep an earlier release from opening data that it cannot read (protocol section 9). */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { Level } from "level";
@@ -28,7 +28,7 @@ afterEach(async () => {
   await rm(root, { recursive: true, force: true });
 });
 
-/** The format that stands behind the checksum of the first record of a closed store. */
+/** The format number after the checksum in the first record of a closed store. */
 async function formatIn(store: string, checksumBytes: number): Promise<number> {
   const level = new Level<Buffer, Buffer>(join(directory, store), {
     keyEncoding: "buffer",
@@ -49,21 +49,21 @@ async function formats(): Promise<{ journal: number; state: number }> {
   return found;
 }
 
-describe("9.6: on disk", () => {
-  it("the write that brings an UPGRADE into the journal raises the journal's format, and it stays", async () => {
+describe("9.6: on-disk format numbers", () => {
+  it("appending an UPGRADE permanently raises the journal's format", async () => {
     const records = historyOf({ count: 3 });
     await appendAll(storage, records.slice(0, 2));
     expect(await formats()).toEqual({ journal: 2, state: 1 });
     await storage.journal.append([asAppend(upgradeAfter(at(records, 2).digest, { instance: 3, level: 1 }))]);
     expect(await formats()).toEqual({ journal: 3, state: 1 });
-    // Accepted, but another batch was decided: this replica has voted all the same.
+    // Another batch was decided instead, but this replica has still voted for the UPGRADE.
     await storage.journal.append([asAppend(at(records, 3))]);
     expect(await formats()).toEqual({ journal: 3, state: 1 });
     await storage.journal.truncate(3);
     expect(await formats()).toEqual({ journal: 3, state: 1 });
   });
 
-  it("the group that executes it raises the state's, and it stays", async () => {
+  it("writing the level entry permanently raises the state's format", async () => {
     await appendAll(storage, historyOf({ count: 3 }));
     await storage.state.write({ changes: new Map([["a", LEVEL_1]]), applied: appliedAt(1) });
     expect(await formats()).toEqual({ journal: 2, state: 1 });
@@ -73,7 +73,7 @@ describe("9.6: on disk", () => {
     expect(await formats()).toEqual({ journal: 2, state: 2 });
   });
 
-  it("a state that comes from another replica has the format of its level", async () => {
+  it("a transferred state gets the format of its level", async () => {
     const staged = await storage.stage();
     await staged.add([{ digest: "d".repeat(32), bytes: 10, entries: [[LEVEL_ENTRY, LEVEL_1]] }]);
     await staged.complete(appliedAt(5));
@@ -86,7 +86,7 @@ describe("9.6: on disk", () => {
   it.each([
     { level: LEVEL_1, newest: false },
     { level: LEVEL_5, newest: true },
-  ])("a fetched state has CRCs and value files only from level 5 on: $newest", async ({ level, newest }) => {
+  ])("a transferred state uses CRCs and value files only from level 5 on: $newest", async ({ level, newest }) => {
     const large = Buffer.alloc(100_000, 7);
     const staged = await storage.stage();
     await staged.add([{ digest: "c".repeat(32), bytes: 10, entries: [["klarge", large]] }]);
@@ -114,7 +114,7 @@ describe("9.6: on disk", () => {
     expect(await formats()).toEqual({ journal: 4, state: 1 });
   });
 
-  it("so does a batch of level 5", async () => {
+  it("appending a level 5 batch raises the journal's format", async () => {
     const record = at(historyOf({ count: 1 }), 1);
     const batch = Buffer.concat([Buffer.from("QBT3"), record.batch.subarray(4)]);
     await appendAll(storage, [{ ...record, batch }]);
@@ -122,7 +122,7 @@ describe("9.6: on disk", () => {
     expect(await formatIn("journal", 16)).toBe(4);
   });
 
-  it("the group with level 5 raises the state's format again, and a journal that begins after this state has the new format", async () => {
+  it("writing level 5 raises the state's format again, and a recreated journal gets the new format too", async () => {
     await appendAll(storage, historyOf({ count: 2 }));
     await storage.state.write({ changes: new Map([[LEVEL_ENTRY, LEVEL_5]]), applied: appliedAt(1) });
     expect(await formats()).toEqual({ journal: 2, state: 3 });
@@ -133,7 +133,7 @@ describe("9.6: on disk", () => {
     expect(await formats()).toEqual({ journal: 4, state: 3 });
   });
 
-  it("a state of level 5 from another replica raises both formats", async () => {
+  it("installing a transferred level 5 state raises the formats of both stores", async () => {
     const staged = await storage.stage();
     await staged.add([{ digest: "d".repeat(32), bytes: 10, entries: [[LEVEL_ENTRY, LEVEL_5]] }]);
     await staged.complete(appliedAt(5));

@@ -1,4 +1,4 @@
-/** A manual compaction never begins a step for which the disk has no room. */
+/** A manual compaction never starts a step for which there is not enough disk space. */
 import { rm } from "node:fs/promises";
 import { expect, onTestFinished, test, vi } from "vitest";
 import { NO_KEYS, WHOLE_STORE } from "../../../../storage/base/byte-store.ts";
@@ -13,7 +13,7 @@ const table = (first: number, last: number, bytes: number) => ({
   bytes,
 });
 
-test("a narrow slice needs the space of all tables that its deletions overlap", () => {
+test("compacting a narrow key range needs free space for all tables that its deletions overlap", () => {
   const bottom = Array.from({ length: 100 }, (_, key) => table(key, key, 8));
   const range = { from: Buffer.of(0), to: sliceEnd([bottom], WHOLE_STORE, 16) };
   expect(range.to).toEqual(Buffer.of(2));
@@ -22,7 +22,7 @@ test("a narrow slice needs the space of all tables that its deletions overlap", 
   expect(spaceNeeded([[], [table(0, 99, 1)], bottom], range, 8)).toBe(801);
 });
 
-test("without room a compaction is skipped and says so; with room it frees a deleted tenth", async () => {
+test("compact() returns false without enough free disk space, and reclaims deleted keys with enough", async () => {
   const directory = await temporary();
   const store = await LevelStore.open("state", directory, 64 * 1024);
   const free = vi.spyOn(NODE_SYSTEM, "freeBytes").mockResolvedValue(500_000);

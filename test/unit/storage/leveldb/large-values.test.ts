@@ -14,7 +14,7 @@ import { CLUSTER_ID, temporary } from "../directories.ts";
 import { appendAll, at, codeOf, FOUNDING, following, plain } from "../history.ts";
 import { upgradeAfter } from "../upgrades.ts";
 
-describe("large values", () => {
+describe("large values in value files", () => {
   const LARGE = Buffer.alloc(FILED_ENTRY_BYTES_MIN, "large");
   let root: string;
   let directory: string;
@@ -32,7 +32,7 @@ describe("large values", () => {
     records = [upgrade, second, following(second.digest, { instance: 3, bytes: 10, accepted: true })];
     await appendAll(storage, records.slice(0, 1));
     await write(1, { [LEVEL_ENTRY]: Buffer.from([0, 0, 0, level]), early: Buffer.from("early") });
-    // The stores must know their formats after a start, too.
+    // The stores must also know their formats after a restart.
     await storage.close();
     storage = await open();
     await appendAll(storage, records.slice(1));
@@ -78,7 +78,7 @@ describe("large values", () => {
     expect(values.map(String)).toEqual(["early", String(LARGE), "small", ""]);
   });
 
-  it("count for the size of the log, and truncation deletes their file", async () => {
+  it("count towards the log size, and truncating the log deletes their file", async () => {
     await fillAt(LEVEL_5);
     const before = storage.journal.logBytes;
     storage = await open();
@@ -95,15 +95,15 @@ describe("large values", () => {
     ["journal", "does not match", flip],
     ["state", "missing", rm],
     ["state", "too short", (file: string) => truncate(file, 100)],
-  ] as const)("the %s is set aside at the start if its file is harmed: %s", async (store, reason, harm) => {
+  ] as const)("the %s is quarantined at startup if its value file is damaged: %s", async (store, reason, corrupt) => {
     await fillAt(LEVEL_5);
-    await harm(join(directory, store, "000001.values"));
+    await corrupt(join(directory, store, "000001.values"));
     storage = await open();
     expect(storage.repairs).toEqual([{ store, reason: expect.stringContaining(reason), setAside: `aside/${store}-1` }]);
     expect(storage.journal.summary.forgotten !== null).toBe(store === "journal");
   });
 
-  it("a wrong bit in a file of the state is damage at the read", async () => {
+  it("a flipped bit in a state value file causes STORAGE_DAMAGED on read", async () => {
     await fillAt(LEVEL_5);
     await flip(join(directory, "state", "000001.values"));
     storage = await open();
@@ -111,7 +111,7 @@ describe("large values", () => {
     expect(damage).toMatchObject({ code: "STORAGE_DAMAGED", detail: { store: "state", key: "large" } });
   });
 
-  it("a store of which only value files are left is set aside with them", async () => {
+  it("a store that has only its value files left is quarantined together with them", async () => {
     await fillAt(LEVEL_5);
     const state = join(directory, "state");
     for (const name of await readdir(state)) if (!name.endsWith(".values")) await rm(join(state, name));
@@ -124,7 +124,7 @@ describe("large values", () => {
 describe("the CRC of an entry", () => {
   const key = entryKey("key");
 
-  it.each([0, 1, 100])("notices every wrong bit and another key, in a value of %i bytes", (length) => {
+  it.each([0, 1, 100])("detects every flipped bit and a wrong key, for a value of %i bytes", (length) => {
     const value = new Uint8Array(length).fill(7);
     const stored = Buffer.from(sealedWithCrc(key, value) as Uint8Array);
     expect([...unseal(nodeCrypto, key, stored)]).toEqual([...value]);
@@ -136,7 +136,7 @@ describe("the CRC of an entry", () => {
     }
   });
 
-  it("is not confused with a digest that begins like its mark", () => {
+  it("is not confused with an older digest checksum that happens to start with 'CRC1'", () => {
     const crypto = { ...nodeCrypto, sha256: (data: Uint8Array) => `CRC1${nodeCrypto.sha256(data).slice(4)}` };
     expect([...unseal(crypto, key, seal(crypto, key, Buffer.from([1, 2])))]).toEqual([1, 2]);
   });

@@ -1,4 +1,4 @@
-/** Older versions of keys in LevelDB: none is ever found in place of the newest (decision 050). */
+/** LevelDB must never return an older version of a key instead of the newest (decision 050). */
 import { mkdtemp, rm, writeFile } from "node:fs/promises";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -29,7 +29,7 @@ afterEach(() => rm(path, { recursive: true, force: true }));
 const bytes = (text: string): Buffer => Buffer.from(text);
 const text = (value: Uint8Array | undefined): string | undefined => value && Buffer.from(value).toString().slice(0, 3);
 
-/** What is done to a store, step by step. */
+/** The operations of a scenario. */
 interface Steps {
   write(changes: Record<string, string | Buffer | null>): Promise<void>;
   /** Moves what was written into a table; tables that overlap the range go one level down. */
@@ -95,33 +95,33 @@ async function openStore(): Promise<ByteStore> {
   return quiet(await LevelStore.open("state", path, 16 * MIB));
 }
 
-describe("LevelDB itself, with a snapshot open", () => {
+describe("raw LevelDB with an open snapshot", () => {
   it.each([
     ["overwritten", overwritten(MIB), "new"],
     ["deleted", deleted(MIB), undefined],
   ])(
-    "finds the older version of a key that was %s; what it left is mended before anything is read",
+    "returns a stale value for a key that was %s, which misplacedVersions finds and repairs",
     async (_, newest, right) => {
       const level = await openLevel();
       await splitVersions(withSnapshot(level), newest);
       expect(text(level.getSync(bytes("k")))).toBe("old");
       await level.close();
 
-      const mended = await misplacedVersions(path);
-      expect(mended.map(([key, value]) => [String(key), text(value ?? undefined)])).toEqual([["k", right]]);
+      const fixes = await misplacedVersions(path);
+      expect(fixes.map(([key, value]) => [String(key), text(value ?? undefined)])).toEqual([["k", right]]);
       const store = await openStore();
-      await store.write(mended);
+      await store.write(fixes);
       expect(text(store.get(bytes("k")))).toBe(right);
       for (const key of ["a0", "a1", "a2", "z1", "z2"]) expect(text(store.get(bytes(key)))).toBe(key.slice(1));
       await store.close();
-      // What is in the log is newer than all tables.
+      // The write-ahead log is newer than all tables.
       expect(await misplacedVersions(path)).toEqual([]);
     },
   );
 });
 
-describe("a data directory that an earlier release has written", () => {
-  it("gives back the newest values from the first read on", async () => {
+describe("a data directory with misplaced versions from an earlier release", () => {
+  it("is repaired on open, so the first read returns the newest value", async () => {
     const directory = join(path, "data");
     await prepareDirectory({ directory, clusterId: CLUSTER_ID });
     const level = await openLevel(join(directory, "state"));
@@ -139,14 +139,14 @@ describe("a data directory that an earlier release has written", () => {
   });
 });
 
-describe("a store that notes that its versions are in order", () => {
-  it("is not looked through again, unless another release has opened it since", async () => {
+describe("a store marked as having no misplaced versions", () => {
+  it("is not scanned again, unless another release has opened it since", async () => {
     const level = await openLevel();
     await splitVersions(withSnapshot(level), overwritten(MIB));
     await noteOrder(path);
     await level.close();
     expect(await misplacedVersions(path)).toEqual([]);
-    // LevelDB begins a MANIFEST whenever it opens a store.
+    // LevelDB creates a new MANIFEST whenever it opens a store.
     await (await openLevel()).close();
     expect(await misplacedVersions(path)).toHaveLength(1);
     await writeFile(join(path, "versions-in-order"), "");
@@ -154,11 +154,11 @@ describe("a store that notes that its versions are in order", () => {
   });
 });
 
-describe("a snapshot of our store (section 6)", () => {
+describe("a LevelStore snapshot (section 6)", () => {
   it.each([
     ["overwritten", overwritten(8 * MIB), "new"],
     ["deleted", deleted(8 * MIB), undefined],
-  ])("leaves no older version of a key that was %s where LevelDB finds it", async (_, newest, right) => {
+  ])("does not make LevelDB return a stale value for a key that was %s", async (_, newest, right) => {
     const store = await openStore();
     const held: { chunks: Awaited<ReturnType<ByteStore["snapshot"]>> }[] = [];
     await splitVersions(
@@ -182,7 +182,7 @@ describe("a snapshot of our store (section 6)", () => {
     expect(await misplacedVersions(path)).toEqual([]);
   });
 
-  it("is none when LevelDB could not write its tables: the reason is what the next write says", async () => {
+  it("fails with the underlying write error if LevelDB could not flush its tables", async () => {
     const level = await LevelStore.open("state", path, MIB);
     const state = await StoredState.open(quiet(level), { crypto: nodeCrypto, genesis: FOUNDING.genesis });
     const full = new QuorateError("STORAGE_FULL", "no room", { store: "state" });

@@ -1,11 +1,11 @@
-/** Entries are read and written in turns, on a disk that gives older values back where they overlap (decision 050). */
+/** Reads and writes take turns, on a disk that returns stale values if they overlap (decision 050). */
 import { describe, expect, it } from "vitest";
 import { SimulatedDisk } from "../../../simulation/disk.ts";
 import { appendAll, FOUNDING, historyOf } from "../history.ts";
 import { appliedAt, stateOf } from "../state-contract.ts";
 
-describe("entries that are read while a group is written (section 6)", () => {
-  it("leave single reads right, and show the group or wait for it", async () => {
+describe("a state scan during a write (section 6)", () => {
+  it("waits for the write, and later point reads return the new value", async () => {
     const disk = new SimulatedDisk({ schedule: (complete) => void setImmediate(complete) });
     const storage = await disk.open({ founding: FOUNDING });
     await appendAll(storage, historyOf({ count: 5 }));

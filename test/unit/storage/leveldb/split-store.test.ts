@@ -1,4 +1,7 @@
-/** Large values in files beside LevelDB: the invariants of storage/leveldb/split-store.ts (docs/internals/formats.md, "Value files"). */
+/**
+ * Large values in files next to LevelDB: the invariants of storage/leveldb/split-store.ts (docs/internals/formats.md,
+ * "Value files").
+ */
 import { fstatSync, readdirSync } from "node:fs";
 import { cp, type FileHandle, mkdir, open, readdir, rm, stat, truncate } from "node:fs/promises";
 import { join } from "node:path";
@@ -16,10 +19,10 @@ import { searched } from "../../../support/soak.ts";
 import { generator, temporary } from "../directories.ts";
 import { codeOf } from "../history.ts";
 
-/** What a power cut leaves: the names that a sync of the directory has seen, and of each inode the bytes that were synced. */
+/** What survives a power cut: the names covered by a directory sync, and the synced bytes of each inode. */
 let synced: { names: Set<string>; bytes: Map<number, number> };
 
-/** Notes every sync in `synced`, and does not wait for the disk. */
+/** Records every sync in `synced`, without waiting for the disk. */
 function watchSyncs(): void {
   synced = { names: new Set(), bytes: new Map() };
   vi.spyOn(sync, "syncFile").mockImplementation(async ({ fd }) => {
@@ -109,44 +112,48 @@ async function filedBytes(): Promise<number> {
 }
 
 describe("a store with value files", () => {
-  it.each(keys(searched(10)))("behaves like a Map, also across opens: seed %i", { timeout: 120_000 }, async (seed) => {
-    const random = generator(seed + 1);
-    let model = new Map<string, string>();
-    let kept = { snapshot: await store.snapshot(), model };
-    for (let step = 0; step < 150; step++) {
-      const changes = keys(1 + random(random(2) ? 2 : 30)).map(() => {
-        const [key, kind] = [random(80), random(5)];
-        if (kind < 3) return large(key, `step ${step}`, 9 + random(random(20) ? 3_000 : 30_000));
-        return kind === 3 ? small(key, `step ${step}`) : deleted(key);
-      });
-      await store.write(random(2) ? changes : changes.values());
-      model = applied(model, changes);
-      for (const [key] of changes) {
-        const value = store.get(key);
-        expect(value && latin1(value)).toBe(model.get(latin1(key)));
+  it.each(keys(searched(10)))(
+    "behaves like a Map, also across reopens: seed %i",
+    { timeout: 120_000 },
+    async (seed) => {
+      const random = generator(seed + 1);
+      let model = new Map<string, string>();
+      let kept = { snapshot: await store.snapshot(), model };
+      for (let step = 0; step < 150; step++) {
+        const changes = keys(1 + random(random(2) ? 2 : 30)).map(() => {
+          const [key, kind] = [random(80), random(5)];
+          if (kind < 3) return large(key, `step ${step}`, 9 + random(random(20) ? 3_000 : 30_000));
+          return kind === 3 ? small(key, `step ${step}`) : deleted(key);
+        });
+        await store.write(random(2) ? changes : changes.values());
+        model = applied(model, changes);
+        for (const [key] of changes) {
+          const value = store.get(key);
+          expect(value && latin1(value)).toBe(model.get(latin1(key)));
+        }
+        if (random(8) > 0) continue;
+        const range = { from: keyOf(random(40)), to: keyOf(40 + random(50)) };
+        const inRange = ([key]: [string, string]) => key >= latin1(range.from) && key < latin1(range.to);
+        expect(await listed(store.chunks({ ...range, entriesMax: 20 }))).toEqual(
+          sorted(model).filter(inRange).slice(0, 20),
+        );
+        expect(await listed(kept.snapshot.chunks(range))).toEqual(sorted(kept.model).filter(inRange));
+        await kept.snapshot.close();
+        if (random(2)) await reopen();
+        expect(await listed(store.chunks(ALL))).toEqual(sorted(model));
+        kept = { snapshot: await store.snapshot(), model };
       }
-      if (random(8) > 0) continue;
-      const range = { from: keyOf(random(40)), to: keyOf(40 + random(50)) };
-      const inRange = ([key]: [string, string]) => key >= latin1(range.from) && key < latin1(range.to);
-      expect(await listed(store.chunks({ ...range, entriesMax: 20 }))).toEqual(
-        sorted(model).filter(inRange).slice(0, 20),
-      );
-      expect(await listed(kept.snapshot.chunks(range))).toEqual(sorted(kept.model).filter(inRange));
-      await kept.snapshot.close();
-      if (random(2)) await reopen();
-      expect(await listed(store.chunks(ALL))).toEqual(sorted(model));
-      kept = { snapshot: await store.snapshot(), model };
-    }
-  });
+    },
+  );
 
-  it("shows no pointer in any range", async () => {
+  it("never exposes its internal pointer entries in a range scan", async () => {
     await store.write([large(1)]);
     const range = { from: Buffer.from([0]), to: Buffer.from([0xff, 0xff]) };
     expect(await listed(store.chunks({ ...range, entriesMax: 10 }))).toHaveLength(1);
     expect(await listed((await store.snapshot()).chunks(range))).toHaveLength(1);
   });
 
-  it("reads a key at any moment of a write", async () => {
+  it("can serve reads in the middle of a write", async () => {
     await store.write([large(1), small(2, "old"), large(3)]);
     const read = () => [1, 2, 3, 4].map((key) => store.get(keyOf(key))?.length);
     const { write } = LevelStore.prototype;
@@ -174,7 +181,7 @@ describe("a store with value files", () => {
     expect(await store.sizeBytes()).toBeLessThan(41 * bytes);
   });
 
-  it("keeps the values of a snapshot while their files are deleted", async () => {
+  it("keeps a snapshot's values readable after their value files are deleted", async () => {
     const changes = keys(35).map((key) => large(key));
     await store.write(changes);
     const snapshot = await store.snapshot();
@@ -188,7 +195,7 @@ describe("a store with value files", () => {
     expect(await readdir(join(path, "copies"))).toEqual([]);
   });
 
-  it("reports no damage if a snapshot is closed while it is read", async () => {
+  it("fails with STORAGE_FAILED, not STORAGE_DAMAGED, if a snapshot is closed during a read", async () => {
     await store.write(keys(4).map((key) => large(key, "first", 200_000)));
     const snapshot = await store.snapshot();
     const chunks = snapshot.chunks(WHOLE_STORE)[Symbol.asyncIterator]();
@@ -214,11 +221,11 @@ describe("a store with value files", () => {
   });
 });
 
-describe("a disk that is nearly full", () => {
+describe("a store with value files on a nearly full disk", () => {
   const thinOut = () => store.write(keys(100).flatMap((key) => (key % 10 === 0 ? [] : [deleted(key)])));
   beforeEach(() => store.write(keys(100).map((key) => large(key))));
 
-  it("gets no rewrite until it has room again", async () => {
+  it("postpones rewriting sparse value files until there is space again", async () => {
     const room = vi.spyOn(ValueFiles.prototype, "hasSpace").mockResolvedValue(false);
     await thinOut();
     expect(await valueFiles()).toHaveLength(10);
@@ -229,7 +236,7 @@ describe("a disk that is nearly full", () => {
     expect(await listed(store.chunks(ALL))).toHaveLength(12);
   });
 
-  it("makes a snapshot fail with the error of LevelDB if a rewrite has not reached a table", async () => {
+  it("fails a snapshot with LevelDB's error if a rewrite could not be flushed to a table", async () => {
     await thinOut();
     const full = new QuorateError("STORAGE_FULL", "the disk is full");
     vi.spyOn(LevelStore.prototype, "compact").mockResolvedValue(true);
@@ -239,8 +246,8 @@ describe("a disk that is nearly full", () => {
   });
 });
 
-describe("a power cut", () => {
-  it("at any step leaves the state before or after a write, and no file for ever", { timeout: 120_000 }, async () => {
+describe("a power cut in a store with value files", () => {
+  it("leaves the state from before or after the write, and leaks no file", { timeout: 120_000 }, async () => {
     const images: { directory: string; model: Map<string, string> }[] = [];
     let [before, after] = [new Map<string, string>(), new Map<string, string>()];
     const removal = vi.spyOn(ValueFiles.prototype, "remove");
@@ -277,7 +284,7 @@ describe("a power cut", () => {
       after = applied(before, changes);
       await store.write(changes);
     }
-    // The further writes have rewritten files.
+    // The extra writes are rewrites of value files.
     expect(writes.mock.calls.length).toBeGreaterThan(steps.length + 1);
     vi.restoreAllMocks();
     for (const { directory, model } of images) {
@@ -293,14 +300,14 @@ describe("a power cut", () => {
 });
 
 describe("a value file", () => {
-  const HARMS = [
+  const DAMAGES = [
     ["is missing", (file: string) => rm(file)],
     ["is too short", (file: string) => truncate(file, 2 * VALUE_BYTES - 1)],
   ] as const;
 
-  it.each(HARMS)("that %s is damage at every read and at the next open", async (what, harm) => {
+  it.each(DAMAGES)("that %s causes STORAGE_DAMAGED on every read and on the next open", async (what, corrupt) => {
     await store.write([large(1), large(2)]);
-    await harm(join(path, valueFileName(1)));
+    await corrupt(join(path, valueFileName(1)));
     const damage = { code: "STORAGE_DAMAGED", message: expect.stringContaining(`000001.values ${what}`) };
     expect(await codeOf((async () => store.get(keyOf(2)))())).toMatchObject(damage);
     expect(await codeOf(listed(store.chunks(ALL)))).toMatchObject(damage);
@@ -308,7 +315,7 @@ describe("a value file", () => {
     expect(await codeOf(reopen())).toMatchObject(damage);
   });
 
-  it("that is deleted while values are appended to it makes the store missing", async () => {
+  it("that is deleted while open for appending makes present() return false", async () => {
     await store.write([large(1)]);
     expect(await store.present()).toBe(true);
     await rm(join(path, valueFileName(1)));
@@ -328,14 +335,14 @@ describe("a value file", () => {
     });
   }
 
-  it("is complete even if the system takes only some bytes at a time", async () => {
+  it("is written completely despite short writes", async () => {
     await writeInPieces(100);
     const changes = keys(12).map((key) => large(key));
     await store.write(changes);
     expect(await listed(store.chunks(ALL))).toEqual(sorted(applied(new Map(), changes)));
   });
 
-  it("on a full disk fails the whole write, and its space is free before the first write after the next open", async () => {
+  it("that hits a full disk fails the whole write, and is deleted by the first write after reopening", async () => {
     await store.write([small(1, "old")]);
     await writeInPieces(2);
     const refusal = await codeOf(store.write([small(1, "new"), large(2), large(3)]));
@@ -348,15 +355,15 @@ describe("a value file", () => {
   });
 });
 
-describe("shrinking", () => {
-  it("frees a deleted tenth if it is thorough", async () => {
+describe("shrinking a store with value files", () => {
+  it("reclaims even a tenth of deleted values in thorough mode", async () => {
     await store.write(keys(50).map((key) => large(key)));
     await store.write(keys(5).map((key) => deleted(10 * key)));
     expect(await store.shrink({ thorough: true })).toBe(true);
     expect(await filedBytes()).toBe(45 * VALUE_BYTES);
   });
 
-  it("frees the space between the values in use, while writes continue and a snapshot stays whole", async () => {
+  it("reclaims dead space during a concurrent write and keeps an open snapshot intact", async () => {
     const written = keys(95).map((key) => large(key));
     const removed = keys(95).flatMap((key) => (key % 3 === 0 ? [deleted(key)] : []));
     await store.write(written);
@@ -371,7 +378,7 @@ describe("shrinking", () => {
     expect(await listed(store.chunks(ALL))).toEqual(sorted(applied(before, meanwhile)));
   });
 
-  it("ends when the store is closed, and loses nothing", async () => {
+  it("loses no data if the store is closed meanwhile", async () => {
     const changes = [...keys(95).map((key) => large(key)), ...keys(30).map((key) => deleted(3 * key))];
     await store.write(changes.slice(0, 95));
     await store.write(changes.slice(95));

@@ -1,4 +1,4 @@
-/** Ranges of a copy of the tables hold exactly the entries between their ends, wherever tables and blocks end (decision 050). */
+/** Range scans of a snapshot return exactly their entries, wherever tables and blocks end (decision 050). */
 import { readdir, rm } from "node:fs/promises";
 import { join } from "node:path";
 import { afterEach, beforeEach, expect, it } from "vitest";
@@ -9,7 +9,7 @@ import { temporary } from "../directories.ts";
 const KEYS = 12_000;
 /** Small, so that there are many tables. */
 const MEMTABLE_BYTES = 256 * 1024;
-/** Each round writes every key, in an order of its own: the factors have no divisor in common with `KEYS`. */
+/** Each round writes every key in a different order: the factors are coprime to `KEYS`. */
 const ROUNDS = [7_919, 7_921, 7_927];
 
 let directory: string;
@@ -28,7 +28,7 @@ async function entriesBetween(snapshot: ByteSnapshot, from: number, to: number):
   return found;
 }
 
-it("a range has all of its entries, each in its newest version, and no others", async () => {
+it("a snapshot range scan returns exactly the newest version of each key, across table boundaries", async () => {
   const store = await LevelStore.open("state", join(directory, "state"), MEMTABLE_BYTES);
   for (const [round, factor] of ROUNDS.entries()) {
     for (let from = 0; from < KEYS; from += 1_000) {
@@ -48,7 +48,7 @@ it("a range has all of its entries, each in its newest version, and no others", 
   await store.close();
 });
 
-it("after one pass, a range does not open the tables below it", async () => {
+it("after one full scan, a snapshot range scan does not open tables below its range", async () => {
   const store = await LevelStore.open("state", join(directory, "state"), MEMTABLE_BYTES);
   await store.write([[keyOf(0), Buffer.from("first")]]);
   await store.compact(NO_KEYS);

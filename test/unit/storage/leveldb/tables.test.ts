@@ -13,16 +13,16 @@ describe("crc32c", () => {
     ["", 0],
     ["123456789", 0xe306_9283],
     ["a", 0xc1d0_4330],
-  ])("of %j (RFC 3720 and its like)", (text, expected) => {
+  ])("matches the known checksum of %j", (text, expected) => {
     expect(crc32c(Buffer.from(text))).toBe(expected);
   });
 
-  it("of 32 bytes of zeros and of ones (RFC 3720, B.4)", () => {
+  it("matches the RFC 3720 B.4 vectors for 32 bytes of zeros and of ones", () => {
     expect(crc32c(Buffer.alloc(32))).toBe(0x8a91_36aa);
     expect(crc32c(Buffer.alloc(32, 0xff))).toBe(0x62a8_ab43);
   });
 
-  it("is the same as bit by bit, for every length and alignment", () => {
+  it("matches a bitwise implementation for every length and alignment", () => {
     const bytes = Uint8Array.from({ length: 600 }, (_, at) => Math.imul(at + 1, 0x9e37_79b1) >>> 24);
     for (let from = 0; from <= 16; from++) {
       let crc = -1;
@@ -58,7 +58,7 @@ describe("tableIntact", () => {
     expect(tableIntact(table)).toBe(true);
   });
 
-  it("notices every flipped bit outside the footer's padding", () => {
+  it("detects a flipped bit anywhere outside the footer's padding", () => {
     const padding: number[] = [];
     for (let at = 0; at < table.length; at += at < table.length - 200 ? 97 : 1) {
       const flipped = Buffer.from(table);
@@ -69,14 +69,14 @@ describe("tableIntact", () => {
     expect(padding.every((at) => at >= table.length - 48 && at < table.length - 8)).toBe(true);
   });
 
-  it("takes any other bytes for no table, without throwing", () => {
+  it("rejects a truncated table without throwing", () => {
     for (const length of [0, 1, 47, 48, 49, 1000]) {
       expect(tableIntact(table.subarray(0, length))).toBe(false);
       expect(tableIntact(table.subarray(table.length - length))).toBe(false);
     }
   });
 
-  it("finds a damaged or missing table of a directory, and none where there is no directory", async () => {
+  it("lets damageIn report a corrupt or missing table, but nothing for a missing directory", async () => {
     expect(await damageIn(join(directory, "missing"))).toBeNull();
     expect(await damageIn(directory)).toBeNull();
     await writeFile(join(directory, name), table.subarray(0, 1000));
@@ -87,7 +87,7 @@ describe("tableIntact", () => {
 });
 
 describe("damageIn", () => {
-  it("checks each of many tables by its own bytes, although they share buffers", async () => {
+  it("detects corruption in each of several tables, although it reuses its read buffers", async () => {
     const directory = await mkdtemp(join(tmpdir(), "quorate-tables-"));
     onTestFinished(() => rm(directory, { recursive: true, force: true }));
     const level = new ClassicLevel(directory, { compression: false });

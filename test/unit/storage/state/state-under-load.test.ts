@@ -1,6 +1,6 @@
 /**
- * What LevelDB gives back of a replicated state, client table included, that is overwritten and deleted while checkpoints of it are read:
- * always what was written last (decision 050). `GROUPS=2000 npx vitest run` on this file looks for longer.
+ * LevelDB must return the last written value of each entry, including the client table, while entries are overwritten
+ * and deleted and checkpoints are read (decision 050). Set `GROUPS=2000` for a longer run.
  */
 import { rm } from "node:fs/promises";
 import { join } from "node:path";
@@ -47,7 +47,7 @@ function differences(found: Written, written: Written): string[] {
   return [...keys].filter((key) => found.get(key) !== written.get(key));
 }
 
-/** The same numbers in every run. */
+/** A deterministic random number generator. */
 function numbers(seed: number): (below: number) => number {
   let state = seed;
   return (below) => {
@@ -62,7 +62,7 @@ function executorOn(storage: Storage): Executor {
   return new Executor({ crypto: nodeCrypto, ...founding, stored: state, applied: state.applied, service: kv });
 }
 
-it("is what was written last, also after a restart", async () => {
+it("the state store returns the last written values under load with checkpoints, also after a restart", async () => {
   const directory = join(root, "data");
   await prepareDirectory({ directory, clusterId: CLUSTER_ID });
   let storage = await openStorage({ directory, founding: FOUNDING });
