@@ -1,4 +1,4 @@
-/** The warnings about members that are not running, before a change of the view. */
+/** Warnings about unavailable members before a view change. */
 import { describe, expect, test } from "vitest";
 import { missingQuorum } from "../../../client/admin/serving.ts";
 import { absenceWarnings, reconfigurationsIn } from "../../../client/governance/absence.ts";
@@ -25,7 +25,7 @@ const reporting =
   async () =>
     answering(utf8(JSON.stringify(statusOf(3, fields))));
 
-/** Replica 3 behaves like `third`, and only `hosts` have replicas. */
+/** Returns the first warning. Replica 3 behaves like `third`, and only `hosts` are reachable. */
 async function warning(change: (parties: Parties) => ProposedChange, third: Liar | null, hosts = ["127.0.0.1"]) {
   const parties = new Parties();
   if (third) parties.liars.set(3, third);
@@ -43,15 +43,15 @@ const replacing = (id: number) => (parties: Parties) =>
   ({ type: "replace", id, member: parties.keys.newMember(4) }) as const;
 const withoutFaults = () => ({ type: "setF", f: 0 }) as const;
 
-describe("a change while replica 3 is absent", () => {
-  test("a wrong address stops the cluster; the warning names both members and the old address", async () => {
+describe("warnings about a view change while replica 3 is unavailable", () => {
+  test("warn that a wrong address would stop the cluster, naming both members and the old address", async () => {
     expect(await warning(moving(2, { host: "elsewhere" }), DOWN)).toMatch(
       /^STOPS_CLUSTER: .*cluster: .*replica 2 \(no answer at its new address elsewhere:.*replica 3 \(no answer.*kv view set-addresses 2=127\.0\.0\.1,\d+,\d+,\d+ --sign-only FILE$/,
     );
     expect(await warning(moving(2, { peerPort: 9 }), DOWN)).toMatch(/^STOPS_CLUSTER: .*new peer port 9/);
   });
 
-  test("a member that answers at its new address counts", async () => {
+  test("count a member as available if it responds at its new address", async () => {
     expect(await warning(moving(2, { host: "alias" }), DOWN, ["127.0.0.1", "alias"])).toBe(
       "ABSENT_MEMBERS: absent: replica 3 (no answer in time); afterwards no other replica may stop",
     );
@@ -61,18 +61,18 @@ describe("a change while replica 3 is absent", () => {
     ["is down", DOWN],
     ["has a full disk", reporting({ state: "disk full", votes: false })],
     ["is partitioned", reporting({ peers: [0, 1, 2].map((replica) => ({ replica, connected: false })) })],
-  ])("f = 0 leaves a quorum, but no leader change, if it %s", async (_, third) => {
+  ])("warn that f = 0 would block the next leader change if replica 3 %s", async (_, third) => {
     expect(await warning(withoutFaults, third)).toMatch(/^STOPS_CLUSTER: .* at the next leader change.*replica 3 /);
   });
 
-  test("replacing it is safe, and so is any change while all run", async () => {
+  test("are omitted when replica 3 itself is replaced, or when all replicas are running", async () => {
     expect(await warning(replacing(3), DOWN)).toBe("");
     expect(await warning(replacing(2), DOWN)).toMatch(/^ABSENT_MEMBERS/);
     expect(await warning(moving(2, { host: "elsewhere" }), null)).toBe("");
     expect(await warning(withoutFaults, reporting({ state: "voting", votes: false }))).toBe("");
   });
 
-  test("the review and the last approval see an intermediate view that stops", async () => {
+  test("cover an intermediate view that would stop the cluster, both in review and when finishing", async () => {
     const parties = new Parties();
     const { next } = planOf(crypto, parties.view, withoutFaults());
     const steps = [...parties.steps(withoutFaults()), ...parties.steps({ type: "remove", id: 3 }, next)];
@@ -88,7 +88,7 @@ describe("a change while replica 3 is absent", () => {
   });
 });
 
-test("as many as may be stopped leave a quorum and a leader change, for every n, f and mode", () => {
+test("a plan's number of replicas that may stop leaves enough for a quorum and a leader change, for all n, f and modes", () => {
   const { view: four, keys } = new Parties();
   const all = Array.from({ length: 13 }, (_, id) => keys.newMember(id + 4));
   for (const mode of ["bft", "cft"] as const) {
@@ -103,7 +103,7 @@ test("as many as may be stopped leave a quorum and a leader change, for every n,
   }
 });
 
-test("kv status doubts a quorum that is too small to replace its absent leader", () => {
+test("kv status warns if a quorum is up but too few replicas remain for a needed leader change", () => {
   const missing = (down: readonly number[], rotation = 0): string | null => {
     const answers = [0, 1, 2, 3, 4, 5].map((replica) => {
       return {

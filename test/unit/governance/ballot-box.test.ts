@@ -29,13 +29,13 @@ function showing(listed: readonly Ballot[], sent = listed): Liar {
   };
 }
 
-/** Answers truly, but after all who do not wait. */
+/** Answers correctly, but later than the other replicas. */
 const SLOW: Liar = (request, truth) => new Promise((resolve) => setTimeout(() => resolve(truth(request)), 20));
 
 const read = async (parties: Parties): Promise<string[]> => (await parties.client().box.read(WAIT)).map(slotOf);
 
-describe("f replicas", () => {
-  it("cannot hide a ballot that a quorum confirmed, although one replica hides all ballots and answers first", async () => {
+describe("ballots with up to f Byzantine replicas", () => {
+  it("a reader sees a quorum-confirmed ballot even if the fastest replica hides all ballots", async () => {
     for (const liar of IDS) {
       const parties = new Parties({ level: 0 });
       const [missed, down, holder] = [(liar + 1) % 4, (liar + 2) % 4, (liar + 3) % 4] as const;
@@ -48,7 +48,7 @@ describe("f replicas", () => {
     }
   });
 
-  it("can show each reader other ballots, which the readers post back to the others", async () => {
+  it("readers write back ballots that only one replica showed them", async () => {
     const parties = new Parties({ level: 0 });
     const ballots = [parties.approval(0, parties.proposal()), parties.approval(0, parties.proposal())];
     for (const ballot of ballots) {
@@ -58,7 +58,7 @@ describe("f replicas", () => {
     for (const id of [0, 1, 2]) expect(await parties.store(id).heads()).toHaveLength(2);
   });
 
-  it("cannot make one id mean two things, even with an administrator's help", async () => {
+  it("a ballot whose content does not match its proposal id is ignored, even if an administrator signed it", async () => {
     const parties = new Parties();
     const [proposal, other] = [await parties.approved(parties.proposal(), [0]), parties.proposal()];
     const { id, notAfterMs } = parties.approval(1, proposal);
@@ -72,7 +72,7 @@ describe("f replicas", () => {
     ]);
   });
 
-  it("cannot forge a ballot, and are not asked again after a false one", async () => {
+  it("a reader ignores forged ballots and stops fetching from the replica that sent one", async () => {
     const parties = new Parties({ level: 0 });
     const proposal = await parties.approved(parties.proposal(), [0]);
     const own = parties.approval(3, proposal);
@@ -95,7 +95,7 @@ describe("f replicas", () => {
     }
   });
 
-  it("cannot stall a reader by listing ballots first and never sending them", async () => {
+  it("a reader does not stall on a replica that lists ballots first and never sends them", async () => {
     const parties = new Parties({ level: 0 });
     const proposal = await parties.approved(parties.proposal(), [0]);
     const heads = [parties.approval(3, proposal), ...(await parties.store(0).heads())];
@@ -107,7 +107,7 @@ describe("f replicas", () => {
     expect(await read(parties)).toEqual([slotOf(parties.approval(0, proposal))]);
   });
 
-  it("cannot turn an approval back into the rejection that came before it", async () => {
+  it("a replayed older rejection does not override an approval", async () => {
     const parties = new Parties();
     const proposal = parties.proposal();
     parties.liars.set(3, showing([parties.rejection(1, proposal)]));
@@ -116,8 +116,8 @@ describe("f replicas", () => {
   });
 });
 
-describe("more than f replicas", () => {
-  it("that do not confirm or deliver make the call fail, with their reasons", async () => {
+describe("ballots with more than f unavailable replicas", () => {
+  it("posting and reading fail with QUORUM_UNAVAILABLE, which gives the replicas' reasons", async () => {
     const parties = new Parties({ level: 0 });
     const ballot = parties.approval(0, parties.proposal());
     parties.liars.set(0, DOWN);
@@ -132,7 +132,7 @@ describe("more than f replicas", () => {
     await expect(read(parties)).rejects.toMatchObject({ code: "QUORUM_UNAVAILABLE", detail: { have: 2, need: 3 } });
   });
 
-  it("that are unreachable for a moment are asked again", async () => {
+  it("the client retries replicas that are briefly unreachable", async () => {
     const parties = new Parties({ level: 0 });
     let refusals = 6;
     const restarting: Liar = async (request, truth) =>
@@ -142,7 +142,7 @@ describe("more than f replicas", () => {
     expect(await read(parties)).toHaveLength(1);
   });
 
-  it("that are silent are waited for only until the caller aborts", async () => {
+  it("a read that waits for silent replicas ends when the caller aborts", async () => {
     const parties = new Parties({ level: 0 });
     parties.liars.set(0, SILENT).set(1, SILENT);
     const reading = parties.client().box.read({ ...WAIT, signal: AbortSignal.timeout(5) });
@@ -150,8 +150,8 @@ describe("more than f replicas", () => {
   });
 });
 
-describe("one administrator", () => {
-  it("cannot withdraw or change a ballot of another, and its approval counts only if it signs every step", async () => {
+describe("a single malicious administrator", () => {
+  it("cannot change another administrator's ballot, or approve without signing every step", async () => {
     const parties = new Parties({ threshold: 2 });
     const proposal = await parties.approved(parties.proposal(), [0]);
     const theirs = { administrator: parties.administrator(0).signKey };
@@ -165,7 +165,7 @@ describe("one administrator", () => {
     expect(await parties.list()).toMatchObject([{ state: "pending", approvals: [{ key: hex(theirs.administrator) }] }]);
   });
 
-  it("cannot spoil the import of a file by pushing its own ballot in that file out of its quota", async () => {
+  it("cannot break the import of a file by evicting its own ballot in that file through its quota", async () => {
     const parties = new Parties();
     const proposal = parties.proposal();
     const [pushedOut, offline] = [parties.approval(3, proposal), parties.approval(0, proposal)];
@@ -177,7 +177,7 @@ describe("one administrator", () => {
     expect(await parties.info(proposal)).toMatchObject({ approvals: [{ key: hex(offline.administrator) }] });
   });
 
-  it("counts once, however many approvals it spreads over the replicas", async () => {
+  it("counts once, even if it posts a different approval to each replica", async () => {
     const parties = new Parties();
     const proposal = parties.proposal();
     for (const id of IDS) await parties.store(id).post(parties.approval(0, proposal));
@@ -185,8 +185,8 @@ describe("one administrator", () => {
   });
 });
 
-describe("an id", () => {
-  it("may be shortened while only one proposal begins with it", async () => {
+describe("looking up a proposal by id", () => {
+  it("accepts an id prefix only while it is unambiguous", async () => {
     const parties = new Parties();
     const proposal = parties.proposal();
     const byPrefix = new Map<string, string>();
@@ -203,7 +203,7 @@ describe("an id", () => {
     await expect(find("7f")).rejects.toThrow("4 to 64 hexadecimal digits");
   });
 
-  it("of a proposal with a step of a later release says so", async () => {
+  it("fails with UNKNOWN_STEP if the proposal has a step type from a later release", async () => {
     const parties = new Parties();
     const proposal = parties.proposal([{ type: "revoke", body: EMPTY }]);
     const { id, notAfterMs, content } = parties.approval(0, proposal);
@@ -216,36 +216,39 @@ describe("an id", () => {
 });
 
 const FLOODS = variants([4], [16]);
-it.each(FLOODS)("with %i administrators at their quota and a liar, each ballot is fetched once", async (count) => {
-  const parties = new Parties({ administrators: count, threshold: 3 });
-  const step = { type: "revoke", body: new Uint8Array(32) } as const;
-  const flood = (by: number, length: number): Ballot[] =>
-    Array.from({ length }, () => parties.approval(by, parties.proposal([step])));
-  const hidden = flood(0, 4 * BALLOTS_MAX);
-  const ballots = [...Array(count).keys()].flatMap((by) => flood(by, BALLOTS_MAX));
-  await parties.client().box.post(ballots, WAIT);
-  parties.liars.set(3, showing(hidden, hidden.slice(-BALLOTS_MAX)));
-  parties.traffic.clear();
-  let verified = 0;
-  const counting = {
-    ...crypto,
-    verify: (...args: Parameters<typeof crypto.verify>) => ++verified > 0 && crypto.verify(...args),
-  };
-  const client = parties.client(parties.administrator(0), counting);
-  const { length } = await parties.list(client);
-  expect(length).toBeGreaterThanOrEqual(ballots.length);
-  expect(verified).toBeLessThanOrEqual(ballots.length + BALLOTS_MAX);
-  // A slow machine may ask a second replica for some.
-  expect(parties.traffic.get(FETCH_PATH)?.bytes).toBeLessThan(2 * encodeBallots(ballots).length);
+it.each(FLOODS)(
+  "fetches each ballot once, with %i administrators at their quota and a Byzantine replica",
+  async (count) => {
+    const parties = new Parties({ administrators: count, threshold: 3 });
+    const step = { type: "revoke", body: new Uint8Array(32) } as const;
+    const flood = (by: number, length: number): Ballot[] =>
+      Array.from({ length }, () => parties.approval(by, parties.proposal([step])));
+    const hidden = flood(0, 4 * BALLOTS_MAX);
+    const ballots = [...Array(count).keys()].flatMap((by) => flood(by, BALLOTS_MAX));
+    await parties.client().box.post(ballots, WAIT);
+    parties.liars.set(3, showing(hidden, hidden.slice(-BALLOTS_MAX)));
+    parties.traffic.clear();
+    let verified = 0;
+    const counting = {
+      ...crypto,
+      verify: (...args: Parameters<typeof crypto.verify>) => ++verified > 0 && crypto.verify(...args),
+    };
+    const client = parties.client(parties.administrator(0), counting);
+    const { length } = await parties.list(client);
+    expect(length).toBeGreaterThanOrEqual(ballots.length);
+    expect(verified).toBeLessThanOrEqual(ballots.length + BALLOTS_MAX);
+    // A slow machine may ask a second replica for some.
+    expect(parties.traffic.get(FETCH_PATH)?.bytes).toBeLessThan(2 * encodeBallots(ballots).length);
 
-  // The next listing of this client needs only the heads, and correct replicas get nothing that they would refuse.
-  parties.liars.set(3, DOWN);
-  parties.traffic.clear();
-  verified = 0;
-  expect(await parties.list(client)).toHaveLength(ballots.length);
-  expect([verified, parties.traffic.get(FETCH_PATH), parties.traffic.get(POST_PATH)]).toEqual([
-    0,
-    undefined,
-    undefined,
-  ]);
-});
+    // The next listing of this client needs only the heads, and correct replicas get nothing that they would refuse.
+    parties.liars.set(3, DOWN);
+    parties.traffic.clear();
+    verified = 0;
+    expect(await parties.list(client)).toHaveLength(ballots.length);
+    expect([verified, parties.traffic.get(FETCH_PATH), parties.traffic.get(POST_PATH)]).toEqual([
+      0,
+      undefined,
+      undefined,
+    ]);
+  },
+);

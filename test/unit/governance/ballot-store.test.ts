@@ -1,4 +1,4 @@
-/** What a replica keeps of ballots (protocol section 11, "Proposals and ballots"). */
+/** How a replica stores ballots (protocol section 11, "Proposals and ballots"). */
 import { mkdtempSync, readdirSync, readFileSync, rmSync, statSync, truncateSync, writeFileSync } from "node:fs";
 import { tmpdir } from "node:os";
 import { join } from "node:path";
@@ -40,14 +40,14 @@ function filler(parties: Parties, by: number, bytes = 10): Ballot {
   return castBallot(crypto, { vote: "approve", content: new Uint8Array(bytes), ...what }, parties.caster(by));
 }
 
-function world(): { parties: Parties; store: BallotStore } {
+function setUp(): { parties: Parties; store: BallotStore } {
   const parties = new Parties({ level: 0 });
   return { parties, store: parties.store(0) };
 }
 
-describe("posting", () => {
-  it("reads no more from the disk than the request carried, because only that is paced", async () => {
-    const { parties, store } = world();
+describe("posting a ballot to a replica", () => {
+  it("does not read a large stored ballot for a small request, since only request bytes are rate-limited", async () => {
+    const { parties, store } = setUp();
     const large = filler(parties, 0, 500_000);
     await store.post(large);
     const read = vi.spyOn(parties.files(0), "read");
@@ -58,8 +58,8 @@ describe("posting", () => {
     expect(read).not.toHaveBeenCalled();
   });
 
-  it("refuses a stranger's ballot, a forged one, and one that is valid too short or too long", async () => {
-    const { parties, store } = world();
+  it("rejects a non-administrator's ballot, a forged one, an expired one and one that expires too late", async () => {
+    const { parties, store } = setUp();
     const proposal = parties.proposal();
     const until = (notAfterMs: number): Ballot => parties.approval(0, { ...proposal, notAfterMs });
     expect(await store.post(parties.approval(newIdentity(crypto), proposal))).toBe("stranger");
@@ -72,8 +72,8 @@ describe("posting", () => {
     expect(await store.post(until(parties.nowMs + 30 * DAY_MS))).toBe("kept");
   });
 
-  it("an approval replaces a rejection, and nothing replaces an approval, also if they come at once", async () => {
-    const { parties, store } = world();
+  it("lets an approval replace a rejection but never replaces an approval, even with concurrent posts", async () => {
+    const { parties, store } = setUp();
     const proposal = parties.proposal();
     const [rejection, approval] = [parties.rejection(0, proposal), parties.approval(0, proposal)];
     const later = [
@@ -91,8 +91,8 @@ describe("posting", () => {
     expect((await parties.store(0).heads()).map(({ signature }) => hex(signature))).toEqual([hex(approval.signature)]);
   });
 
-  it("confirms a ballot only when it is written; a full disk loses nothing, and is logged once", async () => {
-    const { parties, store } = world();
+  it("acknowledges a ballot only once written; on a full disk keeps the old ballot and logs once", async () => {
+    const { parties, store } = setUp();
     const proposal = parties.proposal();
     const [rejection, approval] = [parties.rejection(0, proposal), parties.approval(0, proposal)];
     await store.post(rejection);
@@ -105,9 +105,9 @@ describe("posting", () => {
   });
 });
 
-describe("the quota", () => {
-  it("one administrator can fill its own 4 MiB, and cannot push out a ballot of another", async () => {
-    const { parties, store } = world();
+describe("the ballot quota per administrator", () => {
+  it("limits an administrator's ballots by bytes and count without evicting those of another", async () => {
+    const { parties, store } = setUp();
     const other = parties.approval(1, parties.proposal());
     await store.post(other);
     const own = Array.from({ length: 12 }, () => filler(parties, 0, BALLOT_BYTES_MAX - 1_000));
@@ -119,8 +119,8 @@ describe("the quota", () => {
     expect(parties.files(0).content.size).toBe(BALLOTS_MAX + 1);
   });
 
-  it("expired ballots go first, then rejections, then the oldest approvals", async () => {
-    const { parties, store } = world();
+  it("evicts expired ballots first, then rejections, then the oldest approvals", async () => {
+    const { parties, store } = setUp();
     const [oldest, ...others] = Array.from({ length: BALLOTS_MAX - 2 }, () => filler(parties, 0)) as [Ballot];
     const rejection = parties.rejection(0, parties.proposal());
     const expiring = parties.approval(0, parties.proposal(undefined, { notAfterMs: parties.nowMs + 1_000 }));
@@ -134,16 +134,16 @@ describe("the quota", () => {
     expect(await store.post(rejection)).toBe("quota");
   });
 
-  it("nobody can push out an administrator's ballots by posting its older ones again", async () => {
-    const { parties, store } = world();
+  it("rejects replayed older ballots instead of evicting newer ones", async () => {
+    const { parties, store } = setUp();
     const ballots = Array.from({ length: BALLOTS_MAX + 3 }, () => filler(parties, 0));
     for (const ballot of ballots) await store.post(ballot);
     for (const ballot of ballots.slice(0, 3)) expect(await store.post(ballot)).toBe("quota");
     expect(await slotsIn(store)).toEqual(slotsOf(...ballots.slice(3)));
   });
 
-  it("a flood of one administrator's writes is bounded, and does not delay another's", async () => {
-    const { parties, store } = world();
+  it("bounds an administrator's pending writes without delaying those of another", async () => {
+    const { parties, store } = setUp();
     const flooder = hex(parties.administrator(0).signKey);
     parties.files(0).beforeWrite = (name) => (name.startsWith(flooder) ? new Promise(() => undefined) : undefined);
     const flood = Array.from({ length: 40 }, () => store.post(filler(parties, 0)));
@@ -153,9 +153,9 @@ describe("the quota", () => {
   });
 });
 
-describe("the end of a ballot", () => {
-  it("comes three days after its not-after time", async () => {
-    const { parties, store } = world();
+describe("ballot retention", () => {
+  it("deletes a ballot three days after its not-after time", async () => {
+    const { parties, store } = setUp();
     const ballot = filler(parties, 0);
     await store.post(ballot);
     parties.nowMs = ballot.notAfterMs + BALLOT_KEPT_MS;
@@ -165,8 +165,8 @@ describe("the end of a ballot", () => {
     expect(parties.files(0).content.size).toBe(0);
   });
 
-  it("comes when its administrator is removed, but not while the replica has yet to learn the views", async () => {
-    const { parties, store } = world();
+  it("deletes a removed administrator's ballots, but keeps ballots from views the replica has not learned yet", async () => {
+    const { parties, store } = setUp();
     const newcomer = newIdentity(crypto);
     await store.post(filler(parties, 3));
     const keys = [...[0, 1, 2].map((index) => parties.administrator(index)), newcomer].map(({ signKey }) => signKey);
@@ -185,7 +185,7 @@ describe("the end of a ballot", () => {
   });
 });
 
-describe("the files", () => {
+describe("ballot files", () => {
   function onDisk(): { parties: Parties; folder: string; open: () => BallotStore } {
     const dataDir = mkdtempSync(join(tmpdir(), "quorate-ballots-"));
     onTestFinished(() => rmSync(dataDir, { recursive: true }));
@@ -193,30 +193,30 @@ describe("the files", () => {
     return { parties, folder: join(dataDir, "ballots"), open: () => parties.storeOver(ballotFiles(dataDir)) };
   }
 
-  it("a start keeps the sound ones, deletes damaged ones and the rest of a crash, and leaves other files", async () => {
+  it("startup keeps valid ballots, deletes corrupt and partial files, and leaves unrelated files", async () => {
     const { parties, folder, open } = onDisk();
     const ballots = Array.from({ length: 5 }, () => filler(parties, 0));
-    const [sound, cut, changed, large, misnamed] = ballots.map((ballot) =>
+    const [intact, cut, changed, large, misnamed] = ballots.map((ballot) =>
       join(folder, hex(slotOf(ballot))),
     ) as string[] as [string, string, string, string, string];
     const first = open();
     expect(await first.heads()).toEqual([]);
     for (const ballot of ballots) await first.post(ballot);
-    expect(statSync(sound).mode & 0o077).toBe(0);
+    expect(statSync(intact).mode & 0o077).toBe(0);
     truncateSync(cut, 100);
     writeFileSync(changed, readFileSync(changed).fill(1, 80, 81));
     truncateSync(large, 1024 ** 3);
-    writeFileSync(misnamed, readFileSync(sound));
-    writeFileSync(`${sound}.new`, "half");
+    writeFileSync(misnamed, readFileSync(intact));
+    writeFileSync(`${intact}.new`, "half");
     writeFileSync(join(folder, "notes.txt"), "mine");
     expect(await slotsIn(open())).toEqual(slotsOf(ballots[0] as Ballot));
     expect(new Set(readdirSync(folder).map((name) => join(folder, name)))).toEqual(
-      new Set([sound, join(folder, "notes.txt")]),
+      new Set([intact, join(folder, "notes.txt")]),
     );
     expect(parties.warnings).toHaveLength(4);
   });
 
-  it("one that is damaged or deleted later is neither served nor confirmed, but written again", async () => {
+  it("a file corrupted or deleted at runtime is not served, and is rewritten on the next post", async () => {
     const { parties, folder, open } = onDisk();
     const store = open();
     const ballot = filler(parties, 0);
@@ -231,9 +231,9 @@ describe("the files", () => {
   });
 });
 
-describe("the routes", () => {
-  it("refuse other keys, malformed bodies and too many items, and bound an answer", async () => {
-    const { parties, store } = world();
+describe("the HTTP routes for ballots", () => {
+  it("reject non-administrators, malformed bodies and too many items, and limit the response size", async () => {
+    const { parties, store } = setUp();
     const member = parties.view.members[0] as Member;
     const ask = (path: string, body: Uint8Array, by = parties.administrator(0)) =>
       parties.client(by).members.ask(member, { path, body, bytesMax: BALLOT_BYTES_MAX, ...WAIT });

@@ -32,7 +32,7 @@ const proposal = parties.proposal(someGrant("bob/app"), { note: "für Bob" });
 const steps = (count: number, bytes: number) => Array(count).fill({ type: "grant", body: new Uint8Array(bytes) });
 
 describe("a proposal", () => {
-  it("step k is a statement with the number + k", () => {
+  it("gives its steps consecutive statement numbers and the same not-after time", () => {
     const { number, notAfterMs } = proposal;
     expect(statementsOf(proposal)).toMatchObject([
       { type: "grant", number, notAfterMs },
@@ -40,7 +40,7 @@ describe("a proposal", () => {
     ]);
   });
 
-  it("its id covers the cluster and every field", () => {
+  it("has an id that depends on the cluster and on every field", () => {
     const changes: Partial<Proposal>[] = [
       {},
       { number: proposal.number + 1 },
@@ -54,7 +54,7 @@ describe("a proposal", () => {
     expect(new Set([...ids, proposalId(crypto, crypto.sha256(utf8("other")), proposal)]).size).toBe(changes.length + 1);
   });
 
-  it("has one encoding: changed bytes are refused, or read as a proposal with exactly these bytes", () => {
+  it("has a canonical encoding: mutated bytes are rejected or re-encode to the same bytes", () => {
     const bytes = writeProposal(new Writer(), proposal).finish();
     fc.assert(
       fc.property(fc.nat(bytes.length - 1), fc.nat(255), (at, byte) => {
@@ -73,7 +73,7 @@ describe("a proposal", () => {
     ["too many steps", { steps: steps(PROPOSAL_STEPS_MAX + 1, 1) }],
     ["too many bytes", { steps: steps(2, PROPOSAL_BYTES_MAX / 2 + 1) }],
     ["too long a note", { note: "ü".repeat(NOTE_BYTES_MAX / 2 + 1) }],
-    ["a number that its steps cannot have", { number: Number.MAX_SAFE_INTEGER }],
+    ["a number that overflows for later steps", { number: Number.MAX_SAFE_INTEGER }],
   ])("with %s is refused", (_, change) => {
     expect(excessOf({ ...proposal, ...change })).not.toBeNull();
     const bytes = writeProposal(new Writer(), { ...proposal, ...change }).finish();
@@ -97,7 +97,7 @@ describe("a ballot", () => {
   it.each([
     ["an approval", parties.approval(0, proposal)],
     ["a rejection", parties.rejection(0, proposal)],
-  ])("%s counts only with every byte as it was signed, and only in its cluster", (_, ballot) => {
+  ])("%s is invalid if any byte is changed, removed or added, or in another cluster", (_, ballot) => {
     const counts = (bytes: Uint8Array, where = cluster): boolean => {
       const read = decodeBallot(crypto, bytes);
       return !isRejection(read) && isGenuine(crypto, where, read);

@@ -24,7 +24,7 @@ function atOnce(parties: Parties, change: ProposedChange): void {
   for (const step of parties.proposal(change).steps) parties.atOnce(step);
 }
 
-/** Invitation, join, name, grant, name, and last the administrators without number 3. */
+/** Steps: invitation, join, name, grant, name, and finally the removal of administrator 3. */
 function replacement(parties: Parties): Proposal {
   const member = parties.keys.newMember(4);
   const change = { type: "replace", id: 3, member } as const;
@@ -38,7 +38,7 @@ function replacement(parties: Parties): Proposal {
 }
 
 describe("the state of a proposal", () => {
-  it("is pending, approved and done; rejections are only advice", async () => {
+  it("moves from pending to approved to done, regardless of rejections", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(), [0, 1]);
     await parties.client().box.post([parties.rejection(2, proposal), parties.rejection(3, proposal)], WAIT);
@@ -65,7 +65,7 @@ describe("the state of a proposal", () => {
     await expect(parties.finish(late)).rejects.toMatchObject({ code: "REFUSED", detail: { reason: "EXPIRED" } });
   });
 
-  it("is void after a later change of its subject or of the view, and then no step is sent", async () => {
+  it("is void once a later change to its subject or the view executes, and no step is sent", async () => {
     const parties = new Parties();
     const app = newIdentity(crypto);
     const id = hex(clientIdOf(crypto, app));
@@ -95,7 +95,7 @@ describe("the state of a proposal", () => {
     expect((await parties.info(proposal)).steps.map(({ state }) => state)).toEqual(["void", "waiting"]);
   });
 
-  it("goes on after a REVOKE of a client that has lost its rights in the meantime, but not if it has got new ones", async () => {
+  it("stays valid if a client it revokes was revoked meanwhile, but is void if that client got a new grant", async () => {
     const parties = new Parties();
     const [early, never, back] = [newIdentity(crypto), newIdentity(crypto), newIdentity(crypto)] as const;
     const revoke = (client: Identity): ProposedChange => ({ type: "revoke", id: hex(clientIdOf(crypto, client)) });
@@ -111,7 +111,7 @@ describe("the state of a proposal", () => {
     await expect(parties.finish(undone)).rejects.toMatchObject({ detail: { reason: "VOID" } });
   });
 
-  it("below level 6, is done while its rights are in force, void if it never had the approvals, or else superseded", async () => {
+  it("is inferred below level 6: done while its rights apply, void if never approved, otherwise superseded", async () => {
     const parties = new Parties({ level: 5 });
     const unapproved = await parties.approved(parties.proposal(), [0]);
     const upgrade = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
@@ -131,7 +131,7 @@ describe("the state of a proposal", () => {
     expect(states).toEqual(["void", "void", "done", "done", "superseded", "done"]);
   });
 
-  it("follows the present threshold, and a lower one executes nothing by itself", async () => {
+  it("follows the current approval threshold, and lowering the threshold does not execute it", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(), THREE);
     atOnce(parties, administrators(parties, [0, 1, 2, 3], 4));
@@ -141,7 +141,7 @@ describe("the state of a proposal", () => {
   });
 });
 
-describe("finishing", () => {
+describe("finishing a proposal", () => {
   it.each([0, 5])("raises level %i to the newest, days after the proposal", async (level) => {
     const parties = new Parties({ level });
     const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), [1, 2, 3]);
@@ -151,7 +151,7 @@ describe("finishing", () => {
     expect((await parties.info(proposal)).state).toBe("done");
   });
 
-  it("sends no UPGRADE while too few members know the level, because it would hold up the cluster", async () => {
+  it("sends no UPGRADE while too few members support the level, because it would stall the cluster", async () => {
     const parties = new Parties({ level: 5 });
     const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
     for (const id of [1, 2]) {
@@ -177,14 +177,14 @@ describe("finishing", () => {
       detail: { step: 1 },
     });
     expect((await parties.info(proposal)).state).toBe("approved");
-    const said: string[] = [];
-    await parties.finish(proposal, { onProgress: ({ text }) => said.push(text) === 2 && parties.joining.add(4) });
+    const progress: string[] = [];
+    await parties.finish(proposal, { onProgress: ({ text }) => progress.push(text) === 2 && parties.joining.add(4) });
     const waiting = "waiting for replica 4: it is fetching the state";
-    expect(said).toEqual([waiting, waiting, ...[2, 3, 4, 5, 6].map((step) => `step ${step} of 6 is done`)]);
+    expect(progress).toEqual([waiting, waiting, ...[2, 3, 4, 5, 6].map((step) => `step ${step} of 6 is done`)]);
     expect(parties.view.members.map(({ id }) => id)).toEqual([0, 1, 2, 4]);
   });
 
-  it("stops waiting for a READY when another change of the view comes first", async () => {
+  it("stops waiting for a READY if another view change executes first", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(replacement(parties), THREE);
     parties.joining.clear();
@@ -207,23 +207,26 @@ describe("finishing", () => {
   it.each([
     ["a replacement", LEVEL_NEWEST, replacement],
     ["an upgrade", 0, (parties: Parties) => parties.proposal({ type: "upgrade" })],
-  ])("a restart between any two steps of %s, of the replicas and of whoever finishes", async (_, level, proposalOf) => {
-    const parties = new Parties({ level });
-    const proposal = await parties.approved(proposalOf(parties), THREE);
-    const sent = proposal.steps.filter(({ type }) => type !== "invite").map(({ type }) => type);
-    for (const [count] of sent.entries()) {
-      expect((await parties.info(proposal)).state).toBe(count === 0 ? "approved" : "partly-done");
-      const parts = parties.client();
-      const submit: FinishParts["submit"] = (signed, wait) =>
-        parts.submit(signed, wait).then(() => Promise.reject(new Error("crash")));
-      await expect(parties.finish(proposal, {}, { ...parts, submit })).rejects.toThrow("crash");
-      parties.restart();
-    }
-    expect((await parties.info(proposal)).state).toBe("done");
-    expect(parties.ordered.map(({ type }) => type)).toEqual(sent);
-  });
+  ])(
+    "resumes %s after a restart of the replicas and the client between any two steps",
+    async (_, level, proposalOf) => {
+      const parties = new Parties({ level });
+      const proposal = await parties.approved(proposalOf(parties), THREE);
+      const sent = proposal.steps.filter(({ type }) => type !== "invite").map(({ type }) => type);
+      for (const [count] of sent.entries()) {
+        expect((await parties.info(proposal)).state).toBe(count === 0 ? "approved" : "partly-done");
+        const parts = parties.client();
+        const submit: FinishParts["submit"] = (signed, wait) =>
+          parts.submit(signed, wait).then(() => Promise.reject(new Error("crash")));
+        await expect(parties.finish(proposal, {}, { ...parts, submit })).rejects.toThrow("crash");
+        parties.restart();
+      }
+      expect((await parties.info(proposal)).state).toBe("done");
+      expect(parties.ordered.map(({ type }) => type)).toEqual(sent);
+    },
+  );
 
-  it("needs only a quorum, so a removal goes on after f has fallen to 0, while the leaving replica is down", async () => {
+  it("needs only a quorum, so a removal continues after f drops to 0 while the leaving replica is down", async () => {
     const parties = new Parties();
     const { next } = planOf(crypto, parties.view, { type: "setF", f: 0 });
     const steps = [...parties.steps({ type: "setF", f: 0 }), ...parties.steps({ type: "remove", id: 3 }, next)];
@@ -234,7 +237,7 @@ describe("finishing", () => {
     expect(parties.view.n).toBe(3);
   });
 
-  it("goes on if an answer is lost, and fails if the step is", async () => {
+  it("continues if a step's reply is lost, and fails if the step itself is lost", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(replacement(parties), THREE);
     const parts = parties.client();
@@ -247,7 +250,7 @@ describe("finishing", () => {
   it.each([
     ["a replacement", LEVEL_NEWEST, replacement],
     ["an upgrade", 0, (parties: Parties) => parties.proposal({ type: "upgrade" })],
-  ])("of %s by several parties at once succeeds for all", async (_, level, proposalOf) => {
+  ])("succeeds for all parties when several finish %s concurrently", async (_, level, proposalOf) => {
     const parties = new Parties({ level });
     const proposal = await parties.approved(proposalOf(parties), THREE);
     await Promise.all(THREE.map((index) => parties.finish(proposal, {}, parties.client(parties.administrator(index)))));
@@ -255,8 +258,8 @@ describe("finishing", () => {
   });
 });
 
-describe("one administrator", () => {
-  it("cannot void a proposal without approvals of others", async () => {
+describe("a single malicious administrator", () => {
+  it("cannot void a proposal with a rival proposal or a rejection", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(), THREE);
     const rival = await parties.approved(parties.proposal(proposal.steps), [3]);
@@ -266,7 +269,7 @@ describe("one administrator", () => {
     expect((await parties.list()).map(({ state }) => state)).toEqual(["done", "pending"]);
   });
 
-  it("cannot break the list for the others with steps that are malformed", async () => {
+  it("cannot break the proposal list for others by posting malformed steps", async () => {
     const parties = new Parties();
     const valid = [...replacement(parties).steps, ...parties.steps({ type: "limitClients", maxClients: 9 })];
     const step = fc
@@ -294,7 +297,7 @@ describe("one administrator", () => {
     expect((await parties.info(await parties.approved(parties.proposal(), [0]))).state).toBe("pending");
   });
 
-  it("can hide its approval and send only some steps; the others see that, and finish the rest", async () => {
+  it("can hide its approval and send only some steps, but the others see this and finish the rest", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(someGrant("bob/app")), [0, 1]);
     expect(parties.send(stepOf(proposal, 1), [0, 1, 3])).toBe("executed");
@@ -306,7 +309,7 @@ describe("one administrator", () => {
     expect(parties.ordered.map(({ type }) => type)).toEqual(["name", "grant"]);
   });
 
-  it("can spoil a proposal of several levels by sending its last step first", async () => {
+  it("can void a multi-level upgrade below level 6 by sending its last step first", async () => {
     const parties = new Parties({ level: 3 });
     const proposal = await parties.approved(parties.proposal({ type: "upgrade" }), THREE);
     parties.send(stepOf(proposal, proposal.steps.length - 1), THREE);
@@ -318,7 +321,7 @@ describe("a removed administrator", () => {
   it.each([
     ["its own removal", (parties: Parties) => parties.proposal(administrators(parties, THREE))],
     ["a replacement that ends with its removal", replacement],
-  ])("learns from the view link that %s is done, although the answer is lost", async (_, proposalOf) => {
+  ])("learns from the view link that %s is done, although the reply is lost", async (_, proposalOf) => {
     const parties = new Parties();
     const proposal = await parties.approved(proposalOf(parties), THREE);
     const parts = parties.client(parties.administrator(3));
@@ -333,7 +336,7 @@ describe("a removed administrator", () => {
     expect((await parties.info(proposal)).state).toBe("done");
   });
 
-  it("cannot approve, or count in a pending proposal", async () => {
+  it("cannot post or read ballots, and its earlier approval no longer counts", async () => {
     const parties = new Parties();
     const proposal = await parties.approved(parties.proposal(), [0, 1, 3]);
     const old = parties.approval(3, proposal);
@@ -344,13 +347,13 @@ describe("a removed administrator", () => {
       code: "NOT_PERMITTED",
     });
 
-    // Whoever has kept its ballot can post it again once the key returns.
+    // A saved ballot can be posted again once its key is an administrator again.
     atOnce(parties, administrators(parties, [0, 1, 2, 3]));
     await parties.client().box.post([old], WAIT);
     expect((await parties.info(proposal)).state).toBe("approved");
   });
 
-  it("does not sign the steps after its removal, which one signature of it would void", async () => {
+  it("has its signature left out of the steps after its removal, which it would invalidate", async () => {
     const parties = new Parties();
     // Signatures are chosen in the order of their keys.
     const order = [0, 1, 2, 3].sort((a, b) =>

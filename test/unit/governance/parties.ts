@@ -1,6 +1,6 @@
 /**
- * A cluster of several administrators in one process. The stores of ballots, the routes, the executor and the client's
- * parts are the real ones. The network is a function call, all replicas share one executor, and pauses are short.
+ * A cluster of several administrators in one process. Ballot stores, routes, executor and client components are real.
+ * The network is a function call, all replicas share one executor, and delays are shortened.
  */
 import type { MemberAnswer, MemberRequest } from "../../../client/admin/member-requests.ts";
 import { submitStatement } from "../../../client/admin/statements.ts";
@@ -60,7 +60,7 @@ export class MemoryFiles implements BallotFiles {
   };
 }
 
-/** Answers in the place of a replica. `truth` gives what the replica would answer to any request. */
+/** Answers instead of a replica. `truth` returns the correct answer to a request. */
 export type Liar = (
   request: MemberRequest,
   truth: (request: MemberRequest) => Promise<MemberAnswer>,
@@ -75,7 +75,7 @@ export class Parties {
   readonly bench: Bench;
   readonly liars = new Map<number, Liar>();
   readonly warnings: string[] = [];
-  /** Replicas that are no members, and have the state once a member has their invitation. */
+  /** Joining replicas. Each is ready once a member has its invitation. */
   readonly joining = new Set<number>();
   /** The statements that reached the executor. */
   readonly ordered: SignedStatement[] = [];
@@ -84,7 +84,7 @@ export class Parties {
   readonly #invitations: Invitations;
   chain: ViewChain;
   nowMs = 1_800_000_000_000;
-  /** Bytes that replicas have sent, and requests that they got, by path. */
+  /** Requests that replicas received and bytes that they sent, by path. */
   readonly traffic = new Map<string, { requests: number; bytes: number }>();
 
   constructor({ level = LEVEL_NEWEST, administrators = 4, threshold = 3 } = {}) {
@@ -120,7 +120,7 @@ export class Parties {
     return new BallotStore({ crypto, cluster, files, chain: () => this.chain, nowMs: () => this.nowMs, logger });
   }
 
-  /** All replicas start again from what they have written. */
+  /** Restarts all replicas from their persisted data. */
   restart(): void {
     this.#stores.clear();
     this.bench.restart();
@@ -130,7 +130,7 @@ export class Parties {
     return this.keys.administrators[index] as Identity;
   }
 
-  /** Each call is a millisecond later. */
+  /** Each call advances the time by 1 ms. */
   caster(by: number | Identity): Caster {
     const { signKey, signSeed } = typeof by === "number" ? this.administrator(by) : by;
     const administrator = { signKey, sign: crypto.signer(signSeed) };
@@ -180,14 +180,14 @@ export class Parties {
     return survey.tallies.map((tally) => survey.infoOf(tally, { rivals: false }));
   }
 
-  /** As a new process does it. */
+  /** Finishes the proposal, by default with a fresh client. */
   async finish(proposal: Proposal, options: FinishOptions = {}, parts: FinishParts = this.client()): Promise<void> {
     const survey = await Survey.take(parts, WAIT);
     const tally = survey.find(this.idOf(proposal));
     await new Finisher(parts, tally, survey.stepsOf(tally), { ...options, ...WAIT }).run();
   }
 
-  /** The parts of one client, which knows nothing yet. */
+  /** The components of a fresh client. */
   client(identity = this.administrator(0), verifying = crypto): FinishParts & { box: BallotBox } {
     const parties = this;
     const session = {
@@ -204,7 +204,7 @@ export class Parties {
       administer: async (command: Uint8Array) => this.#order(command),
     };
     const members = { ask: (member: Member, request: MemberRequest) => this.#ask(identity, member, request) };
-    const clock = hurried();
+    const clock = fastClock();
     return {
       crypto,
       clock,
@@ -226,7 +226,7 @@ export class Parties {
     return decodeAdministrationResult(this.#order(encodeSignedStatement(signed))).type;
   }
 
-  /** Like a command with enough keys at hand. */
+  /** Signs and executes a step directly, without a proposal. */
   atOnce(step: Step, by = [...Array(this.view.administratorThreshold).keys()]): void {
     const result = this.send({ ...step, number: ++this.nowMs * 1_000, notAfterMs: this.nowMs + DAY_MS }, by);
     if (result !== "executed") throw new Error(`the ${step.type} is ${result}`);
@@ -288,8 +288,8 @@ export function someGrant(name?: string): ProposedChange {
   return { type: "grant", keys: publicKeysBytes(newIdentity(crypto)), write: ["shared/"], name };
 }
 
-/** Pauses take a hundredth of their time, and only they advance the clock. */
-function hurried(): Clock {
+/** Timers run 100 times faster, and only they advance the clock. */
+function fastClock(): Clock {
   const real = systemClock();
   let nowMs = 0;
   return {

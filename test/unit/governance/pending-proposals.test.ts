@@ -18,7 +18,7 @@ function setUp(options: { level?: number } = {}) {
   return { parties, count: () => counter(parties.bench.executor) };
 }
 
-it("counts a proposal once, until it is done, void or expired", async () => {
+it("the pending-proposals metric counts a proposal once, until it is done, void or expired", async () => {
   const { parties, count } = setUp();
   const done = await parties.approved(parties.proposal(), [0, 1, 2]);
   const grant = parties.steps(someGrant());
@@ -33,7 +33,7 @@ it("counts a proposal once, until it is done, void or expired", async () => {
   expect(await count()).toBe(0);
 });
 
-it("does not count a view change after an older proposal has changed that view", async () => {
+it("the pending-proposals metric drops a view change once another proposal has changed that view", async () => {
   const { parties, count } = setUp();
   const keys = parties.view.administrators;
   const older = await parties.approved(parties.proposal({ type: "administrators", keys, threshold: 4 }), [0, 1, 2]);
@@ -43,7 +43,7 @@ it("does not count a view change after an older proposal has changed that view",
   expect(await count()).toBe(0);
 });
 
-it("survives junk, and reads each ballot once", async () => {
+it("the pending-proposals metric tolerates malformed ballots and reads each ballot only once", async () => {
   const { parties, count } = setUp();
   const store = parties.store(0);
   const junk = {

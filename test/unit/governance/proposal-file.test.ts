@@ -1,4 +1,4 @@
-/** The file that carries a proposal to a key without a connection (protocol section 11, "Proposals and ballots"). */
+/** The file that carries a proposal to an offline key (protocol section 11, "Proposals and ballots"). */
 import { beforeAll, describe, expect, it } from "vitest";
 import {
   isProposalFile,
@@ -46,7 +46,7 @@ beforeAll(async () => {
 });
 
 describe("a proposal file", () => {
-  it("is signed with the cluster file alone, also by an administrator of a later view", async () => {
+  it("can be approved offline with only the cluster file, even by an administrator of a later view", async () => {
     const rejection = castRejection(crypto, file.ballots[0] as Ballot, parties.caster(erin));
     const rejected = read(proposalFileText({ ...file, ballots: [...file.ballots, rejection] }));
     expect(rejected).toMatchObject({ id: file.id, approvers: { length: 2 }, ballots: { length: 3 } });
@@ -66,18 +66,18 @@ describe("a proposal file", () => {
     ["CR", (text) => utf8(text.replaceAll("\n", "\r"))],
     ["UTF-16", (text) => Buffer.from(`\ufeff${text}`, "utf16le")],
     ["UTF-16, big-endian", (text) => Buffer.from(`\ufeff${text}`, "utf16le").swap16()],
-    ["no indentation and more line ends", (text) => utf8(`\n\n${text.replace(/\n +/g, " \n")}\n\n`)],
-    ["capital digits", (text) => utf8(text.replace(/"[0-9a-f]+"/g, (digits) => digits.toUpperCase()))],
-  ])("works with %s", (_, saved) => {
+    ["no indentation and extra blank lines", (text) => utf8(`\n\n${text.replace(/\n +/g, " \n")}\n\n`)],
+    ["uppercase hex digits", (text) => utf8(text.replace(/"[0-9a-f]+"/g, (digits) => digits.toUpperCase()))],
+  ])("is readable when saved with %s", (_, saved) => {
     expect(isProposalFile(saved(text))).toBe(true);
     expect(proposalFileText(read(saved(text)))).toBe(text);
   });
 
-  it("has no word that a mail program would break", () => {
+  it("has no word long enough for a mail program to wrap", () => {
     expect(Math.max(...text.split(/\s/).map(({ length }) => length))).toBeLessThan(72);
   });
 
-  it("is refused with its cause if it is cut or a digit is changed", () => {
+  it("is rejected if it is truncated or a character is changed", () => {
     const names = /"names": \{[^}]*\}/.exec(text) as RegExpExecArray;
     for (let at = 0; at < text.length - 2; at += 41) {
       expect(() => read(text.slice(0, at))).toThrow(/^p\.json is not JSON/);
@@ -87,7 +87,7 @@ describe("a proposal file", () => {
     }
   });
 
-  it("is refused if it is something else, too large, for another cluster, or has a ballot that must not count", () => {
+  it("is rejected if it has the wrong type, is too large, is for another cluster or has an invalid ballot", () => {
     const withBallot = (ballot: ProposalFile["ballots"][number]): string =>
       proposalFileText({ ...file, ballots: [...file.ballots, ballot] });
     const { id, notAfterMs } = parties.approval(2, file.proposal);
@@ -105,7 +105,7 @@ describe("a proposal file", () => {
     expect(() => read(proposalFileText({ ...file, ballots: [] }))).toThrow("has no approval");
   });
 
-  it("loses the ballots of administrators that the reader knows to be removed", () => {
+  it("is read without the approvals of administrators that the reader knows were removed", () => {
     for (const step of parties.proposal({ type: "administrators", keys: keysOf(0, 2) }).steps) parties.atOnce(step);
     const { approvers, chain } = read(text, parties.chain);
     expect([approvers.map(hex), chain.newest.id]).toEqual([[hex(parties.administrator(0).signKey)], 2]);

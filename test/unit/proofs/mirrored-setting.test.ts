@@ -1,4 +1,4 @@
-/** The setting `mirrored`: who writes it, what is refused, and how `kv status` and the metrics show the trees. */
+/** The `mirrored` setting: how it is written and validated, and how `kv status` and the metrics show the trees. */
 import { appendFileSync, existsSync, readFileSync } from "node:fs";
 import { afterEach, beforeEach, describe, expect, test } from "vitest";
 import { statusJson, statusTable } from "../../../cli/cluster/status-text.ts";
@@ -22,8 +22,8 @@ const init = (...options: string[]) => kv(["init", "--dir", folder.in("c"), "--r
 const nodeFile = (): string => folder.in("c/replica-0/node.yaml");
 const mirroredIn = (file: string, env = {}) => loadServerConfig(file, { env }).mirrored;
 
-describe("the setting", () => {
-  test("is written by kv init, and can be replaced by its variable", async () => {
+describe("the mirrored setting", () => {
+  test("is written by kv init and can be overridden by QUORATE_MIRRORED", async () => {
     expect((await init("--mirrored", "pub/", "--mirrored", "12")).code).toBe(0);
     expect(mirroredIn(nodeFile())).toEqual(["pub/", "12"]);
     const from = (text: string) => mirroredIn(nodeFile(), { QUORATE_MIRRORED: text });
@@ -32,7 +32,7 @@ describe("the setting", () => {
     for (const text of ["[pub/]", "[1]"]) expect(() => from(text)).toThrow(/^QUORATE_MIRRORED: must be of type/);
   });
 
-  test("is left out unless asked for, because earlier releases refuse it; kv dev then does not pretend", async () => {
+  test("is omitted by default, and kv dev --mirrored fails on an existing cluster without it", async () => {
     await init();
     expect(readFileSync(nodeFile(), "utf8")).not.toContain("mirrored");
     const dev = await kv(["dev", "--dir", folder.in("c"), "--mirrored", "pub/"]);
@@ -48,7 +48,7 @@ describe("the setting", () => {
     ['["\\ud800"]', "is not Unicode text"],
     [`[${"é".repeat(2049)}]`, "at most 4096 bytes"],
     [`[${[..."abcdefghijklmnopq"]}]`, "at most 16 prefixes"],
-  ])("refuses bad prefixes, case %#", (value, cause) => {
+  ])("rejects an invalid prefix list, case %#", (value, cause) => {
     const text = `{ format: 1, replica: 0, cluster: c, keyFile: k, dataDir: d, mirrored: ${value} }`;
     expect(() => parseNodeFile(text, "node.yaml")).toThrow(cause);
   });
@@ -66,7 +66,7 @@ describe("the setting", () => {
     expect(() => mirroredIn(nodeFile())).toThrow("in crash mode");
   });
 
-  test("is refused for a service that does not tell of its changes, which would get the heads of an empty store", async () => {
+  test("is rejected for a custom service that does not report its changes", async () => {
     await init();
     const { cluster } = loadServerConfig(nodeFile(), { env: {} });
     const applied = { instance: 0, digest: cluster.genesis, timestampMs: 0 };
@@ -78,7 +78,7 @@ describe("the setting", () => {
     );
   });
 
-  test("is each party's own choice, and no part of the fingerprint", async () => {
+  test("can differ between parties and does not affect the cluster fingerprint", async () => {
     const parties = await Parties.create();
     try {
       await parties.foundWith("alice", "--mirrored", "pub/");
@@ -93,10 +93,10 @@ describe("the setting", () => {
   });
 });
 
-describe("reports", () => {
+describe("reporting mirrored prefixes", () => {
   const tree = (prefix: string, waitingCuts = 0) => ({ prefix, keys: 5, bytes: 2048, waitingCuts, headTimeMs: null });
 
-  test("kv status shows who mirrors each prefix, and whether these are enough", () => {
+  test("kv status lists the replicas that mirror each prefix and warns if they are too few", () => {
     const trees = [[tree("pub/"), tree("\x1b[2J")], [tree("pub/", 5)], undefined, [tree("pub/")]];
     const replicas = trees.map((mirrored, replica) => {
       const position = { view: 0, regency: 0, leader: 0, decided: 1, executed: 1, revision: 1, historyDigest: "" };

@@ -70,7 +70,7 @@ const changes = (after: number, revision: number, ranges = [EVERY_KEY]): Questio
 });
 const head = (timeMs: number, range = { from: "p", to: "q" }): Question => ({ kind: "tree", ranges: [range], timeMs });
 
-/** A replica whose circumstances a test sets. */
+/** A replica whose conditions the test controls. */
 class Replica {
   level = LEVEL_6;
   rights: Rights | null = ALL_RIGHTS;
@@ -89,7 +89,7 @@ class Replica {
   });
   #sequence = 0;
 
-  /** Executes one batch, this long after the start. */
+  /** Executes one batch at `afterMs` after the start. */
   at(afterMs: number, ...commands: (StoreCommand | Uint8Array)[]): readonly Uint8Array[] {
     const encoded = [...commands, { type: "level" } as const].map((one) =>
       ArrayBuffer.isView(one) ? one : encodeStoreCommand(one),
@@ -120,7 +120,7 @@ class Replica {
     return this.notary.answer({ client: ALICE, commands: [encodeSign(question)] }, replier);
   }
 
-  /** The note, which the strict parser must accept, or why there is none. */
+  /** The strictly parsed note, or the reason for the refusal. */
   ask(question: Question): Note | string {
     const signed = this.signed(question);
     if (!signed?.result) return signed ? "NOT_READY" : "NO_COMMAND";
@@ -128,15 +128,15 @@ class Replica {
     return answer.type === "declined" ? answer.reason : parseNote(latin1(answer.text));
   }
 
-  /** The time of the note after the start, or why there is none. */
+  /** The note's time relative to the start, or the reason for the refusal. */
   timeOf(revision: number, afterMs: number | null): number | string {
     const note = this.ask(keys(revision, afterMs === null ? null : START_MS + afterMs));
     return typeof note === "string" ? note : note.timeMs - START_MS;
   }
 }
 
-/** Revision 1 is from 100 ms and revision 2 from 200 ms after the start. Agreed time is at 300 ms. */
-function written(): Replica {
+/** Revision 1 is written at 100 ms and revision 2 at 200 ms after the start. Agreed time is 300 ms. */
+function replicaWithHistory(): Replica {
   const replica = new Replica();
   replica.at(100, put("a", "old"));
   replica.at(200, put("a", "new"));
@@ -144,23 +144,23 @@ function written(): Replica {
   return replica;
 }
 
-describe("a revision is signed only with a time at which it was the newest", () => {
-  test("not with a time before it", () => {
-    expect([99, 100, null].map((ms) => written().timeOf(1, ms))).toEqual(["WRONG_TIME", 100, 100]);
-    expect(written().timeOf(2, 199)).toBe("WRONG_TIME");
+describe("the timestamp of a signed note", () => {
+  test("is refused if it is before the revision was written", () => {
+    expect([99, 100, null].map((ms) => replicaWithHistory().timeOf(1, ms))).toEqual(["WRONG_TIME", 100, 100]);
+    expect(replicaWithHistory().timeOf(2, 199)).toBe("WRONG_TIME");
   });
 
-  test("not with a time after the next change", () => {
-    expect([200, 201].map((ms) => written().timeOf(1, ms))).toEqual([200, "WRONG_TIME"]);
+  test("is refused if it is after the next revision was written", () => {
+    expect([200, 201].map((ms) => replicaWithHistory().timeOf(1, ms))).toEqual([200, "WRONG_TIME"]);
   });
 
-  test("the newest one not with a time after agreed time, and a later one not yet", () => {
-    expect([300, 301].map((ms) => written().timeOf(2, ms))).toEqual([300, "NOT_READY"]);
-    expect(written().timeOf(3, null)).toBe("NOT_READY");
+  test("gets NOT_READY if it is after the agreed time or the revision does not exist yet", () => {
+    expect([300, 301].map((ms) => replicaWithHistory().timeOf(2, ms))).toEqual([300, "NOT_READY"]);
+    expect(replicaWithHistory().timeOf(3, null)).toBe("NOT_READY");
   });
 
-  test("not with a time more than 10 s ahead of the clock, as the other members have corrected it", () => {
-    const replica = written();
+  test("is refused if it is more than 10 s ahead of the replica's corrected clock", () => {
+    const replica = replicaWithHistory();
     replica.clockBehindMs = 10_001;
     expect([replica.timeOf(2, 299), replica.timeOf(2, 300), replica.ask(head(START_MS + 300))]).toEqual([
       299,
@@ -173,7 +173,7 @@ describe("a revision is signed only with a time at which it was the newest", () 
     expect(replica.timeOf(2, null)).toBe(200);
   });
 
-  test("of the revisions from below level 6, only the last has a time", () => {
+  test("is available only for the last of the revisions written below level 6", () => {
     const replica = new Replica();
     replica.level = LEVEL_6 - 1;
     replica.at(100, put("a"));
@@ -186,8 +186,8 @@ describe("a revision is signed only with a time at which it was the newest", () 
     expect(replica.ask(changes(0, 2))).toMatchObject({ entries: [{ timeMs: 0, writer: null }, { timeMs: 0 }] });
   });
 
-  test("compaction ends old revisions, but the newest version keeps its stamp", () => {
-    const replica = written();
+  test("is refused for compacted revisions, but a key's newest version keeps its writer and time", () => {
+    const replica = replicaWithHistory();
     replica.at(400, put("b"), remove("b"), { type: "compact", revision: 4 });
     replica.at(60_000);
     expect([replica.ask(keys(3)), replica.ask(changes(3, 4))]).toEqual(["COMPACTED", "COMPACTED"]);
@@ -203,7 +203,7 @@ describe("a revision is signed only with a time at which it was the newest", () 
     more: fc.constantFrom("", "", "", "compact", "compact all", "raise", "restart"),
   });
 
-  test("in random histories, each note is true, also after later changes, and the present can always be signed", () => {
+  test("is consistent with random histories, and the current revision can always be signed", () => {
     const property = fc.property(fc.nat(3), fc.array(step, { minLength: 1, maxLength: 12 }), (upgradeAt, steps) => {
       const replica = new Replica();
       const made: { revision: number; timeMs: number; key: string; exists: boolean }[] = [];
@@ -246,37 +246,37 @@ describe("a revision is signed only with a time at which it was the newest", () 
   });
 });
 
-describe("a replica signs nothing", () => {
+describe("a replica refuses to sign notes", () => {
   const QUESTIONS = [keys(2), changes(0, 2), head(START_MS)];
 
   test.each<[string, Partial<Replica>, string]>([
-    ["while it answers no reads, as with a state that is not settled", { answersReads: false }, "NOT_READY"],
-    ["after it has executed the end of its view", { executedView: { ...cluster.view, id: 1 } }, "NOT_READY"],
-    ["as no member", { self: 9 }, "NOT_READY"],
+    ["while it does not serve reads, such as with an unverified state", { answersReads: false }, "NOT_READY"],
+    ["after it has executed a change to the next view", { executedView: { ...cluster.view, id: 1 } }, "NOT_READY"],
+    ["if it is not a member", { self: 9 }, "NOT_READY"],
     [
-      "while members have another history",
+      "while other members report a different history",
       { core: { otherHistory: {}, time: { clockCorrectionMs: 0 } } },
       "OTHER_HISTORY",
     ],
-    ["while it keeps a history that it has set aside", { keepsOtherHistory: true }, "OTHER_HISTORY"],
+    ["while it keeps a quarantined conflicting history", { keepsOtherHistory: true }, "OTHER_HISTORY"],
     ["in crash mode", { view: { ...cluster.view, mode: "cft" } }, "CRASH_MODE"],
-    ["for a client whose rights have ended", { rights: null }, "NOT_PERMITTED"],
+    ["for a client whose rights were revoked", { rights: null }, "NOT_PERMITTED"],
     ["for a client that may only write", { rights: { read: [], write: [""] } }, "NOT_PERMITTED"],
-  ])("%s", (_, circumstances, said) => {
-    const replica = written();
+  ])("%s", (_, circumstances, reason) => {
+    const replica = replicaWithHistory();
     expect(QUESTIONS.map((question) => replica.ask(question))).toMatchObject([
       { kind: "keys" },
       { kind: "changes" },
       { kind: "tree" },
     ]);
     Object.assign(replica, circumstances);
-    expect(QUESTIONS.map((question) => replica.ask(question))).toEqual([said, said, said]);
+    expect(QUESTIONS.map((question) => replica.ask(question))).toEqual([reason, reason, reason]);
   });
 });
 
-describe("rights are those of a read", () => {
-  test("every range counts, and the error says nothing about the keys", () => {
-    const replica = written();
+describe("access control for signed notes", () => {
+  test("requires read access to every range, and the error reveals nothing about the keys", () => {
+    const replica = replicaWithHistory();
     replica.at(400, ...Array.from({ length: 1_001 }, (_, at) => put(`secret/${at}`)));
     replica.rights = { read: ["a"], write: [] };
     const [own, secret] = [rangeOfKey("a"), { from: "s", to: "t" }];
@@ -290,8 +290,8 @@ describe("rights are those of a read", () => {
     expect(replica.ask(forbidden[0] as Question)).toBe("NOT_PERMITTED");
   });
 
-  test("a head needs the right to read the whole prefix", () => {
-    const replica = written();
+  test("requires read access to the whole prefix for a tree head", () => {
+    const replica = replicaWithHistory();
     replica.rights = { read: ["p/1"], write: [] };
     expect(replica.ask(head(START_MS))).toBe("NOT_PERMITTED");
     replica.rights = { read: ["p"], write: [] };
@@ -300,9 +300,9 @@ describe("rights are those of a read", () => {
   });
 });
 
-describe("the content of a note", () => {
-  test("changes are in the order of revision and key, with one line for a key that a transaction puts and deletes", () => {
-    const replica = written();
+describe("the content of a signed note", () => {
+  test("lists changes by revision and key, with one entry for a key that a transaction puts and deletes", () => {
+    const replica = replicaWithHistory();
     const deleteRange: StoreCommand = { type: "deleteRange", from: utf8("z"), to: null };
     replica.at(400, txn(put("c"), remove("a"), txn(put("z")), put("b"), txn(deleteRange)), put("later"));
     const note = replica.ask(changes(1, 3)) as Note;
@@ -315,8 +315,8 @@ describe("the content of a note", () => {
     ]);
   });
 
-  test("large values go only to the client that asks this replica for them", () => {
-    const replica = written();
+  test("comes with large values only from a replica that the client chose as replier", () => {
+    const replica = replicaWithHistory();
     replica.at(400, put("large", "v".repeat(20_000)));
     const hasValues = (revision: number, replier: number) =>
       (replica.signed(keys(revision), replier)?.result?.length ?? 0) > 20_000;
@@ -324,11 +324,11 @@ describe("the content of a note", () => {
   });
 });
 
-describe("the work for a note is bounded, and paid for", () => {
+describe("limits and cost of a signed note", () => {
   const puts = (count: number, keyOf: (at: number) => string) =>
     Array.from({ length: count }, (_, at) => put(keyOf(at)));
 
-  test("1,000 entries", () => {
+  test("refuses a note with more than 1,000 entries", () => {
     const replica = new Replica();
     replica.at(0, ...puts(1_001, String));
     expect(
@@ -337,13 +337,13 @@ describe("the work for a note is bounded, and paid for", () => {
     expect([replica.ask(keys(1_001)), replica.ask(changes(0, 1_001))]).toEqual(["NOTE_TOO_LARGE", "NOTE_TOO_LARGE"]);
   });
 
-  test("256 KiB of text, after keys are escaped", () => {
+  test("refuses a note with more than 256 KiB of text after keys are escaped", () => {
     const replica = new Replica();
     replica.at(0, ...puts(22, (at) => `${at}`.padEnd(4_096, "\0")));
     expect([replica.ask(keys(21)), replica.ask(keys(22))]).toMatchObject([{ revision: 21 }, "NOTE_TOO_LARGE"]);
   });
 
-  test("4 MiB of values; a refusal costs what was read", () => {
+  test("refuses a note with more than 4 MiB of values, and charges for the bytes read", () => {
     const replica = new Replica();
     for (const key of "abcd") replica.at(0, put(key, "v".repeat(2 ** 20)));
     for (const key of "efghij") replica.at(0, put(key, "v".repeat(key === "e" ? 1 : 2 ** 20)));
@@ -356,7 +356,7 @@ describe("the work for a note is bounded, and paid for", () => {
     expect(Math.round(mibs)).toBe(2 * 4);
   });
 
-  test("100,000 keys or changes that it only looks at", () => {
+  test("refuses a note that needs a scan of more than 100,000 keys or changes", () => {
     const replica = new Replica();
     replica.at(0, put("first"));
     for (let batch = 0; batch < 100; batch++) replica.at(0, txn(...puts(1_000, (at) => `k${batch}.${at}`)));
@@ -366,9 +366,9 @@ describe("the work for a note is bounded, and paid for", () => {
   });
 });
 
-describe("the request", () => {
-  test("is no command of the store, so ordered it changes nothing", () => {
-    const replica = written();
+describe("a SIGN request", () => {
+  test("is not a store command, so it has no effect when ordered", () => {
+    const replica = replicaWithHistory();
     const command = encodeSign(keys(2));
     expect(isRejection(decoded(() => decodeStoreCommand(command)))).toBe(true);
     expect(decodeStoreResult(replica.at(400, command)[0] ?? EMPTY)).toEqual(NO_COMMAND);
@@ -383,12 +383,12 @@ describe("the request", () => {
     keys(1, null, [..."abcdefghijklmnopq"].map(rangeOfKey)),
     changes(2, 1),
     { kind: "tree", ranges: [rangeOfKey("a"), rangeOfKey("b")], timeMs: 0 },
-  ])("is not understood if no note can answer it: %j", (question) => {
-    expect(written().ask(question)).toBe("NO_COMMAND");
+  ])("is rejected as malformed if its ranges or revisions are invalid: %j", (question) => {
+    expect(replicaWithHistory().ask(question)).toBe("NO_COMMAND");
   });
 
-  test("with any byte changed, gets a refusal or a well-formed note", () => {
-    const replica = written();
+  test("gets a refusal or a well-formed note when any single bit is flipped", () => {
+    const replica = replicaWithHistory();
     let notes = 0;
     for (const question of [
       keys(1, START_MS + 150, [rangeOfKey("a"), { from: "b", to: null }]),
@@ -407,7 +407,7 @@ describe("the request", () => {
     expect(notes).toBeGreaterThan(10);
   });
 
-  test("is answered in full, and waits for the client's turn like a read of its cost", () => {
+  test("gets a full reply and is throttled like a read of the same cost", () => {
     const replica = new Replica();
     replica.at(0, put("a", "v".repeat(1_500_000)));
     replica.at(0, ...Array.from({ length: 20 }, (_, at) => put(`k${at}`)));

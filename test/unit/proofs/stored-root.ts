@@ -1,4 +1,4 @@
-/** The head of a prefix by its definition, from what the store of an executor returns for it. */
+/** Computes a prefix's tree head from the executor's store, with the reference definition. */
 import { prefixEnd } from "../../../protocol/base/bytes.ts";
 import type { KeyRange } from "../../../protocol/store/key-ranges.ts";
 import type { Executor } from "../../../server/service/executor.ts";

@@ -1,4 +1,4 @@
-/** The trees of whole replicas, in the simulator: all have the same heads, whichever way they got their state. */
+/** The trees of simulated replicas: all have the same heads, however they got their state. */
 import { expect, test } from "vitest";
 import type { Executor } from "../../../server/service/executor.ts";
 import { Administrator, addressAt } from "../../simulation/administration.ts";
@@ -6,7 +6,7 @@ import type { Machine } from "../../simulation/machine.ts";
 import { FaultFreeWorld, SECOND_US } from "../../simulation/service/fault-free-world.ts";
 import { rangeOf, storedHead } from "./stored-root.ts";
 
-test("heads are equal after a replay of the journal, a state transfer, and a change of the view", async () => {
+test("all replicas have equal tree heads after a journal replay, a state transfer and a view change", async () => {
   const world = new FaultFreeWorld({ mirrored: ["pub/"], checkpointPeriod: 20 });
   const sleep = (seconds: number): Promise<void> =>
     new Promise((resolve) => world.clock.after(seconds * 1000, resolve));
@@ -19,7 +19,7 @@ test("heads are equal after a replay of the journal, a state transfer, and a cha
         await (count % 7 === 6 ? kv.delete(`pub/${count % 11}`) : kv.put(`pub/${count % 11}`, `${count}`));
       }
     };
-    /** The write that passes the second is not in its head. */
+    /** The write that crosses a second boundary is not part of that second's head. */
     const expectHeads = async (): Promise<void> => {
       await sleep(15);
       const expected = storedHead(first.executor as Executor, "pub/");

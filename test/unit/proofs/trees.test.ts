@@ -21,8 +21,8 @@ import { batchOf, NOW, upgrade, VIEW } from "../service/upgrade-fixture.ts";
 import { rangeOf, storedHead } from "./stored-root.ts";
 
 const PREFIXES = ["pub/", "keys/"];
-/** Each look at the clock takes this long, so a slice has a few units of work. */
-const LOOK_US = 1_000;
+/** Each clock read takes this long, so a slice has a few units of work. */
+const CLOCK_READ_US = 1_000;
 
 /** Times are in milliseconds after `NOW`, which is a multiple of 8 s. */
 class Replica {
@@ -56,7 +56,7 @@ class Replica {
   start(): void {
     const clock = {
       nowUs: () => {
-        this.nowUs += LOOK_US;
+        this.nowUs += CLOCK_READ_US;
         return this.nowUs;
       },
       at: (us: number, run: () => void) => {
@@ -89,7 +89,7 @@ class Replica {
     for (const { status } of this.bench.batch(requests, NOW + ms)) expect(status).toBe("OK");
   }
 
-  /** Returns how many have run. */
+  /** Runs pending slices and returns how many ran. */
   slices(most = Number.POSITIVE_INFINITY): number {
     let count = 0;
     for (; this.timer && count < most; count++) {
@@ -110,8 +110,8 @@ class Replica {
   }
 }
 
-describe("a head", () => {
-  it("has every change before its second, and none of it or after it", () => {
+describe("a tree head", () => {
+  it("includes all changes before its timestamp and none at or after it", () => {
     const replica = new Replica();
     replica.batch(999, put("pub/a", "1"), put("other", "1"));
     const before = replica.stored();
@@ -124,7 +124,7 @@ describe("a head", () => {
     expect(replica.head(2000)).toBe("NOT_READY");
   });
 
-  it("exists for each whole second of an idle time or a jump, and only for a whole prefix", () => {
+  it("exists for every whole second of an idle period, and only for an exact mirrored prefix", () => {
     const replica = new Replica();
     replica.batch(1500, put("pub/a", "1"));
     const idle = replica.stored();
@@ -146,7 +146,7 @@ describe("a head", () => {
     expect([replica.head(1000), replica.head(2000)]).toMatchObject(["HEAD_GONE", { revision: 1 }]);
   });
 
-  it("is not made before a batch at level 6 has given the revision a time", () => {
+  it("is not created until a batch at level 6 has given the revision a timestamp", () => {
     const replica = new Replica(LEVEL_6 - 1);
     replica.batch(0, put("pub/a", "old"));
     replica.raise();
@@ -156,7 +156,7 @@ describe("a head", () => {
     expect([replica.head(5000), replica.head(6000)]).toEqual(["HEAD_GONE", replica.stored()]);
   });
 
-  it("is not made of a fetched state that may still be wrong", () => {
+  it("is not created from a transferred state that is not yet verified", () => {
     const replica = new Replica();
     replica.settledFrom = replica.bench.executor.applied.instance + 2;
     replica.restart();
@@ -167,7 +167,7 @@ describe("a head", () => {
     expect([1000, 2000, 3000].map((ms) => replica.head(ms))).toEqual(["HEAD_GONE", "HEAD_GONE", replica.stored()]);
   });
 
-  it("follows the store through all levels, restarts and compactions, however late the slices are", () => {
+  it("matches the store across upgrades, restarts and compactions, however late the tree updates run", () => {
     const random = seeded(5);
     const replica = new Replica(0);
     const key = (): string => `${random.pick([...PREFIXES, "pub", "z/"])}${random.pick(["", "a", "ab", "b", "é"])}`;
@@ -203,8 +203,8 @@ describe("a head", () => {
   });
 });
 
-describe("a replica whose trees are late", () => {
-  /** One write each second. Returns the true head of each. */
+describe("a replica whose tree updates lag", () => {
+  /** One write per second. Returns the expected head of each second. */
   function write(replica: Replica, seconds: number): Map<number, object> {
     const heads = new Map<number, object>();
     for (let second = 1; second <= seconds; second++) {
@@ -224,13 +224,13 @@ describe("a replica whose trees are late", () => {
   it.each([
     [9, [1, 2, 3, 4, 5, 6, 7, 8, 9]],
     [30, [8, 16, 24]],
-  ])("by %i seconds has the heads of %j", (seconds, expected) => {
+  ])("after a lag of %i seconds, has the heads for seconds %j", (seconds, expected) => {
     const replica = new Replica();
     replica.slices();
     expect(secondsWithHead(replica, write(replica, seconds))).toEqual(expected);
   });
 
-  it("lets at most 16 cuts wait, skips heads that are too old, and is right again afterwards", () => {
+  it("queues at most 16 pending heads, skips those that are too old, and then catches up", () => {
     const replica = new Replica();
     const heads = write(replica, 300);
     expect(replica.trees.status[0]?.waitingCuts).toBe(16);
@@ -242,7 +242,7 @@ describe("a replica whose trees are late", () => {
     expect(replica.trees.status[0]).toMatchObject({ prefix: "pub/", waitingCuts: 0, headTimeMs: NOW + 301_000 });
   });
 
-  it("goes on in the next view, and not in between", () => {
+  it("pauses the updates while stopped for a view change and resumes them afterwards", () => {
     const replica = new Replica();
     const heads = write(replica, 3);
     replica.trees.stop();
@@ -252,13 +252,13 @@ describe("a replica whose trees are late", () => {
   });
 });
 
-describe("writer under a mirrored prefix", () => {
+describe("a malicious writer under a mirrored prefix", () => {
   /** Each key leaves the path of zeros one bit later than the one before, so the tree is a chain. */
   const chainKey = (bit: number): string => "\0".repeat(bit >> 3) + String.fromCharCode(128 >> (bit & 7));
   const chain = (length: number): StoreCommand[] =>
     Array.from({ length }, (_, bit) => ({ ...put("", "v"), key: bytesOf(`pub/${chainKey(bit)}`) }));
 
-  it("cannot stop consensus: batches never work on the tree, slices are short, and other prefixes get their heads", () => {
+  it("cannot delay execution or other prefixes' heads, because a deep tree is built in short slices", () => {
     const replica = new Replica();
     replica.slices();
     replica.batch(500, ...chain(600), put("keys/a", "1"));
@@ -274,7 +274,7 @@ describe("writer under a mirrored prefix", () => {
     expect(replica.head(1000)).toEqual(deep);
   });
 
-  it("cannot make a start wait for a tree", () => {
+  it("cannot delay startup, because trees are built in the background", () => {
     const replica = new Replica();
     const ordinary = Array.from({ length: 1100 }, (_, index) => put(`keys/${index}`, "v"));
     replica.batch(500, ...ordinary.splice(0, 600));
@@ -286,7 +286,7 @@ describe("writer under a mirrored prefix", () => {
     for (const prefix of PREFIXES) expect(replica.head(1000, prefix)).toEqual(replica.stored(prefix));
   });
 
-  it("can make proofs of 1.1 MB with 32,768 long keys, which are still true", () => {
+  it("can inflate a proof to 1.1 MB with 32,768 long keys, and the proof still verifies", () => {
     const tree = new Tree(nodeCrypto);
     const entry = entryWith("v");
     const keyAt = (bit: number): string => {
