@@ -1,4 +1,4 @@
-/** What a Byzantine replica says: messages made by hand, signed with its own key, out of statements really made by others. */
+/** Builds a Byzantine replica's messages, from its own key and the signatures that other replicas really sent. */
 
 import { utf8 } from "../../protocol/base/bytes.ts";
 import { encodeBatch } from "../../protocol/ordering/batch.ts";
@@ -14,7 +14,7 @@ import type { NamedBatch } from "./names.ts";
 import { after, numbers, type Place, placeOf, ScriptError, setting } from "./script.ts";
 import type { ScriptedCluster } from "./scripted-cluster.ts";
 
-/** "2!" is 2, badly. */
+/** With `bad` ("2!" in a script), the signature is corrupted. */
 function signed(id: number, bad: boolean, statement: Uint8Array): Uint8Array {
   const signature = signerOf(id)(statement);
   return bad ? signature.map((byte) => byte ^ 1) : signature;
@@ -29,7 +29,7 @@ export class Forgery {
     this.#cluster = cluster;
   }
 
-  /** The batch of this name at its instance, made now if nobody made it before. */
+  /** The batch with this name at its instance, created if it does not exist yet. */
   #batch(
     { instance, batch: name }: Place,
     timestampMs?: number,

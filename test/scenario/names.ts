@@ -1,6 +1,6 @@
 /**
- * Names for what has only a digest: a batch is called after its requests, "[a b]", and so is the history that ends with
- * it. Another batch of the same requests at the same instance is "[a b]'".
+ * Readable names for digests. A batch is named after its requests, "[a b]", and so is the history that ends with it.
+ * Another batch of the same requests at the same instance is "[a b]'".
  */
 
 import { type Digest, hex, utf8 } from "../../protocol/base/bytes.ts";
@@ -53,7 +53,7 @@ export class Names {
     return `h=${hex(digest).slice(0, 4)}`;
   }
 
-  /** Names the histories that this batch may end, and says in words what it is. */
+  /** Names the histories that this batch may end, and returns the batch's name. */
   batch(bytes: Uint8Array): string {
     const batch = decoded(() => decodeBatch(fastCrypto, bytes));
     if (isRejection(batch)) return "garbage";
@@ -79,7 +79,7 @@ export class Names {
     return name;
   }
 
-  /** From now on everything follows this batch. */
+  /** Later batches can only follow this one. */
   decided({ instance, digest }: { readonly instance: number; readonly digest: Digest }): void {
     this.#histories.set(instance, new Set([digest]));
   }

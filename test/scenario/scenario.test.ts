@@ -10,7 +10,7 @@ import { transcriptOf } from "./transcript.ts";
 
 const files = readdirSync(import.meta.dirname).filter((file) => file.endsWith(".txt"));
 
-describe("scenarios", () => {
+describe("a scripted consensus scenario matches its recorded transcript", () => {
   for (const file of files) {
     it(file.replace(/\.txt$/, "").replaceAll("-", " "), async () => {
       const path = join(import.meta.dirname, file);
@@ -24,10 +24,10 @@ describe("scenarios", () => {
   }
 });
 
-describe("transcripts", () => {
+describe("scenario transcripts", () => {
   const recorded = transcriptOf("# One request.\n> cluster n=4\n> request a\n> deliver all\n> state\n");
 
-  it("repeat themselves, comments and commands included", () => {
+  it("are reproduced exactly on replay, including comments and commands", () => {
     expect(recorded).toContain(
       "# One request.\n> cluster n=4\n  n=4 f=1 Q=3 W=2\n> request a\n  0 -> all PROPOSE r0 i1 [a]",
     );
@@ -35,13 +35,13 @@ describe("transcripts", () => {
     expect(transcriptOf(recorded)).toBe(recorded);
   });
 
-  it("differ from a recording that says otherwise", () => {
+  it("are regenerated on replay, so an edited recording no longer matches", () => {
     const otherwise = recorded.replace("0,1,2,3 decide i1 [a]", "0,1,2 decide i1 [a]");
     expect(otherwise).not.toBe(recorded);
     expect(transcriptOf(otherwise)).toBe(recorded);
   });
 
-  it("refuse what is no command, and forging a correct replica's word", () => {
+  it("reject an unknown command, and forging a correct replica's message or vote", () => {
     expect(() => transcriptOf("> cluster n=4\n> explode 3\n")).toThrow("line 2: no command explode");
     expect(() => transcriptOf("> cluster n=4\n> forge 1>2 WRITE r0 i1 [a]\n")).toThrow("replica 1 is correct");
     expect(() => transcriptOf("> cluster n=4 byzantine=3\n> certificate c of r0 i1 [a] by 0,1,3\n")).toThrow(

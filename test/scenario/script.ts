@@ -5,24 +5,24 @@
  *
  * | command | meaning |
  * |---|---|
- * | `cluster n=4 f=1 byzantine=3` | a new cluster; a Byzantine replica says only what the script forges, with its own keys; `mode=cft` |
+ * | `cluster n=4 f=1 byzantine=3` | a new cluster; a Byzantine replica sends only forged messages, signed with its key; `mode=cft` |
  * | `cluster n=4 far` | a leader proposes early once one of its batches is decided |
  * | `cluster n=4 rotation=2` | leaders take turns of two instances: the malicious fault model |
  * | `request a b to 0,1 proven-at 0 by alice signed` | a client sends requests named a and b; `to` and `proven-at` default to all |
- * | `deliver 0>1 *>2 WRITE ACCEPT` | what is on the way on these links, of these kinds, arrives; kinds or links may be left out |
- * | `deliver all`, `deliver all STOP` | also what is sent in answer, until nothing of it is on the way |
- * | `drop 0>1,2 WRITE` | it is lost |
- * | `block 0>*`, `unblock` | lost as it is sent, from now on |
- * | `cut 3`, `reconnect 3` | its links break, with what is on the way; fresh ones stand, and both ends send again |
- * | `hold journal 1`, `hold verify 1`, `release journal 1` | synced writes or signature checks take their time |
- * | `tick 1000ms`, `tick 1000ms 1,2` | time passes, and all or these notice |
+ * | `deliver 0>1 *>2 WRITE ACCEPT` | delivers the messages of these types in flight on these links; types or links may be omitted |
+ * | `deliver all`, `deliver all STOP` | also delivers the responses, until no such message is in flight |
+ * | `drop 0>1,2 WRITE` | drops these messages |
+ * | `block 0>*`, `unblock` | drops these messages as they are sent, from now on |
+ * | `cut 3`, `reconnect 3` | breaks its links, losing the messages in flight; reconnects them, and both ends resend |
+ * | `hold journal 1`, `hold verify 1`, `release journal 1` | synced writes or signature checks stay pending until released |
+ * | `tick 1000ms`, `tick 1000ms 1,2` | advances time, and ticks all replicas or the listed ones |
  * | `settle` | time passes and everything arrives until nothing more happens |
- * | `crash 2`, `crash 2 keeping 1`, `restart 2`, `stop 2`, `drain 2` | of the held writes the first ones may be on disk |
+ * | `crash 2`, `crash 2 keeping 1`, `restart 2`, `stop 2`, `drain 2` | `keeping`: how many held writes reached the disk |
  * | `certificate c of r0 i1 [a] by 0,1,2` | from WRITEs that were really sent; `2!` with a bad signature of 2 |
  * | `certificate d from c as r1 i2 [b]` | the votes of c presented for something else; `view=1` |
  * | `stopdata s of 3 r1 none`, `stopdata s of 3 r1 c` | signed by 3, for use in a forged SYNC; `3!`: badly signed |
  * | `forge 0>1 PROPOSE r0 i1 [a]` | 0 sends what follows; WRITE, ACCEPT, STOP r1, STOPDATA r1 none or c, SYNC r1 [a] of 0,2,s |
- * | `state`, `disk 1` | where everybody stands; what 1 has journaled |
+ * | `state`, `disk 1` | prints the state of each replica; the journal of 1 |
  *
  * STATUS, CLOCK, ASK and a HAVE that names nothing are sent and delivered, but not shown.
  */

@@ -1,6 +1,6 @@
 /**
- * A cluster of real cores in which nothing happens by itself: the script says what arrives, what is synced, and when time
- * passes. What the replicas do is collected as lines. Agreement and "nobody votes twice" are checked all along.
+ * A cluster of real cores in which the script controls message delivery, disk writes and time. The replicas' actions
+ * are collected as lines. Every step checks agreement, and that no replica votes twice.
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
 import { utf8 } from "../../protocol/base/bytes.ts";
@@ -20,7 +20,7 @@ const SIGNED = encodeEnvelope({
   keys: null,
   authenticator: { type: "signature", signature: new Uint8Array(64), mac: "0123456789abcdef" },
 });
-/** What a good signature of a client comes down to here. */
+/** A stand-in for a valid client signature. */
 const CLIENT_SEED = new Uint8Array(32).fill(1);
 const CLIENT_STATEMENT = utf8("signed by its client");
 const GOOD_SIGNATURE: SignatureCheck = {
@@ -29,7 +29,7 @@ const GOOD_SIGNATURE: SignatureCheck = {
   signature: fastCrypto.signer(CLIENT_SEED)(CLIENT_STATEMENT),
 };
 
-/** A scenario that needs more deliveries than this never comes to rest. */
+/** A scenario that needs more delivery passes than this is considered to loop forever. */
 const PASSES_MAX = 1_000;
 const SETTLE_STEP_US = 100_000;
 
@@ -95,17 +95,17 @@ export class ScriptedCluster {
     return replica;
   }
 
-  /** Of a correct replica that is up. */
-  #able(id: number): SimulatedReplica {
+  /** The replica, which must be correct and running. */
+  #running(id: number): SimulatedReplica {
     const replica = this.replica(id);
     if (!replica.up) throw new ScriptError(`replica ${id} is ${this.byzantine.has(id) ? "Byzantine" : "down"}`);
     return replica;
   }
 
-  // ---- what is seen
+  // ---- transcript lines
 
   say(actor: number, text: string): void {
-    // Together with others that did the same, where that keeps the order of what each did.
+    // Merge with an identical line of other replicas, if that preserves each replica's order of actions.
     for (let at = this.#lines.length - 1; at >= 0; at--) {
       const line = this.#lines[at] as Line;
       if (line.actors.includes(actor)) break;
@@ -146,7 +146,7 @@ export class ScriptedCluster {
     }
   }
 
-  /** What a forger may use: it was really said. */
+  /** Records the signed messages of correct replicas, which a forger may reuse. */
   #keep(replica: number, message: Message): void {
     if (message.type === "WRITE") {
       const { regency, instance, digest } = message;
@@ -187,7 +187,7 @@ export class ScriptedCluster {
     const envelope = options.signed ? SIGNED : ENVELOPE;
     this.#provenAt.set(request.digest, options.provenAt);
     this.envelopes.set(request.digest, envelope);
-    // What the intake would refuse does not come to the core.
+    // Requests that the intake stage would reject do not reach the core.
     const accepting = options.to.filter(
       (id) => options.signed || (options.provenAt.includes(id) && !this.replica(id).demoted.has(request.client)),
     );
@@ -205,7 +205,7 @@ export class ScriptedCluster {
     return this.#provenAt.get(request.digest)?.includes(replica) ?? false;
   }
 
-  // ---- what arrives
+  // ---- message delivery
 
   #take(wanted: (link: string, type: string) => boolean): Sent[] {
     const rounds: Sent[][] = [];
@@ -222,7 +222,7 @@ export class ScriptedCluster {
         round.push({ link, message });
       });
     }
-    // One message of each link after the other: nobody is served first.
+    // Round robin over the links, so that none is favoured.
     return rounds.flat();
   }
 
@@ -232,14 +232,14 @@ export class ScriptedCluster {
     this.#complete();
   }
 
-  /** What is on the way now; false when nothing is. */
+  /** Delivers the selected messages that are in flight. Returns false if there are none. */
   deliver(words: readonly string[]): boolean {
     const sent = this.#take(selector(words));
     for (const each of sent) this.#arrive(each);
     return sent.length > 0;
   }
 
-  /** And what is sent in answer, until nothing of it is on the way. */
+  /** Also delivers the responses, until no selected message is in flight. */
   deliverAll(words: readonly string[] = []): void {
     for (let pass = 0; pass < PASSES_MAX; pass++) if (!this.deliver(words)) return;
     throw new ScriptError("it never comes to rest");
@@ -268,7 +268,7 @@ export class ScriptedCluster {
     else this.core.links.set(link, [message]);
   }
 
-  // ---- what completes
+  // ---- disk writes, verification and execution
 
   hold(what: Held, ids: readonly number[]): void {
     for (const id of ids) this.#held[what].add(id);
@@ -330,7 +330,7 @@ export class ScriptedCluster {
   }
 
   crash(id: number, kept: number): void {
-    const replica = this.#able(id);
+    const replica = this.#running(id);
     const written = replica.journaling.slice(0, kept).flatMap((pending) => pending.records);
     this.core.crash(id, kept);
     this.say(id, written.length > 0 ? `crashes, having journaled ${journalWords(this.names, written)}` : "crashes");
@@ -338,7 +338,7 @@ export class ScriptedCluster {
   }
 
   stop(id: number): void {
-    this.#able(id);
+    this.#running(id);
     this.core.stopCleanly(id);
     this.#forget(id);
   }
@@ -353,23 +353,23 @@ export class ScriptedCluster {
     this.#complete();
   }
 
-  /** Its links break; what is on the way is lost. */
+  /** Breaks the replica's links. Messages in flight are lost. */
   cut(id: number): void {
     for (const other of this.ids) if (other !== id) this.core.cut(id, other);
   }
 
-  /** Fresh links stand: both ends send again what may be lost. */
+  /** Reconnects the replica. Both ends resend what may have been lost. */
   reconnect(id: number): void {
     for (const other of this.ids) if (other !== id) this.core.reconnect(id, other);
     this.#complete();
   }
 
   drain(id: number): void {
-    this.core.input(this.#able(id), { type: "draining" });
+    this.core.input(this.#running(id), { type: "draining" });
     this.#complete();
   }
 
-  // ---- where everybody stands
+  // ---- replica state
 
   describe(): void {
     for (const replica of this.core.replicas) {

@@ -8,7 +8,7 @@ import { after, type Command, commandOf, numbers, ScriptError, setting } from ".
 import { type Held, type Line, ScriptedCluster } from "./scripted-cluster.ts";
 import { messageWords, recordWords } from "./words.ts";
 
-/** The verb of a sentence about several. */
+/** Puts the leading verb in the plural. */
 function plural(text: string): string {
   return text
     .replace(/^is\b/, "are")
@@ -161,7 +161,7 @@ class Scenario {
   }
 }
 
-/** Comments, empty lines and commands as they are; what is recorded under the commands is made anew. */
+/** Keeps comments, empty lines and commands, and regenerates the recorded output under each command. */
 export function transcriptOf(text: string, level = LEVEL_NEWEST): string {
   const scenario = new Scenario(level);
   const out: string[] = [];

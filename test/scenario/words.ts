@@ -110,7 +110,7 @@ export function journalWords(names: Names, records: readonly CoreRecord[]): stri
   return records.map((record) => recordsWords(names, record)).join(" and ");
 }
 
-/** Said again and again, whatever happens. */
+/** Periodic messages, which transcripts omit. */
 export function isHeartbeat(message: Message): boolean {
   const { type } = message;
   return type === "STATUS" || type === "CLOCK" || type === "ASK" || (type === "HAVE" && message.digests.length === 0);

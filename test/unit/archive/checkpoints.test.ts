@@ -25,7 +25,7 @@ class World {
   readonly journal: MemoryJournal;
   readonly announced: SignedRoot[] = [];
   readonly errors: unknown[] = [];
-  /** Cuts that wait for the disk. */
+  /** Snapshot callbacks that wait for the disk. */
   readonly waiting: (() => void)[] = [];
   held = false;
   readonly checkpoints: Checkpoints;
@@ -62,7 +62,7 @@ class World {
     return true;
   }
 
-  /** Executes up to `instance`; what is begun on the way gets the time to end. */
+  /** Executes up to `instance`, and lets each checkpoint that starts on the way finish. */
   async to(instance: number): Promise<void> {
     while (this.state.applied.instance < instance) {
       await this.step();
@@ -90,7 +90,7 @@ class World {
 }
 
 describe("checkpoints", () => {
-  it("are released for a low disk, also while they are computed, and can be requested again", async () => {
+  it("are released when disk space is low, even during their computation, and can be requested again", async () => {
     const world = new World();
     await world.to(58);
     await world.step();
@@ -102,7 +102,7 @@ describe("checkpoints", () => {
     expect(world.open).toEqual([59]);
   });
 
-  it("are not taken of a state that may be false yet, whoever asks", async () => {
+  it("are not taken of a transferred state that is not yet confirmed, even on request", async () => {
     const world = new World(undefined, 19);
     world.checkpoints.start();
     for (let instance = 1; instance <= 18; instance++) {
@@ -115,7 +115,7 @@ describe("checkpoints", () => {
     expect(world.instances).toEqual([19]);
   });
 
-  it("are taken on schedule; the newest is offered, its root signed, announced and written down", async () => {
+  it("are taken on schedule: each root is signed, announced and persisted, and the newest image is offered", async () => {
     const world = new World();
     expect(world.checkpoints.status).toEqual({ newest: null, computing: false, period: PERIOD });
     await world.to(60);
@@ -139,7 +139,7 @@ describe("checkpoints", () => {
     ]);
   });
 
-  it("are compared where the level rises: all compute a root there, which is offered to nobody", async () => {
+  it("include a root at a level upgrade, which is announced for comparison but keeps no snapshot open", async () => {
     const world = new World();
     await world.to(24);
     await world.step({ raisedLevel: true });
@@ -149,7 +149,7 @@ describe("checkpoints", () => {
     expect(world.instances).toEqual([19, 25, 59]);
   });
 
-  it("keep the log from the second-newest completed one on", async () => {
+  it("truncate the log up to the second-newest completed checkpoint", async () => {
     const world = new World();
     await world.to(58);
     expect(world.journal.truncated).toEqual([]);
@@ -161,7 +161,7 @@ describe("checkpoints", () => {
     expect(world.errors).toEqual([]);
   });
 
-  it("do not truncate before the newer one is complete and its root on disk", async () => {
+  it("do not truncate the log before the newer checkpoint is complete and its root is on disk", async () => {
     const world = new World();
     await world.to(58);
     const write = world.state.writeNote.bind(world.state);
@@ -179,7 +179,7 @@ describe("checkpoints", () => {
     expect([world.journal.truncated, world.instances]).toEqual([[20], [19, 59]]);
   });
 
-  it("common roots are offered as roots only, and do not count as checkpoints where the log is cut", async () => {
+  it("taken only to compare roots are not offered for transfer and do not truncate the log", async () => {
     const world = new World();
     await world.to(16 * PERIOD);
     expect(world.instances.slice(-2)).toEqual([619, 640]);
@@ -191,7 +191,7 @@ describe("checkpoints", () => {
     expect(world.checkpoints.roots().length).toBe(ROOTS_KEPT);
   });
 
-  it("after a restart the log is kept by the checkpoints of before, though their images are gone", async () => {
+  it("from before a restart still determine log retention, although their images are gone", async () => {
     const before = new World();
     await before.to(16 * PERIOD);
     before.checkpoints.close();
@@ -205,11 +205,11 @@ describe("checkpoints", () => {
     expect(world.checkpoints.offers()).toEqual([]);
     await world.clock.run(5 * SECOND_US);
     expect(world.checkpoints.offers().map(({ instance }) => instance)).toEqual([645]);
-    // 640 was a common root only, and what a start takes counts as little as what others ask for.
+    // 640 was only a common root, and checkpoints taken at startup or on request do not truncate the log.
     expect(world.journal.base.instance).toBe(579);
   });
 
-  it("soon after a start there is one, as soon as anything was executed", async () => {
+  it("are taken once soon after startup, but not before the first instance is executed", async () => {
     const world = new World();
     world.checkpoints.start();
     await world.clock.run(10 * SECOND_US);
@@ -220,13 +220,13 @@ describe("checkpoints", () => {
     expect(world.instances).toEqual([1]);
   });
 
-  it("a damaged note of roots counts as none", () => {
+  it("start with no roots if the persisted list of roots is corrupt", () => {
     const before = new World();
     before.state.notes.set("roots", utf8("nonsense"));
     expect(new World(before).checkpoints.roots()).toEqual([]);
   });
 
-  it("at most one is under way, with one common root beside it", async () => {
+  it("are computed one at a time, plus at most one root for comparison between replicas", async () => {
     const world = new World();
     world.held = true;
     while (world.state.applied.instance < 19) await world.step();
@@ -242,7 +242,7 @@ describe("checkpoints", () => {
     expect(world.checkpoints.status.computing).toBe(false);
   });
 
-  it("after `close` nothing is begun, announced or left open", async () => {
+  it("are not started, announced or left open after `close`", async () => {
     const world = new World();
     world.held = true;
     await world.to(18);
@@ -255,7 +255,7 @@ describe("checkpoints", () => {
 });
 
 describe("checkpoints on request", () => {
-  it("when there is none, at once; else only for a root not there yet, and spaced", async () => {
+  it("are taken at once if none exists, and otherwise rate-limited and only if a newer root is needed", async () => {
     const world = new World();
     await world.to(5);
     world.checkpoints.requested(0);
@@ -277,7 +277,7 @@ describe("checkpoints on request", () => {
     expect(world.instances).toEqual([5, 8]);
   });
 
-  it("do not shorten the log: whoever keeps asking could else take it from the others", async () => {
+  it("do not truncate the log, so repeated requests cannot remove entries that other replicas need", async () => {
     const world = new World();
     await world.to(59);
     expect(world.journal.base.instance).toBe(19);
@@ -294,7 +294,7 @@ describe("checkpoints on request", () => {
     expect(world.journal.base.instance).toBe(59);
   });
 
-  it("unless the log is too long; that asks for checkpoints by itself, spaced", async () => {
+  it("truncate an oversized log, which also triggers rate-limited checkpoints by itself", async () => {
     const world = new World();
     await world.to(21);
     world.journal.logBytes = LOG_BYTES_MAX + 1;
@@ -312,7 +312,7 @@ describe("checkpoints on request", () => {
   });
 });
 
-describe("pins", () => {
+describe("checkpoint pinning", () => {
   const indexes = (world: World): number[] => world.checkpoints.images.all.map(({ instance }) => instance);
   const use = (world: World, instance: number, receiver: number, index: number | null): void => {
     const held = world.checkpoints.images.all.find((one) => one.instance === instance);
@@ -320,7 +320,7 @@ describe("pins", () => {
     world.checkpoints.images.used(held, receiver, index);
   };
 
-  it("a superseded checkpoint and the log above it stay while a receiver makes progress, a minute long", async () => {
+  it("keeps a superseded checkpoint and the log after it until a minute after a receiver's last progress", async () => {
     const world = new World();
     await world.to(59);
     use(world, 59, 2, null);
@@ -333,7 +333,7 @@ describe("pins", () => {
     await world.clock.run(30 * SECOND_US);
     use(world, 59, 2, 0);
     await world.clock.run(40 * SECOND_US);
-    // Asked again for the same: no progress.
+    // Requesting the same chunk again is not progress.
     use(world, 59, 2, 0);
     expect(indexes(world)).toEqual([139, 59]);
     await world.clock.run(21 * SECOND_US);
@@ -343,7 +343,7 @@ describe("pins", () => {
     expect(world.clock.timers).toBe(0);
   });
 
-  it("of two at most, the newest", async () => {
+  it("keeps only the two newest superseded checkpoints", async () => {
     const world = new World();
     for (const instance of [19, 59, 99]) {
       await world.to(instance);
@@ -354,7 +354,7 @@ describe("pins", () => {
     expect(world.journal.base.instance).toBe(59);
   });
 
-  it("of one receiver do not evict that of another", async () => {
+  it("does not let one receiver's pins evict another receiver's checkpoint", async () => {
     const world = new World();
     for (const instance of [19, 59, 99]) {
       await world.to(instance);
@@ -364,7 +364,7 @@ describe("pins", () => {
     expect(indexes(world)).toContain(19);
   });
 
-  it("do not hold a log that grows without bound", async () => {
+  it("does not prevent the truncation of a log that exceeds twice its size limit", async () => {
     const world = new World();
     await world.to(59);
     use(world, 59, 2, 0);
@@ -375,7 +375,7 @@ describe("pins", () => {
     expect(world.journal.base.instance).toBeGreaterThanOrEqual(99);
   });
 
-  it("not beyond what a transfer may take, however much a receiver asks", async () => {
+  it("expires after the maximum transfer time, however often the receiver sends requests", async () => {
     const world = new World();
     await world.to(59);
     use(world, 59, 2, 0);
@@ -388,7 +388,7 @@ describe("pins", () => {
     expect(indexes(world)).toEqual([99]);
   });
 
-  it("last while a receiver asks for offers, and twice as long after it has run out of time", async () => {
+  it("lasts 10 minutes while a receiver keeps polling, and twice as long after the receiver has timed out", async () => {
     const world = new World();
     const minutesKept = async (instance: number): Promise<number> => {
       await world.to(instance);
@@ -404,7 +404,7 @@ describe("pins", () => {
     expect([await minutesKept(59), await minutesKept(139)]).toEqual([10, 20]);
   });
 
-  it("an image dropped while it is read stays open until that ends", async () => {
+  it("keeps a dropped image open until a read in progress finishes", async () => {
     const world = new World();
     await world.to(59);
     const held = world.checkpoints.images.newest;
@@ -424,7 +424,7 @@ describe("pins", () => {
   });
 });
 
-describe("the roots of one's own", () => {
+describe("a replica's list of its own checkpoint roots", () => {
   const root = (instance: number, kind: OwnRoot["kind"] = "checkpoint"): OwnRoot => ({
     kind,
     instance,
@@ -432,7 +432,7 @@ describe("the roots of one's own", () => {
     signature: Buffer.alloc(64, instance),
   });
 
-  it("decode to what was encoded", () => {
+  it("survives encoding and decoding, and is rejected if truncated", () => {
     const roots = [root(9), root(7, "common"), root(5, "requested")];
     const copies = roots.map((each) => ({ ...each, signature: new Uint8Array(each.signature) }));
     expect(decodeRoots(encodeRoots(roots))).toEqual(copies);
@@ -440,7 +440,7 @@ describe("the roots of one's own", () => {
     expect(() => decodeRoots(encodeRoots(roots).subarray(1))).toThrow();
   });
 
-  it("are the last few, but the two newest checkpoints stay", () => {
+  it("is bounded, but always keeps the two newest scheduled checkpoints", () => {
     let roots: OwnRoot[] = [];
     for (const instance of [1, 2, 3]) roots = withRoot(roots, root(instance));
     for (let instance = 10; instance < 50; instance++) roots = withRoot(roots, root(instance, "requested"));
@@ -462,7 +462,7 @@ describe("a renewed checkpoint", () => {
     expect(world.open).toEqual([30]);
   });
 
-  it("is not preceded by one that another replica requests meanwhile", async () => {
+  it("defers a checkpoint that another replica requests during the renewal", async () => {
     const world = new World();
     await world.to(30);
     await world.checkpoints.renew(25, async () => {

@@ -1,4 +1,4 @@
-/** Fakes for what works in the background: a clock that runs when told to, and storage in memory. */
+/** Fakes for background tasks: a manually advanced clock, and in-memory storage. */
 
 import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import { QuorateError } from "../../../protocol/base/errors.ts";
@@ -24,7 +24,7 @@ export function viewOfSize(n: number, f = Math.floor((n - 1) / 3)): View {
   return viewOf(nodeCrypto, { id: 0, cluster: CLUSTER, mode: "bft", f, members, administrators: [] });
 }
 
-/** Lets everything that is ready happen. */
+/** Lets pending promises and immediate callbacks run. */
 export async function settle(): Promise<void> {
   for (let round = 0; round < 3; round++) await new Promise((resolve) => setImmediate(resolve));
 }
@@ -62,7 +62,7 @@ export class FakeClock {
     return this.#timers.length;
   }
 
-  /** Everything that happens in the next `us`. */
+  /** Runs all callbacks that are due in the next `us` microseconds. */
   async run(us = 0): Promise<void> {
     const untilUs = this.us + us;
     for (;;) {
@@ -247,7 +247,7 @@ export class MemoryJournal implements Journal {
   async close(): Promise<void> {}
 }
 
-/** So many entries of about `bytes` each, under keys as a state has them. */
+/** `count` state entries with values of `bytes` bytes. */
 export function someEntries(count: number, bytes: number, salt = ""): Map<string, Uint8Array> {
   const entries = new Map<string, Uint8Array>();
   for (let index = 0; index < count; index++) {

@@ -10,22 +10,22 @@ import { type Entries, FakeClock, MemorySnapshot, someEntries, viewOfSize } from
 const view = viewOfSize(4);
 const applied = { instance: 5, digest: nodeCrypto.sha256(utf8("h(5)")), timestampMs: 7 };
 
-/** A clock on which every look takes a while. */
+/** A clock that advances by `readUs` each time it is read. */
 class SlowClock extends FakeClock {
-  lookUs = 0;
+  readUs = 0;
 
   override nowUs(): number {
-    this.us += this.lookUs;
+    this.us += this.readUs;
     return this.us;
   }
 }
 
 async function built(
   snapshot: StateSnapshot,
-  options: { busy?: boolean; lookUs?: number; clock?: SlowClock } = {},
+  options: { busy?: boolean; readUs?: number; clock?: SlowClock } = {},
 ): Promise<Image> {
   const clock = options.clock ?? new SlowClock();
-  clock.lookUs = options.lookUs ?? 0;
+  clock.readUs = options.readUs ?? 0;
   const builder = new ImageBuilder({ crypto: nodeCrypto, view, clock, busy: () => options.busy ?? false });
   let image: Image | null = null;
   builder.build(snapshot).then((value) => {
@@ -38,24 +38,24 @@ async function built(
 
 const snapshotOf = (entries: Entries, pieceEntries?: number) => new MemorySnapshot(entries, applied, pieceEntries);
 
-describe("the image of a state", () => {
-  it("is the same whatever pieces are read, however long slices are, busy or not", async () => {
+describe("the checkpoint image of a state", () => {
+  it("is identical for any read size, time slice length and load", async () => {
     const entries = someEntries(4_000, 300);
     const expected = await built(snapshotOf(entries));
     expect(expected.header).toMatchObject({ ...applied, chunks: expected.firstKeys.length });
     expect(expected.header.chunks).toBeGreaterThan(1);
     expect(rootOf(nodeCrypto, view, expected.header)).toBe(expected.root);
-    for (const [pieceEntries, busy, lookUs] of [
+    for (const [pieceEntries, busy, readUs] of [
       [1, false, 0],
       [1_000, true, 0],
       [50, true, 3_000],
       [4_000, false, 5_000],
     ] as const) {
-      expect(await built(snapshotOf(entries, pieceEntries), { busy, lookUs })).toEqual(expected);
+      expect(await built(snapshotOf(entries, pieceEntries), { busy, readUs })).toEqual(expected);
     }
   });
 
-  it("its first keys begin its chunks, and its manifest names all bytes", async () => {
+  it("has the first key of each chunk in order, and a manifest that accounts for all bytes", async () => {
     const entries = someEntries(4_000, 300);
     const { header, manifest, firstKeys } = await built(snapshotOf(entries));
     const chunks = decodeManifest(manifest);
@@ -66,12 +66,12 @@ describe("the image of a state", () => {
     expect([...firstKeys].sort()).toEqual(firstKeys);
   });
 
-  it("of a state without entries has no chunks", async () => {
+  it("has no chunks if the state is empty", async () => {
     const { header, manifest, firstKeys } = await built(snapshotOf(new Map()));
     expect([header.chunks, header.bytes, manifest.length, firstKeys]).toEqual([0, 0, 0, []]);
   });
 
-  it("is the same however the groups of an execution were cut (section 6)", async () => {
+  it("is identical however the executed instances were grouped into writes (section 6)", async () => {
     const roots = new Set<string>();
     for (const every of [1, 2, 3, 7, 100]) {
       const bench = new Bench();
@@ -87,7 +87,7 @@ describe("the image of a state", () => {
     expect(roots.size).toBe(1);
   });
 
-  it("differs when a value, a key or the place differs", async () => {
+  it("has a different root if a value, a key or the timestamp differs", async () => {
     const entries = someEntries(50, 30);
     const others = [entries, new Map(entries).set("k00000007", utf8("x")), new Map(entries).set("kx", utf8(""))];
     const images = await Promise.all(others.map((other) => built(snapshotOf(other))));
@@ -96,17 +96,17 @@ describe("the image of a state", () => {
   });
 });
 
-describe("a build in the background", () => {
-  it("gives the loop back at least once per 256 KiB", async () => {
+describe("building a checkpoint image in the background", () => {
+  it("yields to the event loop at least once per 256 KiB", async () => {
     const clock = new SlowClock();
     const { header } = await built(snapshotOf(someEntries(8_000, 500), 500), { clock });
     expect(clock.deferrals).toBeGreaterThanOrEqual(Math.floor(header.bytes / (256 * 1024)) - 1);
   });
 
-  it("and after every few milliseconds, with a pause as long while there are requests to serve", async () => {
+  it("yields every few milliseconds, and pauses for as long while there are requests to serve", async () => {
     const idle = new SlowClock();
-    await built(snapshotOf(someEntries(2_000, 10)), { clock: idle, lookUs: 1_000 });
-    // 125 looks of a millisecond each, 4 of them fill a slice.
+    await built(snapshotOf(someEntries(2_000, 10)), { clock: idle, readUs: 1_000 });
+    // 125 clock reads of a millisecond each; 4 of them fill a time slice.
     expect(idle.deferrals).toBeGreaterThanOrEqual(20);
     const busy = new SlowClock();
     const pauses: number[] = [];
@@ -115,13 +115,13 @@ describe("a build in the background", () => {
       pauses.push(us - busy.us);
       return at.call(busy, us, callback);
     };
-    await built(snapshotOf(someEntries(2_000, 10)), { clock: busy, busy: true, lookUs: 1_000 });
+    await built(snapshotOf(someEntries(2_000, 10)), { clock: busy, busy: true, readUs: 1_000 });
     expect(pauses.length).toBeGreaterThanOrEqual(15);
     for (const us of pauses) expect(us).toBeGreaterThanOrEqual(4_000);
     expect(busy.deferrals).toBe(0);
   });
 
-  it("is one at a time, and one that fails does not stop the next", async () => {
+  it("runs one build at a time, and continues with the next after a build fails", async () => {
     const clock = new FakeClock();
     const builder = new ImageBuilder({ crypto: nodeCrypto, view, clock, busy: () => false });
     let reading = 0;
@@ -153,7 +153,7 @@ describe("a build in the background", () => {
     expect([reading, most]).toEqual([0, 1]);
   });
 
-  it("ends with null when it is stopped", async () => {
+  it("resolves to null when the builder is stopped", async () => {
     const clock = new FakeClock();
     const builder = new ImageBuilder({ crypto: nodeCrypto, view, clock, busy: () => false });
     const root = builder.rootOfState(snapshotOf(someEntries(2_000, 500)));

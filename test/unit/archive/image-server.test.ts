@@ -82,8 +82,8 @@ class World {
   }
 }
 
-describe("serving an image", () => {
-  it("gives manifest and chunks that verify, and together are the state", async () => {
+describe("serving a checkpoint image", () => {
+  it("sends a manifest and chunks that match their digests and together contain the whole state", async () => {
     const world = new World();
     const { image } = await world.offer();
     world.fetchManifest(2);
@@ -107,7 +107,7 @@ describe("serving an image", () => {
     expect(world.errors).toEqual([]);
   });
 
-  it("answers empty what is not offered", async () => {
+  it("sends an empty answer for an unknown chunk, root or instance", async () => {
     const world = new World();
     await world.offer();
     world.fetch(2, 9_999);
@@ -126,7 +126,7 @@ describe("serving an image", () => {
     expect(world.sent.map(({ message }) => message.type === "MANIFEST" && message.manifest.length)).toContain(0);
   });
 
-  it("receivers have equal shares, with at most two chunks in memory", async () => {
+  it("serves receivers fairly, with at most two chunks in memory", async () => {
     const world = new World();
     await world.offer();
     for (let index = 0; index < 8; index++) world.fetch(1, index);
@@ -146,7 +146,7 @@ describe("serving an image", () => {
     expect(world.readingMost).toBe(2);
   });
 
-  it("one receiver may have both; a repeated request, and what is beyond a few, is dropped", async () => {
+  it("lets a single receiver use both read slots, and drops duplicate and excess requests", async () => {
     const world = new World();
     await world.offer();
     for (let round = 0; round < 3; round++) for (let index = 0; index < 30; index++) world.fetch(1, index);
@@ -156,7 +156,7 @@ describe("serving an image", () => {
     expect(world.chunks().length).toBe(10);
   });
 
-  it("a receiver whose link is full waits, and nobody else with it", async () => {
+  it("pauses a receiver whose send queue is full without delaying other receivers", async () => {
     const world = new World();
     await world.offer();
     world.queued.set(1, LINK_QUEUE_BYTES_MAX);
@@ -171,7 +171,7 @@ describe("serving an image", () => {
     expect(world.chunks(1)).toHaveLength(3);
   });
 
-  it("asking for new chunks is progress, which pins", async () => {
+  it("extends the image's pin only when a receiver requests a new chunk", async () => {
     const world = new World();
     const held = await world.offer();
     world.fetch(2, 0);
@@ -199,10 +199,10 @@ describe("serving an image", () => {
   });
 });
 
-describe("the rate of serving", () => {
+describe("the rate limit for serving checkpoint images", () => {
   const RATE = 1024 * 1024;
 
-  it("is bounded for all receivers together while clients are served", async () => {
+  it("applies to all receivers together while clients are being served", async () => {
     const world = new World(RATE);
     await world.offer();
     world.busy = true;
@@ -222,7 +222,7 @@ describe("the rate of serving", () => {
     expect((chunks.at(-1)?.us ?? 0) - sinceUs).toBeGreaterThan(5 * SECOND_US);
   });
 
-  it("is not while nobody else is served, and that is not held against receivers afterwards", async () => {
+  it("does not apply while the replica is idle, and bytes sent then are not charged later", async () => {
     const world = new World(RATE);
     await world.offer();
     const sinceUs = world.clock.us;

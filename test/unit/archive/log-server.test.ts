@@ -6,7 +6,10 @@ import { MemoryJournal } from "./fixture.ts";
 
 const LAST = 10;
 
-/** A log whose instances have certificates as said; only those of `valid` hold. */
+/**
+ * The proof for `range` from a log in which the `certified` instances have certificates, of which only the `valid` ones
+ * verify.
+ */
 async function proofOf(range: { from: number; upTo: number }, certified: readonly number[], valid: readonly number[]) {
   const journal = new MemoryJournal();
   journal.grow(LAST);
@@ -39,26 +42,26 @@ function placeOf(proof: HistoryProof | null, { records }: MemoryJournal) {
   return { instance, links: proof.links.length };
 }
 
-describe("4.7: the proof of a piece of the log", () => {
-  it("is the nearest certificate beyond it", async () => {
+describe("4.7: the proof of a log segment", () => {
+  it("is the nearest certificate after the segment", async () => {
     expect(await proofOf({ from: 2, upTo: 4 }, [3, 4, 6, 9], [3, 4, 6, 9])).toEqual({ instance: 6, links: 2 });
   });
 
-  it("is the highest one in it where there is none beyond", async () => {
+  it("is the segment's highest certificate if none follows the segment", async () => {
     expect(await proofOf({ from: 2, upTo: 10 }, [3, 4], [3, 4])).toEqual({ instance: 4, links: 0 });
   });
 
-  it("is never one that does not hold: the next one beyond, then the next one below", async () => {
+  it("skips invalid certificates, trying later ones first and then earlier ones", async () => {
     expect(await proofOf({ from: 2, upTo: 4 }, [3, 4, 6, 9], [3, 4, 9])).toEqual({ instance: 9, links: 5 });
     expect(await proofOf({ from: 2, upTo: 4 }, [3, 4, 6, 9], [3])).toEqual({ instance: 3, links: 0 });
   });
 
-  it("is missing where none holds", async () => {
+  it("is missing if no certificate is valid", async () => {
     expect(await proofOf({ from: 2, upTo: 4 }, [3, 4, 6, 9], [])).toBeNull();
   });
 });
 
-it("9.9: an answer ends between an UPGRADE and a QBT3 batch", async () => {
+it("9.9: a log segment ends before the first batch in the new format (QBT3) after an UPGRADE", async () => {
   const journal = new MemoryJournal();
   journal.grow(LAST);
   journal.digestAt = async (instance) => journal.records[instance - 1]?.digest ?? null;

@@ -70,7 +70,7 @@ class World {
 
 const started = () => new World().pass(20);
 
-test("a state that grows or loses little keeps its log", async () => {
+test("does not reclaim disk space for a large log or a small deletion", async () => {
   const world = await started();
   world.journal.logBytes = 1_000 * MIB;
   world.remove(10 * MIB);
@@ -78,7 +78,7 @@ test("a state that grows or loses little keeps its log", async () => {
   expect(world.passes).toEqual([]);
 });
 
-test("one pass follows a deletion, when the state has stopped shrinking and no checkpoint is being computed", async () => {
+test("reclaims disk space once after a deletion, when the state stops shrinking and no checkpoint is running", async () => {
   const world = await started();
   await world.pass(9, { each: () => world.remove(10 * MIB) });
   world.status.computing = true;
@@ -89,14 +89,14 @@ test("one pass follows a deletion, when the state has stopped shrinking and no c
   expect([world.passes, world.garbageBytes]).toEqual([[1_000], 0]);
 });
 
-test("what was executed in the last seconds stays in the log", async () => {
+test("keeps the instances of the last few seconds in the log when reclaiming disk space", async () => {
   const world = await started();
   world.space.compactions++;
   await world.pass(1, { each: () => (world.applied.instance += 500) });
   expect(world.passes).toEqual([1_000]);
 });
 
-test("a compaction frees what the status has promised, and then it promises no more", async () => {
+test("reports freeable disk space before a reclaim pass, and none after it", async () => {
   const world = await started();
   world.overheadBytes = 30 * MIB;
   const freeable = () => world.reclaim.freeable(world.stateBytes + world.journal.logBytes);
@@ -106,7 +106,7 @@ test("a compaction frees what the status has promised, and then it promises no m
   expect([world.passes.length, freeable()]).toEqual([1, 0]);
 });
 
-test("a nearly full disk is a reason, but not again and again", async () => {
+test("runs one reclaim pass on a nearly full disk, and does not keep repeating it", async () => {
   const world = await started();
   world.overheadBytes = 300 * MIB;
   await world.pass(120, { low: true });
@@ -116,17 +116,20 @@ test("a nearly full disk is a reason, but not again and again", async () => {
 test.each([
   [false, 642],
   [true, 0],
-])("with low disk = %s, a pass waits %i s for a replica that fetches a checkpoint", async (low, seconds) => {
-  const world = await started();
-  world.images.inUse = true;
-  world.remove(90 * MIB);
-  await world.pass(seconds, { low });
-  expect(world.passes).toEqual([]);
-  await world.pass(5, { low });
-  expect(world.passes).toHaveLength(1);
-});
+])(
+  "with low disk = %s, a reclaim pass waits %i s for a replica that is fetching a checkpoint",
+  async (low, seconds) => {
+    const world = await started();
+    world.images.inUse = true;
+    world.remove(90 * MIB);
+    await world.pass(seconds, { low });
+    expect(world.passes).toEqual([]);
+    await world.pass(5, { low });
+    expect(world.passes).toHaveLength(1);
+  },
+);
 
-test("a pass that could not replace the checkpoint is repeated", async () => {
+test("retries a reclaim pass that could not replace the checkpoint", async () => {
   const world = await started();
   world.renews = false;
   world.remove(90 * MIB);
@@ -136,14 +139,14 @@ test("a pass that could not replace the checkpoint is repeated", async () => {
   expect([world.passes.length, world.garbageBytes]).toEqual([2, 0]);
 });
 
-test("a start finds the garbage of deletions before it", async () => {
+test("reclaims the disk space of deletions from before a restart", async () => {
   const world = new World();
   world.remove(99 * MIB);
   await world.pass(20);
   expect(world.garbageBytes).toBe(0);
 });
 
-test("what a pass had no room to compact is not taken for unfreeable", async () => {
+test("retries a reclaim pass that had too little free space to compact the store", async () => {
   const world = await started();
   world.hasSpace = false;
   world.remove(10 * MIB);
@@ -162,7 +165,7 @@ test("checkpoints are dropped when a low disk keeps filling, but not while it is
   expect(world.releases).toBe(1);
 });
 
-test("a compaction on a low disk frees a tenth, whatever an earlier pass has left", async () => {
+test("reclaims a tenth of the state after a compaction on a low disk, even if an earlier pass freed nothing", async () => {
   const world = await started();
   world.overheadBytes = 50 * MIB;
   await world.pass(30, { low: true });

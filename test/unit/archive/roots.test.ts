@@ -52,8 +52,8 @@ class World {
   }
 }
 
-describe("roots of others", () => {
-  it("equal ones raise nothing; another one raises an alarm and one mismatch, in either order", () => {
+describe("checkpoint roots from other replicas", () => {
+  it("raise one alarm per mismatch with the local root, whichever arrives first, and none if equal", () => {
     const world = new World(4);
     world.ours(16, "a");
     world.say(1, 16, "a");
@@ -100,7 +100,7 @@ describe("roots of others", () => {
     expect(world.roots.rootOf(2, 16)).toBeNull();
   });
 
-  it("a flood of them takes bounded work and memory, and the alarm ends when they are gone", () => {
+  it("take bounded work and memory in a flood, and an alarm clears when its root is evicted", () => {
     const world = new World(4);
     world.ours(1, "a");
     world.say(1, 1, "b");
@@ -115,13 +115,13 @@ describe("roots of others", () => {
   });
 });
 
-describe("a replica repairs itself (section 6)", () => {
+describe("self-repair of a diverged replica (section 6)", () => {
   for (const [n, quorum] of [
     [4, 3],
     [7, 5],
     [10, 7],
   ] as const) {
-    it(`n = ${n}: when ${quorum} others agree against it, once; one less is not enough`, () => {
+    it(`n = ${n}: starts once when ${quorum} other replicas agree on a different root, and not with one fewer`, () => {
       const world = new World(n);
       world.ours(16, "mine");
       for (let replica = 1; replica < quorum; replica++) world.say(replica, 16, "theirs");
@@ -134,7 +134,7 @@ describe("a replica repairs itself (section 6)", () => {
       expect(world.repairs).toHaveLength(1);
     });
 
-    it(`n = ${n}: f colluding liars never bring it about, whatever they say`, () => {
+    it(`n = ${n}: is not triggered by f colluding replicas that send false roots`, () => {
       const world = new World(n);
       const f = Math.floor((n - 1) / 3);
       for (let instance = 16; instance <= 160; instance += 16) {
@@ -151,7 +151,7 @@ describe("a replica repairs itself (section 6)", () => {
     });
   }
 
-  it("not when a quorum is against it with different roots, or at different instances", () => {
+  it("does not start if the differing roots disagree with each other or are for different instances", () => {
     const world = new World(7);
     world.ours(16, "mine");
     world.ours(32, "mine");
@@ -161,7 +161,7 @@ describe("a replica repairs itself (section 6)", () => {
     expect(world.repairs).toEqual([]);
   });
 
-  it("also when its own root comes last", () => {
+  it("also starts if the local root is computed after the other replicas' roots arrived", () => {
     const world = new World(4);
     for (const replica of [1, 2, 3]) world.say(replica, 16, "theirs");
     expect(world.repairs).toEqual([]);

@@ -7,10 +7,10 @@ const due = (instance: number, n: number, period: number): number[] =>
     checkpointDue({ instance, position, n, period }),
   );
 
-describe("the schedule of checkpoints (section 6)", () => {
+describe("the checkpoint schedule (section 6)", () => {
   for (const n of [4, 7, 10]) {
     for (const period of [leastPeriod(n), leastPeriod(n) + 1, 10 * n + 3, 1000]) {
-      it(`n = ${n}, P = ${period}: everybody once a period, nobody together, never at a common root`, () => {
+      it(`n = ${n}, period ${period}: gives each member its own instance in every period, never that of a common root`, () => {
         const times = new Array<number>(n).fill(0);
         for (let instance = 1; instance <= COMMON_ROOT_PERIODS * period; instance++) {
           const members = due(instance, n, period);
@@ -23,7 +23,7 @@ describe("the schedule of checkpoints (section 6)", () => {
     }
   }
 
-  it("is what the protocol says", () => {
+  it("matches the instance numbers that the protocol specifies", () => {
     const instances = Array.from({ length: 40 }, (_, index) => index + 1);
     expect(instances.filter((instance) => due(instance, 4, 20).includes(0))).toEqual([4, 24]);
     expect(instances.filter((instance) => due(instance, 4, 20).includes(3))).toEqual([19, 39]);
@@ -33,7 +33,7 @@ describe("the schedule of checkpoints (section 6)", () => {
     expect(commonRootDue({ instance: 640, period: 20 })).toBe(true);
   });
 
-  it("refuses a period at which checkpoints could meet", () => {
+  it("rejects a period too short to stagger the members' checkpoints", () => {
     expect(() => checkpointDue({ instance: 1, position: 0, n: 4, period: 7 })).toThrow("at least two instances");
   });
 });

@@ -56,8 +56,8 @@ class World {
   }
 }
 
-describe("the scrub", () => {
-  it("reads all of the journal, then all of the state, in small pieces, and again after a while", async () => {
+describe("the background disk scrub", () => {
+  it("reads the whole journal and then the whole state in small pieces, and repeats after an interval", async () => {
     const world = new World(95, 300);
     expect(world.scrub.progress).toEqual({ pass: 0, store: null, lastCompletedMs: null });
     world.scrub.start();
@@ -75,7 +75,7 @@ describe("the scrub", () => {
     expect([world.damage, world.errors]).toEqual([[], []]);
   });
 
-  it("takes no more than its share of the time", async () => {
+  it("uses no more than its configured share of time", async () => {
     const world = new World(95, 300);
     world.readUs = 5_000;
     world.scrub.start();
@@ -85,7 +85,7 @@ describe("the scrub", () => {
     for (const us of between) expect(us).toBeGreaterThanOrEqual(5_000 / PACE.share);
   });
 
-  it("finds a batch that changed, a digest that does not continue, and a record that is gone", async () => {
+  it("detects a modified batch, a broken digest chain and missing records", async () => {
     const damages: ((journal: MemoryJournal) => void)[] = [
       ({ records }) => records.splice(41, 1, { ...record(records, 41), batch: utf8("x") }),
       ({ records }) => records.splice(41, 1, { ...record(records, 41), digest: "d".repeat(32) }),
@@ -106,7 +106,7 @@ describe("the scrub", () => {
     }
   });
 
-  it("passes on what reading the state finds, with the name of the store; other errors apart", async () => {
+  it("reports state corruption with the store's name, and other read errors separately", async () => {
     for (const error of [new QuorateError("STORAGE_DAMAGED", "damaged"), new Error("closed")]) {
       const world = new World(20, 10);
       world.state.chunks = async function* () {
@@ -119,7 +119,7 @@ describe("the scrub", () => {
     }
   });
 
-  it("a log that is truncated meanwhile is not damage; what is not executed yet is not looked at", async () => {
+  it("reports no damage for a log truncated between reads, and skips instances not yet executed", async () => {
     const world = new World(95, 10);
     world.journal.records.splice(94, 1, { ...record(world.journal.records, 94), digest: "d".repeat(32) });
     world.state.applied = { ...world.state.applied, instance: 94 };
@@ -132,7 +132,7 @@ describe("the scrub", () => {
     expect([world.damage, world.errors]).toEqual([[], []]);
   });
 
-  it("nor is a log while the write that drops its beginning is under way", async () => {
+  it("reports no damage while a log truncation is still being written", async () => {
     const held: (() => void)[] = [];
     let holding = false;
     const disk = new SimulatedDisk({
@@ -162,7 +162,7 @@ describe("the scrub", () => {
     scrub.stop();
   });
 
-  it("nor is a log that is truncated in the middle of a piece", async () => {
+  it("reports no damage for a log that is truncated during a read", async () => {
     const world = new World(95, 10);
     const { range } = world.journal;
     let pieces = 0;
@@ -178,7 +178,7 @@ describe("the scrub", () => {
     expect(pieces).toBe(3 + 4);
   });
 
-  it("ends when it is stopped", async () => {
+  it("cancels its timer and reads nothing more after `stop`", async () => {
     const world = new World(95, 10);
     world.scrub.start();
     await world.clock.run(SECOND_US + 15_000);

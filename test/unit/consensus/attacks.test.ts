@@ -1,4 +1,4 @@
-/** What one lying member or client must not achieve: forced changes of leader, endless work, unbounded memory. */
+/** One Byzantine member or client must not cause leader changes, unbounded work or unbounded memory use. */
 import { describe, expect, it } from "vitest";
 import { type Digest, utf8 } from "../../../protocol/base/bytes.ts";
 import { encodeBatch, historyDigest } from "../../../protocol/ordering/batch.ts";
@@ -32,8 +32,8 @@ function hear(cluster: CoreCluster, at: number, from: number, message: Message):
   cluster.receive(replica(cluster, at), from, message);
 }
 
-describe("section 5: who blames a leader", () => {
-  it("a request that one correct and one lying replica say they have changes no leader", () => {
+describe("section 5: false suspicion of the leader", () => {
+  it("a request held by only one correct and one Byzantine replica causes no leader change", () => {
     const lies = new Set<Digest>();
     const cluster = new CoreCluster({
       n: 4,
@@ -55,10 +55,10 @@ describe("section 5: who blames a leader", () => {
       }
     }
     expect(cluster.installed).toEqual([]);
-    expect(replica(cluster, 2).core.queue.pending, "what no leader can order is forgotten").toBeLessThan(3);
+    expect(replica(cluster, 2).core.queue.pending, "requests that no leader can order are dropped").toBeLessThan(3);
   });
 
-  it("who has executed a request still says that it has it, a few times", () => {
+  it("a replica echoes FORWARDs of a request that it has executed, but only three times", () => {
     const cluster = new CoreCluster({ n: 4, seed: 2 });
     const request = cluster.request();
     cluster.settle(3);
@@ -69,7 +69,7 @@ describe("section 5: who blames a leader", () => {
     expect(answers.length).toBe(3);
   });
 
-  it("a replica that has the SYNC and still catches up asks for no other leader", () => {
+  it("a replica that is still catching up after the SYNC does not suspect the new leader", () => {
     let answeredUs = 0;
     const cluster: CoreCluster = new CoreCluster({
       n: 4,
@@ -102,8 +102,8 @@ describe("section 5: who blames a leader", () => {
   });
 });
 
-describe("section 8: bounds", () => {
-  it("proposals that everybody refuses are not kept", () => {
+describe("section 8: resource limits against a Byzantine member", () => {
+  it("invalid proposals are not kept in memory", () => {
     const cluster = new CoreCluster({ n: 4, seed: 3 });
     cluster.settle(1);
     for (let sequence = 1; sequence <= 5; sequence++) {
@@ -118,7 +118,7 @@ describe("section 8: bounds", () => {
     expect(cluster.suspicions.filter(({ at }) => at === 1).length).toBe(1);
   });
 
-  it("envelopes of proposals ahead count by their size", () => {
+  it("the envelopes of buffered future proposals count toward the buffer's size limit", () => {
     const future = new FutureMessages();
     const envelope = new Uint8Array(2_000);
     for (let instance = 10; instance < 30; instance++) {
@@ -129,7 +129,7 @@ describe("section 8: bounds", () => {
     expect(future.size).toBeGreaterThan(0);
   });
 
-  it("false STOPDATAs of one member are verified one at a time", () => {
+  it("forged STOPDATAs from one member are verified one at a time", () => {
     const cluster = new CoreCluster({ n: 4, seed: 4 });
     cluster.settle(1);
     const synchronizer = replica(cluster, 1);
@@ -147,7 +147,7 @@ describe("section 8: bounds", () => {
     expect(cluster.misbehaviour.filter(({ code }) => code === "STOPDATA_SIGNATURE")).toHaveLength(1);
   });
 
-  it("signed requests that one member forwards are verified so many at a time", () => {
+  it("at most 256 signed requests forwarded by one member are verified at a time", () => {
     const check = { publicKey: new Uint8Array(32), statement: new Uint8Array(1), signature: new Uint8Array(64) };
     const cluster = new CoreCluster({ n: 4, seed: 5, authentic: () => check });
     const envelope = encodeEnvelope({
@@ -163,7 +163,7 @@ describe("section 8: bounds", () => {
     expect(replica(cluster, 1).verifying.length).toBe(256);
   });
 
-  it("a batch goes to one member no more often than a correct one asks", () => {
+  it("repeated FETCH_BATCH requests from one member are rate-limited", () => {
     const cluster = new CoreCluster({ n: 4, seed: 6 });
     cluster.settle(1);
     cluster.request();

@@ -1,4 +1,7 @@
-/** Crash mode (protocol section 4, "Crash mode"): one test per rule. Agreement and "nobody votes twice" are checked at every step. */
+/**
+ * Crash mode (protocol section 4, "Crash mode"): one test per rule. Every step checks agreement, and that no replica
+ * votes twice.
+ */
 
 import { describe, expect, it } from "vitest";
 import { LEVEL_NEWEST } from "../../../protocol/base/levels.ts";
@@ -55,27 +58,31 @@ function run(cluster: CoreCluster, requests: number): void {
   }
 }
 
-/** What leaves one replica for all others. */
+/** A started cluster, and every message sent in it with its sender. */
 function watched(n: number): { readonly cluster: CoreCluster; readonly sent: [number, Message][] } {
   const sent: [number, Message][] = [];
   const cluster = started(n, { probe: { sent: (from, _to, message) => sent.push([from, message]) } });
   return { cluster, sent };
 }
 
-describe("section 1: sizes in crash mode", () => {
-  it.each(SIZES)("n = $n: Q is a majority, W is one, nobody need be a witness", ({ n, quorum }) => {
-    const view = coreView(n, undefined, "cft");
-    expect(view).toMatchObject({ f: (n - 1) / 2, quorum, weakQuorum: 1, witnesses: 1, rootWitnesses: 0 });
-    expect(view).toMatchObject({ reachable: quorum, rememberers: n - quorum + 1, consulted: quorum - 1 });
-  });
+describe("section 1: quorum sizes in crash mode", () => {
+  it.each(SIZES)(
+    "n = $n: a quorum is a majority, a weak quorum is one member, and checkpoints need no witnesses",
+    ({ n, quorum }) => {
+      const view = coreView(n, undefined, "cft");
+      expect(view).toMatchObject({ f: (n - 1) / 2, quorum, weakQuorum: 1, witnesses: 1, rootWitnesses: 0 });
+      expect(view).toMatchObject({ reachable: quorum, rememberers: n - quorum + 1, consulted: quorum - 1 });
+    },
+  );
 
-  it("any two quorums meet, and a quorum meets whoever one can wait for, and whoever answers for lost journals", () => {
+  it("a quorum intersects every other quorum, any n-f members, and the members asked about a lost journal", () => {
     for (let n = 1; n <= 64; n++) {
       for (let f = 0; 2 * f + 1 <= n; f++) {
         const { quorum, reachable, rememberers, consulted } = coreView(n, f, "cft");
         expect(2 * quorum).toBeGreaterThan(n);
         expect(quorum + reachable).toBeGreaterThan(n);
-        // f = k of those with a journal lost it: they do not answer, and the others that accepted are Q - 1 - k of n - 1 - k.
+        // `lost` other members lost their journals too and do not answer: Q - 1 - lost of the remaining n - 1 - lost
+        // accepted.
         for (let lost = 0; lost < f; lost++) {
           expect(quorum - 1 - lost + rememberers).toBeGreaterThan(n - 1 - lost);
           if (n > 1) expect(rememberers).toBeLessThanOrEqual(n - 1 - lost);
@@ -91,7 +98,7 @@ describe("section 1: sizes in crash mode", () => {
 });
 
 describe("section 4: crash mode", () => {
-  it.each(SIZES)("n = $n: PROPOSE, journal, ACCEPT; and no WRITE", ({ n, quorum }) => {
+  it.each(SIZES)("n = $n: decides batches with PROPOSE and ACCEPT only, without a WRITE phase", ({ n, quorum }) => {
     const { cluster, sent } = watched(n);
     run(cluster, 5);
     expect(new Set(cluster.heights())).toEqual(new Set([5]));
@@ -103,7 +110,7 @@ describe("section 4: crash mode", () => {
     expect(quorum).toBeLessThan(n);
   });
 
-  it.each(SIZES)("n = $n: a batch is decided on Q ACCEPTs and no fewer", ({ n, quorum }) => {
+  it.each(SIZES)("n = $n: decides a batch on a quorum of ACCEPTs, and not on fewer", ({ n, quorum }) => {
     const cluster = started(n);
     const reached = cluster.replicas.slice(0, quorum - 1).map(({ id }) => id);
     for (const { id } of cluster.replicas) if (!reached.includes(id)) for (const to of reached) cluster.cut(id, to);
@@ -116,7 +123,7 @@ describe("section 4: crash mode", () => {
     expect(replica(cluster, 0).core.lastDecided).toBe(1);
   });
 
-  it("4.3: ACCEPT leaves only when the record is on disk", () => {
+  it("4.3: sends ACCEPT only after the accept record is on disk", () => {
     const { cluster, sent } = watched(3);
     cluster.request();
     cluster.tick(20_000);
@@ -128,7 +135,7 @@ describe("section 4: crash mode", () => {
     expect(accepts()).toBe(2);
   });
 
-  it("4.2: the leader vouches for its requests, wherever a client authenticated them", () => {
+  it("4.2: followers vote for a request that only the leader could authenticate", () => {
     const asked: number[] = [];
     const cluster = started(3, {
       authentic: (id) => id === 0,
@@ -140,10 +147,10 @@ describe("section 4: crash mode", () => {
     cluster.request({ to: [0] });
     cluster.settle(3);
     expect(cluster.heights()).toEqual([1, 1, 1]);
-    expect(asked, "nobody holds the proposal until others vouch").toEqual([]);
+    expect(asked, "no follower asks the others to vouch").toEqual([]);
   });
 
-  it("4.2: a proposal whose time is off is held, until a third member accepts it", () => {
+  it("4.2: a follower withholds its vote for a skewed timestamp until another follower accepts the proposal", () => {
     // As among members of the first release, which do not tell each other their clocks.
     const cluster = started(3, { liar: (_from, _to, message) => (message.type === "CLOCK" ? [] : [message]) });
     replica(cluster, 1).skewMs = -60_000;
@@ -156,7 +163,7 @@ describe("section 4: crash mode", () => {
     expect(replica(cluster, 1).disk.instances.has(1)).toBe(true);
   });
 
-  it("one STATUS proves history to a replica that was cut off", () => {
+  it("a partitioned replica catches up from a single peer", () => {
     const cluster = started(3);
     for (const id of [0, 1]) cluster.cut(id, 2);
     run(cluster, 9);
@@ -168,7 +175,7 @@ describe("section 4: crash mode", () => {
 });
 
 describe("section 4: restarts in crash mode", () => {
-  it("the record of an accepted batch is not one of a decided batch, though neither has votes", () => {
+  it("recovery distinguishes an accepted batch from a decided one, although neither record has votes", () => {
     const cluster = started(3);
     for (const id of [0, 1, 2]) cluster.cut(id, (id + 1) % 3);
     cluster.request({ to: [0] });
@@ -180,28 +187,31 @@ describe("section 4: restarts in crash mode", () => {
     expect(decidedInstance({ applied: 0, newest: accepted && { ...accepted, certificate: null } })).toBe(1);
   });
 
-  it.each(SIZES)("n = $n: all lose power after Q accepted; any n-f of them know it", ({ n, quorum }) => {
-    for (let alone = 0; alone < n; alone++) {
-      const cluster = started(n);
-      run(cluster, 2);
-      cluster.request();
-      cluster.settle(1);
-      const digest = cluster.decided.get(3);
-      for (const { id } of cluster.replicas) cluster.crash(id);
-      const back = Array.from({ length: quorum }, (_, at) => (alone + at) % n);
-      for (const id of back) cluster.restart(id);
-      cluster.settle(10);
-      for (let request = 0; request < 2; request++) {
+  it.each(SIZES)(
+    "n = $n: a decided batch survives a crash of all members, whichever quorum restarts",
+    ({ n, quorum }) => {
+      for (let alone = 0; alone < n; alone++) {
+        const cluster = started(n);
+        run(cluster, 2);
         cluster.request();
-        cluster.settle(80);
+        cluster.settle(1);
+        const digest = cluster.decided.get(3);
+        for (const { id } of cluster.replicas) cluster.crash(id);
+        const back = Array.from({ length: quorum }, (_, at) => (alone + at) % n);
+        for (const id of back) cluster.restart(id);
+        cluster.settle(10);
+        for (let request = 0; request < 2; request++) {
+          cluster.request();
+          cluster.settle(80);
+        }
+        for (const id of back) expect(replica(cluster, id).core.lastDecided).toBeGreaterThanOrEqual(4);
+        expect(digest).toBeDefined();
+        for (const id of back) expect(replica(cluster, id).disk.instances.get(3)?.digest).toBe(digest);
       }
-      for (const id of back) expect(replica(cluster, id).core.lastDecided).toBeGreaterThanOrEqual(4);
-      expect(digest).toBeDefined();
-      for (const id of back) expect(replica(cluster, id).disk.instances.get(3)?.digest).toBe(digest);
-    }
-  });
+    },
+  );
 
-  it("a restarted leader proposes nothing where it may have proposed before, and resigns", () => {
+  it("a restarted leader resigns instead of proposing again for the same instance", () => {
     const { cluster, sent } = watched(3);
     cluster.request();
     cluster.tick(20_000);
@@ -210,7 +220,7 @@ describe("section 4: restarts in crash mode", () => {
         from === 0 && message.type === "PROPOSE" && message.regency === 0 ? [message] : [],
       );
     expect(proposals().length).toBe(2);
-    // Nobody got it, and nothing of it is on disk.
+    // No follower received the proposal, and it is not on disk.
     cluster.crash(0, 0);
     cluster.restart(0);
     cluster.request();
@@ -221,7 +231,7 @@ describe("section 4: restarts in crash mode", () => {
     expect(new Set(cluster.heights()).size).toBe(1);
   });
 
-  it("a restarted follower votes at once: its ACCEPTs were journaled, so nobody waits for empty batches", () => {
+  it("a restarted follower votes at once, because its ACCEPTs were journaled", () => {
     const cluster = started(3);
     run(cluster, 2);
     cluster.crash(2);
@@ -233,7 +243,7 @@ describe("section 4: restarts in crash mode", () => {
     expect(replica(cluster, 0).core.lastDecided).toBe(3);
   });
 
-  it.each(SIZES)("n = $n: nobody votes before n-f-1 others said what they remember of it", ({ n }) => {
+  it.each(SIZES)("n = $n: a starting replica waits for n-f-1 other members to report its earlier votes", ({ n }) => {
     const cluster = new CoreCluster({ n, mode: "cft", seed: 1, recoversVotes: true });
     for (const { id: a } of cluster.replicas) for (const { id: b } of cluster.replicas) if (a < b) cluster.cut(a, b);
     cluster.settle(6);
@@ -248,7 +258,7 @@ describe("section 4: restarts in crash mode", () => {
   });
 
   it.each(SIZES)(
-    "n = $n: who lost its journal needs n-Q+1 others, and is silent up to what it may have said",
+    "n = $n: a replica with a lost journal waits for enough peers and skips instances it may have voted in",
     ({ n }) => {
       const { cluster, sent } = watched(n);
       run(cluster, 4);
@@ -270,28 +280,31 @@ describe("section 4: restarts in crash mode", () => {
       const accepts = sent
         .slice(before)
         .flatMap(([from, message]) => (from === victim && message.type === "ACCEPT" ? [message.instance] : []));
-      // C is at least 4, so nothing up to C+1 is said again.
+      // The others report at least instance 4, so the replica must not vote up to instance 5.
       expect(Math.min(...accepts)).toBeGreaterThan(5);
     },
   );
 
-  it.each([1, 3])("a disk rolled back by %i instances is noticed by the ACCEPTs that others saw", (instances) => {
-    const cluster = started(3);
-    run(cluster, 2);
-    const copy = copyOfDisk(replica(cluster, 2).disk);
-    run(cluster, instances);
-    cluster.crash(2);
-    cluster.replaceDisk(2, copy);
-    cluster.restart(2);
-    cluster.settle(3);
-    expect(replica(cluster, 2).core.state.forgotten).toBe(true);
-    cluster.settle(80);
-    run(cluster, 3);
-    expect(replica(cluster, 2).core.state.forgotten).toBe(false);
-    expect(new Set(cluster.heights()).size).toBe(1);
-  });
+  it.each([1, 3])(
+    "a disk rolled back by %i instances is detected from the ACCEPTs that peers received",
+    (instances) => {
+      const cluster = started(3);
+      run(cluster, 2);
+      const copy = copyOfDisk(replica(cluster, 2).disk);
+      run(cluster, instances);
+      cluster.crash(2);
+      cluster.replaceDisk(2, copy);
+      cluster.restart(2);
+      cluster.settle(3);
+      expect(replica(cluster, 2).core.state.forgotten).toBe(true);
+      cluster.settle(80);
+      run(cluster, 3);
+      expect(replica(cluster, 2).core.state.forgotten).toBe(false);
+      expect(new Set(cluster.heights()).size).toBe(1);
+    },
+  );
 
-  it("who lost its journal keeps out of regencies below the highest that anybody wants", () => {
+  it("a replica with a lost journal abstains below the highest regency that any peer has requested", () => {
     const view = coreView(5, undefined, "cft");
     const context = new CoreContext({
       view,
@@ -342,7 +355,7 @@ describe("section 4: restarts in crash mode", () => {
 });
 
 describe("section 5: leader change in crash mode", () => {
-  it("one STOP is joined, Q install", () => {
+  it("a replica joins a single STOP, and installs the new regency on a quorum of STOPs", () => {
     const cluster = started(5);
     const stop: MessageOf<"STOP"> = { type: "STOP", view: 0, regency: 1, named: [] };
     cluster.receive(replica(cluster, 1), 4, stop);
@@ -351,7 +364,7 @@ describe("section 5: leader change in crash mode", () => {
     expect(replica(cluster, 1).core.state).toMatchObject({ wantedRegency: 1, regency: 1 });
   });
 
-  it("one accept record of another member decides what goes on; those of others need no votes", () => {
+  it("selects the newest accept record in the STOPDATAs, which needs no votes", () => {
     const view = coreView(3, undefined, "cft");
     const record = (regency: number) => ({ view: 0, regency, instance: 7, digest: GENESIS, votes: [] });
     const data = (replicaId: number, regency: number | null) => ({
@@ -367,28 +380,25 @@ describe("section 5: leader change in crash mode", () => {
     expect(keepersOf(view, record(0))).toEqual([0, 1, 2]);
   });
 
-  it.each(SIZES)(
-    "n = $n: the leader crashes when f+1 accepted; what may be decided is decided again",
-    ({ n, quorum }) => {
-      const cluster = started(n);
-      cluster.request();
-      cluster.tick(20_000);
-      for (let to = 1; to < quorum; to++) while (cluster.links.get(`0>${to}`)?.length) cluster.deliverOne(`0>${to}`);
-      for (let id = 0; id < quorum; id++) cluster.journalOne(replica(cluster, id));
-      while (cluster.links.get("1>0")?.length) cluster.deliverOne("1>0");
-      for (let id = 2; id < quorum; id++) while (cluster.links.get(`${id}>0`)?.length) cluster.deliverOne(`${id}>0`);
-      expect(replica(cluster, 0).core.lastDecided).toBe(1);
-      const digest = cluster.decided.get(1);
-      cluster.crash(0);
-      for (const name of cluster.links.keys()) cluster.links.set(name, []);
-      for (let at = 0; at < n; at++) for (let to = at + 1; to < n; to++) if (at > 0) cluster.cut(at, to);
-      for (let at = 1; at < n; at++) for (let to = at + 1; to < n; to++) cluster.reconnect(at, to);
-      cluster.settle(80);
-      for (let id = 1; id < n; id++) expect(replica(cluster, id).disk.instances.get(1)?.digest).toBe(digest);
-    },
-  );
+  it.each(SIZES)("n = $n: a batch that f+1 members accepted survives the leader's crash", ({ n, quorum }) => {
+    const cluster = started(n);
+    cluster.request();
+    cluster.tick(20_000);
+    for (let to = 1; to < quorum; to++) while (cluster.links.get(`0>${to}`)?.length) cluster.deliverOne(`0>${to}`);
+    for (let id = 0; id < quorum; id++) cluster.journalOne(replica(cluster, id));
+    while (cluster.links.get("1>0")?.length) cluster.deliverOne("1>0");
+    for (let id = 2; id < quorum; id++) while (cluster.links.get(`${id}>0`)?.length) cluster.deliverOne(`${id}>0`);
+    expect(replica(cluster, 0).core.lastDecided).toBe(1);
+    const digest = cluster.decided.get(1);
+    cluster.crash(0);
+    for (const name of cluster.links.keys()) cluster.links.set(name, []);
+    for (let at = 0; at < n; at++) for (let to = at + 1; to < n; to++) if (at > 0) cluster.cut(at, to);
+    for (let at = 1; at < n; at++) for (let to = at + 1; to < n; to++) cluster.reconnect(at, to);
+    cluster.settle(80);
+    for (let id = 1; id < n; id++) expect(replica(cluster, id).disk.instances.get(1)?.digest).toBe(digest);
+  });
 
-  it("an accept record of a cluster in crash mode is nothing to one that expects lies", () => {
+  it("an accept record without votes is valid in crash mode, but rejected in Byzantine mode", () => {
     const place = { view: 0, regency: 0 };
     const candidate = { digest: GENESIS, batchDigest: GENESIS, bytes: new Uint8Array(), batch: { instance: 1 } };
     const made = acceptRecord(place, candidate as never, []);

@@ -26,7 +26,7 @@ function withLiar(says: (to: number, message: Message) => boolean): CoreCluster 
   return cluster;
 }
 
-it("4.7: a new link carries the votes of the last decided instance, because another member may still need an ACCEPT for it", () => {
+it("4.7: a reconnect resends the votes of the last decided instance, which a peer may still need", () => {
   const cluster = withLiar((to, { type }) => type === "WRITE" || (type === "ACCEPT" && to === 0));
   for (const other of [0, 1, LIAR]) cluster.cut(2, other);
   cluster.request();
@@ -37,7 +37,7 @@ it("4.7: a new link carries the votes of the last decided instance, because anot
   expect(cluster.heights().slice(0, 3)).toEqual([1, 1, 1]);
 });
 
-it("4.4: a member that has decided without voting says so at once, and its STATUS counts as its ACCEPT", () => {
+it("4.4: a member that decides without voting sends a STATUS at once, which counts as its ACCEPT", () => {
   const cluster = withLiar((to, message) => {
     if (message.type !== "WRITE" && message.type !== "ACCEPT") return false;
     return message.instance === 1 || (message.type === "ACCEPT") === (to === 2);
@@ -49,7 +49,7 @@ it("4.4: a member that has decided without voting says so at once, and its STATU
   expect(cluster.heights().slice(0, 3)).toEqual([2, 2, 2]);
 });
 
-it("4.4: the STATUS of f members decides nothing", () => {
+it("4.4: STATUS messages from only f members do not decide an instance", () => {
   const cluster: CoreCluster = withLiar((_, { type }) => type === "STATUS" || type === "WRITE");
   cluster.block(2, 0);
   cluster.block(1, 0);
@@ -63,17 +63,20 @@ it("4.4: the STATUS of f members decides nothing", () => {
 it.each([
   { level: LEVEL_5, abstainingUntil: 1 },
   { level: LEVEL_6, abstainingUntil: 0 },
-])("at level $level, a STATUS abstains until $abstainingUntil: so no older leader leaves a member out", (expected) => {
-  let status: Message | undefined;
-  const sent = (_from: number, _to: number, message: Message) => {
-    if (message.type === "STATUS") status = message;
-  };
-  const cluster = new CoreCluster({ n: 4, seed: 1, level: expected.level, probe: { sent } });
-  cluster.request();
-  cluster.settle();
-  expect(status).toMatchObject({ decided: 1, abstainingUntil: expected.abstainingUntil });
-});
+])(
+  "at level $level, an idle member's STATUS has abstainingUntil = $abstainingUntil, for compatibility with older leaders",
+  (expected) => {
+    let status: Message | undefined;
+    const sent = (_from: number, _to: number, message: Message) => {
+      if (message.type === "STATUS") status = message;
+    };
+    const cluster = new CoreCluster({ n: 4, seed: 1, level: expected.level, probe: { sent } });
+    cluster.request();
+    cluster.settle();
+    expect(status).toMatchObject({ decided: 1, abstainingUntil: expected.abstainingUntil });
+  },
+);
 
-it("no message has the number of PASSIVE", () => {
+it("no message type reuses number 27 of the removed PASSIVE message", () => {
   expect(Object.values(MESSAGE_NUMBERS)).not.toContain(27);
 });

@@ -1,4 +1,4 @@
-/** Who may be served before it is a member (protocol section 7). */
+/** Invitations, which let a replica fetch the state before it is a member (protocol section 7). */
 import { expect, test } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { newIdentity } from "../../../protocol/crypto/identity.ts";
@@ -32,7 +32,7 @@ function worldOfInvitations() {
   return { world, view, invitations, member, invitation, take };
 }
 
-test("whom administrators invite is let in, for as long as they say", () => {
+test("accepts an invitation signed by the administrators, until it expires", () => {
   const { view, invitations, member, invitation, take } = worldOfInvitations();
   const guest = member(4);
   expect(take(invitation(guest))).toEqual(guest);
@@ -40,7 +40,7 @@ test("whom administrators invite is let in, for as long as they say", () => {
   expect(invitations.at(NOW_MS + 2, view)).toEqual([]);
 });
 
-test("a stranger's invitation, one that is over, one of a member's id and no invitation at all are none", () => {
+test("rejects an invitation that is signed by a non-administrator, expired, for a member's id, or malformed", () => {
   const { view, invitations, member, invitation, take } = worldOfInvitations();
   expect(take(invitation(member(4), { signers: [newIdentity(crypto)] }))).toBe(null);
   expect(take(invitation(member(4), { notAfterMs: NOW_MS - 1 }))).toBe(null);
@@ -49,7 +49,7 @@ test("a stranger's invitation, one that is over, one of a member's id and no inv
   expect(invitations.at(NOW_MS, view)).toEqual([]);
 });
 
-test("a later one for the same id counts, and an earlier one said again does not undo it", () => {
+test("a newer invitation for the same id replaces the older one, which cannot be replayed", () => {
   const { view, invitations, member, invitation, take } = worldOfInvitations();
   const [first, second] = [member(4), member(4)];
   const earlier = invitation(first, { number: 1 });
@@ -59,7 +59,7 @@ test("a later one for the same id counts, and an earlier one said again does not
   expect(invitations.at(NOW_MS, view)).toEqual([second]);
 });
 
-test("an invitation ends with the administrators who signed it: whoever stole a key keeps no guest", () => {
+test("an invitation is revoked when the administrators who signed it are replaced", () => {
   const { world, view, invitations, member, invitation, take } = worldOfInvitations();
   const guest = member(4);
   expect(take(invitation(guest))).toEqual(guest);
@@ -69,14 +69,14 @@ test("an invitation ends with the administrators who signed it: whoever stole a 
   expect(invitations.at(NOW_MS, view)).toEqual([]);
 });
 
-test("an invitation ends when a view has used its id", () => {
+test("an invitation is revoked once a view has used its replica id", () => {
   const { view, invitations, member, invitation, take } = worldOfInvitations();
   const [passedOver, later] = [member(view.idsBelow), member(view.idsBelow + 2)];
   for (const guest of [passedOver, later]) expect(take(invitation(guest))).toEqual(guest);
   expect(invitations.at(NOW_MS, { ...view, idsBelow: view.idsBelow + 2 })).toEqual([later]);
 });
 
-test("the invitation of a proposal ends when another change of the view voids the proposal, and cannot be posted again", () => {
+test("a proposal's invitation is revoked, and cannot be replayed, when another view change voids the proposal", () => {
   const { world, view, invitations, member, invitation, take } = worldOfInvitations();
   const guest = member(4);
   const approved = invitation(guest, { only: view.digest, notAfterMs: NOW_MS + PROPOSAL_VALID_MS_MAX });

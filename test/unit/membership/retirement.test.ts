@@ -1,4 +1,4 @@
-/** Former members that may be back some day (protocol section 7). */
+/** The list of former members, which may reconnect some day (protocol section 7). */
 import { expect, test } from "vitest";
 import type { Change } from "../../../protocol/membership/reconfiguration.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";
@@ -6,7 +6,7 @@ import type { View } from "../../../protocol/ordering/view.ts";
 import { formerMembers } from "../../../server/membership/retirement.ts";
 import { crypto, Reconfigured } from "../protocol/view-fixture.ts";
 
-/** The chain after these changes, each of the view before. */
+/** The chain of views after these changes, applied in order. */
 function chainOf(world: Reconfigured, changes: readonly ((view: View) => Change)[]): ViewChain {
   let chain = ViewChain.of(world.genesis);
   changes.forEach((change, at) => {
@@ -18,7 +18,7 @@ function chainOf(world: Reconfigured, changes: readonly ((view: View) => Change)
 
 const idsOf = (chain: ViewChain): number[] => formerMembers(chain, chain.newest).map(({ id }) => id);
 
-test("in the first view there are none; later those that left, the last ones first", () => {
+test("lists no former members in the first view, and later the removed members, most recent first", () => {
   const world = new Reconfigured();
   expect(idsOf(chainOf(world, []))).toEqual([]);
   const chain = chainOf(world, [
@@ -29,7 +29,7 @@ test("in the first view there are none; later those that left, the last ones fir
   expect(idsOf(chain)).toEqual([2, 0]);
 });
 
-test("not where a member lives now, and no more than sixteen", () => {
+test("lists at most 16 former members, and none whose address a current member uses", () => {
   const world = new Reconfigured();
   const place = { host: "127.0.0.1", clientPort: 7000, peerPort: 7001, adminPort: 7002 };
   const moved = chainOf(world, [

@@ -1,4 +1,4 @@
-/** What strangers bring of the chain of views (protocol section 7): proven before it is heard. */
+/** View links from unauthenticated peers are verified before they are used (protocol section 7). */
 import { expect, test } from "vitest";
 import { type Identity, newIdentity } from "../../../protocol/crypto/identity.ts";
 import { encodeLink } from "../../../protocol/membership/view-chain.ts";
@@ -13,14 +13,14 @@ function worldOfLinks() {
   return { views, links: [first.link, second.link] as const };
 }
 
-test("links that prove themselves lead on from the newest view, and are not followed yet", () => {
+test("verifies view links that extend the newest view, without applying them yet", () => {
   const { views, links } = worldOfLinks();
   const both = links.map(encodeLink);
   expect(views.leadingOn(both)).toEqual({ proven: both, all: true });
   expect(views.chain.newest.id).toBe(0);
 });
 
-test("what is forged, out of order or no link at all does not, and nothing after it", () => {
+test("stops verifying at the first view link that is forged, out of order, duplicated or malformed", () => {
   const { views, links } = worldOfLinks();
   const [first, second] = links.map(encodeLink) as [Uint8Array, Uint8Array];
   const forged = { ...links[0], votes: links[0].votes.map((vote) => ({ ...vote, signature: new Uint8Array(64) })) };
@@ -30,7 +30,7 @@ test("what is forged, out of order or no link at all does not, and nothing after
   expect(views.leadingOn([first, first])).toEqual({ proven: [first], all: false });
 });
 
-test("who brings links that another brought first is no liar", () => {
+test("tolerates view links that another peer has already delivered", () => {
   const { views, links } = worldOfLinks();
   const [first, second] = links.map(encodeLink) as [Uint8Array, Uint8Array];
   views.receive(1, { type: "LINKS", view: 1, regency: 0, links: [first] }, 0);
@@ -39,7 +39,7 @@ test("who brings links that another brought first is no liar", () => {
   expect(views.leadingOn([first, second])).toEqual({ proven: [second], all: true });
 });
 
-test("the administrators are those of the newest view: who was one before is none any more", () => {
+test("recognizes only the newest view's administrators, not the replaced ones", () => {
   const world = new Reconfigured();
   const before = world.administrators[0] as Identity;
   const after = newIdentity(crypto);

@@ -1,4 +1,7 @@
-/** When the log is given up (protocol section 6, "Large gap"); what it fetches is shown by cores and whole replicas. */
+/**
+ * When catch-up switches from the log to a checkpoint (protocol section 6, "Large gap"). Fetching itself is tested with
+ * cores and whole replicas.
+ */
 
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -124,26 +127,26 @@ function emptyAmong(
   return done[0] ?? { does: "waits", atUs: untilUs };
 }
 
-describe("section 6, empty state", () => {
-  it("the first member that connects does not decide for the whole log", () => {
+describe("section 6: a replica with an empty state", () => {
+  it("waits for a second peer and then fetches a checkpoint, instead of the first peer's whole log", () => {
     expect(emptyAmong([10_000, 10_000])).toEqual({ does: "checkpoint", atUs: 100_000 });
   });
 
-  it("one that claims less than it has does not either", () => {
+  it("fetches a checkpoint although one peer understates its log length", () => {
     expect(emptyAmong([10_000, 0, 10_000])).toEqual({ does: "checkpoint", atUs: 200_000 });
   });
 
-  it("one that claims too much keeps nobody from the log of a young cluster", () => {
+  it("fetches the short log of a new cluster although one peer overstates its length", () => {
     expect(emptyAmong([10_000, 30, 30])).toEqual({ does: "log", atUs: 200_000 });
   });
 
-  it("where too few are there, the log is asked for after a while", () => {
+  it("fetches the log after 5 s if too few peers have connected", () => {
     expect(emptyAmong([10_000], 4_900_000).does).toBe("waits");
     expect(emptyAmong([10_000], 5_100_000).does).toBe("log");
   });
 });
 
-describe("section 6, time left", () => {
+describe("section 6: the estimate of the remaining catch-up time", () => {
   const SECOND_US = 1_000_000;
 
   /** 10,000 instances are missing; `learned` and `decided` a second: is each estimate right within a factor of two? */
@@ -159,24 +162,24 @@ describe("section 6, time left", () => {
     });
   }
 
-  it("counts what the others decide meanwhile", () => {
+  it("accounts for instances that the cluster decides meanwhile", () => {
     expect(estimates(() => 300, 200).slice(1)).not.toContain(false);
   });
 
-  it("follows when instances become smaller", () => {
-    // For 20 s they are ten times as large; from then on, and the window of ten, it is right.
+  it("adapts when catching up becomes faster", () => {
+    // For 20 s instances are ten times as large. The estimate is right once the 10 s window has passed that point.
     expect(estimates((second) => (second < 20 ? 20 : 200), 0).slice(31)).not.toContain(false);
   });
 
-  it("says nothing while the gap does not close", () => {
+  it("is absent while the gap is not shrinking", () => {
     const pace = new GapPace();
     pace.sample(0, 100);
     expect(pace.secondsLeft(SECOND_US, 120)).toBeNull();
   });
 });
 
-describe("section 6, small gap", () => {
-  it("shows how far it is while much is missing, and nothing before and after", () => {
+describe("section 6: catching up from the log", () => {
+  it("reports progress while the replica is far behind, and none before or after", () => {
     const cluster = new CoreCluster({ n: 4, seed: 1 });
     const progress = () => cluster.replicas[3]?.core.catchUpProgress ?? null;
     for (const id of [0, 1, 2]) cluster.cut(3, id);
@@ -203,25 +206,25 @@ describe("section 6, small gap", () => {
   });
 });
 
-describe("section 6, large gap: nobody has the next batch", () => {
-  it("a checkpoint is asked for as soon as all have said so", () => {
+describe("section 6: when no peer's log has the next batch", () => {
+  it("requests a checkpoint as soon as all peers have answered that they lack it", () => {
     const soonUs = givesUpAfter(0, 5_000_000);
     expect(soonUs).not.toBeNull();
     expect(soonUs).toBeLessThan(3_000_000);
   });
 
-  it("where there was none to be had, only once it has lasted", () => {
+  it("waits for the configured delay before requesting a checkpoint, as after a failed attempt", () => {
     const soonUs = givesUpAfter(0, 5_000_000) ?? 0;
     expect(givesUpAfter(5_000_000, soonUs + 4_900_000)).toBeNull();
     expect(givesUpAfter(5_000_000, soonUs + 6_000_000)).not.toBeNull();
   });
 });
 
-describe("section 6, another history", () => {
+describe("section 6: detection of a diverged history", () => {
   const OTHER = "\u0001".repeat(32) as Digest;
   const VIEWS = { bft: viewOfSize(4), seven: viewOfSize(7) } as const;
 
-  /** What a replica that stands at instance 5 makes of members that say so with these digests, and then go on without it. */
+  /** What a replica at instance 5 concludes when peers report these digests for it, and then advance without it. */
   function found(
     of: keyof typeof VIEWS,
     digests: readonly Digest[],
@@ -251,7 +254,7 @@ describe("section 6, another history", () => {
     };
     say(5);
     const evidence = [...(catchUp.otherHistory?.replicas ?? [])];
-    // They go on, and have no log any more from here on.
+    // The peers advance, and their logs no longer have instance 6.
     for (let step = 0; step < 20; step++, nowUs += STEP_US) {
       say(10);
       catchUp.onTimers();
@@ -263,7 +266,7 @@ describe("section 6, another history", () => {
     return { prevails, evidence, transfers };
   }
 
-  /** What a replica that stands at instance 50 makes of members that stay behind it, each at `decided` with this digest. */
+  /** What a replica at instance 50 concludes when peers stay behind it, each at `decided` with this digest. */
   function foundBehind(
     members: readonly { readonly decided: number; readonly digest: Digest }[],
     { untilUs = 2_000_000, durableUpTo = 50 } = {},
@@ -293,34 +296,34 @@ describe("section 6, another history", () => {
     return { prevails, evidence: [...(catchUp.otherHistory?.replicas ?? [])], compared };
   }
 
-  it("members whose disks went back are seen below this replica, long before they reach it", () => {
+  it("detects rolled-back peers with a different history while they are still behind this replica", () => {
     const other = (decided: number) => ({ decided, digest: OTHER });
     expect(foundBehind([other(9), other(9), other(9)])).toMatchObject({ prevails: [9, 1, 2, 3] });
-    // While they go on nobody can tell whether they have one history: that is an alarm, and no more.
+    // Peers at different instances may not share one history, so this only raises an alarm.
     expect(foundBehind([other(9), other(11), other(10)])).toMatchObject({ prevails: [], evidence: [1, 2, 3] });
     expect(foundBehind([other(9), { decided: 9, digest: DIGEST }])).toMatchObject({ prevails: [], evidence: [] });
   });
 
-  it("the own log is read for members that stay behind, once a second", () => {
+  it("reads the local log at most once a second to compare it with a lagging peer", () => {
     expect(foundBehind([{ decided: 9, digest: DIGEST }], { untilUs: 10_000_000 }).compared).toBeLessThanOrEqual(10);
     expect(foundBehind([{ decided: 50, digest: DIGEST }]).compared).toBe(0);
   });
 
-  it("what the own log does not hold as decided yet proves nothing", () => {
+  it("compares only instances that are durable in the local log", () => {
     expect(foundBehind([{ decided: 9, digest: DIGEST }], { durableUpTo: 9 }).compared).toBe(1);
     expect(foundBehind([{ decided: 9, digest: DIGEST }], { durableUpTo: 8 }).compared).toBe(0);
   });
 
-  it("up to f liars are no evidence", () => {
+  it("ignores different digests from up to f peers", () => {
     expect(found("bft", [OTHER, DIGEST, DIGEST])).toEqual({ prevails: [], evidence: [], transfers: 1 });
     expect(found("seven", [OTHER, OTHER])).toMatchObject({ prevails: [], evidence: [] });
   });
 
-  it("W members are: what is here is not replaced, as nobody can tell who is right", () => {
+  it("records evidence but keeps the local state if f+1 peers report a different digest", () => {
     expect(found("bft", [OTHER, OTHER])).toEqual({ prevails: [], evidence: [1, 2], transfers: 0 });
   });
 
-  it("Q members go on without this replica, and it is told once", () => {
+  it("reports once that another history prevails if a quorum has a different digest", () => {
     expect(found("bft", [OTHER, OTHER, OTHER])).toMatchObject({ prevails: [5, 1, 2, 3], evidence: [1, 2, 3] });
     expect(found("seven", [OTHER, OTHER, OTHER, OTHER])).toMatchObject({ prevails: [] });
   });

@@ -6,7 +6,7 @@ import { Run, type RunOptions } from "./run.ts";
 
 export type Setup = Partial<Omit<PeerOptions, "history">>;
 
-/** n members of which the last fetches; `peers[i]` says how member i differs from the usual. */
+/** 3f+1 members, of which the last one fetches the state. `setups[i]` overrides the defaults of member i. */
 export function cluster(f: number, setups: readonly Setup[], options: Partial<RunOptions> & { length?: number } = {}) {
   const n = 3 * f + 1;
   const history = new History(viewOfSize(n, f), options.length ?? 400);

@@ -1,4 +1,4 @@
-/** State transfer and snapshots in crash mode (protocol sections 4 and 6): a member's word is proof, a file's is not. */
+/** State transfer and snapshots in crash mode (protocol sections 4 and 6): members are trusted, files are not. */
 import { describe, expect, it } from "vitest";
 import { plansOf } from "../../../cli/snapshot/plan.ts";
 import { ViewChain } from "../../../protocol/membership/view-chain.ts";
@@ -11,8 +11,8 @@ import { Run } from "./run.ts";
 
 const VIEW = viewOfSize(3, 1, "cft");
 
-describe("6: a state is fetched in crash mode", () => {
-  it("from one donor, with no root of anybody else to compare", () => {
+describe("6: state transfer in crash mode", () => {
+  it("trusts a single donor without comparing roots", () => {
     const history = new History(VIEW, 300);
     const peers = [
       new Peer({ id: 0, history, checkpoints: [120] }),
@@ -24,13 +24,13 @@ describe("6: a state is fetched in crash mode", () => {
     expect(run.donors).toEqual([0]);
   });
 
-  it("from the only other member that is left", () => {
+  it("succeeds with only one other member running", () => {
     const history = new History(VIEW, 300);
     const peers = [new Peer({ id: 0, history, checkpoints: [120] }), new Peer({ id: 1, history, down: true })];
     expect(new Run({ history, self: 2, peers }).until(20).right).toBe(true);
   });
 
-  it("the only one that has a checkpoint dies while it is fetched: who could go on by log does, after a while", () => {
+  it("falls back to the log after a delay if the only member with a checkpoint crashes", () => {
     const history = new History(VIEW, 300);
     const dies = new Peer({ id: 0, history, checkpoints: [120], lie: lying("MANIFEST", () => null) });
     const peers = [dies, new Peer({ id: 1, history, checkpoints: [], height: 0, neverTakes: true })];
@@ -43,7 +43,7 @@ describe("6: a state is fetched in crash mode", () => {
     expect([run.dropped, run.of("needless").length]).toEqual([["0 STALLED"], 1]);
   });
 
-  it("nobody has the log above it any more: the checkpoint is taken all the same, after a while", () => {
+  it("accepts the checkpoint alone after a delay if no member serves the log after it", () => {
     const history = new History(VIEW, 300);
     const peers = [
       new Peer({ id: 0, history, checkpoints: [120], height: 120 }),
@@ -57,7 +57,7 @@ describe("6: a state is fetched in crash mode", () => {
     expect(run.right).toBe(true);
   });
 
-  it("the accept record of another member is not kept as one's own: its batch is not here", () => {
+  it("does not adopt another member's accept record, whose batch is missing locally", () => {
     const history = new History(VIEW, 300);
     const peers = [0, 1].map((id) => new Peer({ id, history, checkpoints: [120 + id] }));
     const run = new Run({ history, self: 2, peers }).until(20);
@@ -66,7 +66,7 @@ describe("6: a state is fetched in crash mode", () => {
 });
 
 describe("6: snapshot files in crash mode", () => {
-  it("log in a file proves nothing: an accept record is the word of whoever says it", () => {
+  it("do not treat log entries as proven, because accept records carry no signatures", () => {
     const answer = (view: typeof VIEW): MessageOf<"HISTORY"> => {
       const peer = new Peer({ id: 0, history: new History(view, 20) });
       return peer.answer({ type: "FETCH_HISTORY", view: 0, regency: 0, from: 1, to: 10 }) as MessageOf<"HISTORY">;
@@ -76,7 +76,7 @@ describe("6: snapshot files in crash mode", () => {
     expect(provenBatches(crypto, ViewChain.of(bft), answer(bft))).toHaveLength(10);
   });
 
-  it("a snapshot is the checkpoint of one donor, whose own signed root speaks for it", () => {
+  it("need only one donor's checkpoint and its own signed root", () => {
     const history = new History(VIEW, 40);
     const offers = [0, 1].map((replica) => {
       const { header, root } = history.image(20 + replica);

@@ -1,4 +1,4 @@
-/** Whose checkpoint is fetched (protocol section 6): tables. */
+/** Choosing the donor of a checkpoint (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import { chooseDonor, type DonorOffer, isStale, sizeBound } from "../../../server/recovery/donor-choice.ts";
 import { viewOfSize } from "./history.ts";
@@ -24,74 +24,96 @@ interface Case {
 }
 
 const cases: readonly Case[] = [
-  { name: "nobody offers anything", offers: {}, expected: null },
-  { name: "one claim alone has nothing to be measured by", offers: { 0: offer(50) }, expected: null },
-  { name: "the newest", offers: { 0: offer(50), 1: offer(60), 2: offer(55) }, expected: [1, 60] },
-  { name: "ties go to the lowest id", offers: { 2: offer(60), 1: offer(60) }, expected: [1, 60] },
+  { name: "chooses no donor without offers", offers: {}, expected: null },
   {
-    name: "f others with roots at or above it come before newness",
+    name: "chooses no donor from a single offer, whose size cannot be cross-checked",
+    offers: { 0: offer(50) },
+    expected: null,
+  },
+  { name: "prefers the newest checkpoint", offers: { 0: offer(50), 1: offer(60), 2: offer(55) }, expected: [1, 60] },
+  { name: "breaks ties by the lowest replica id", offers: { 2: offer(60), 1: offer(60) }, expected: [1, 60] },
+  {
+    name: "prefers a checkpoint that f other members' roots can confirm to a newer one",
     offers: { 0: offer(50), 1: offer(60), 2: offer(55) },
     roots: { 2: [55] },
     expected: [0, 50],
   },
   {
-    name: "a root at exactly the checkpoint counts",
+    name: "counts another member's root at exactly the checkpoint's instance",
     offers: { 0: offer(60), 1: offer(55) },
     roots: { 1: [60] },
     expected: [0, 60],
   },
   {
-    name: "its own root does not",
+    name: "does not count the donor's own root as confirmation",
     offers: { 0: offer(60), 1: offer(55) },
     roots: { 0: [60], 2: [55] },
     expected: [1, 55],
   },
   {
-    name: "a root above all that is decided does not",
+    name: "does not count a root beyond the last decided instance",
     offers: { 0: offer(60), 1: offer(55) },
     roots: { 1: [5000], 2: [55] },
     expected: [1, 55],
   },
   {
-    name: "too large a claim is out",
+    name: "skips a checkpoint that is much larger than the others",
     offers: { 0: offer(90, 900 * MIB), 1: offer(50, 100 * MIB), 2: offer(40, 90 * MIB) },
     expected: [1, 50],
   },
   {
-    name: "a quarter more is not",
+    name: "allows a checkpoint that is 25% larger than the others",
     offers: { 0: offer(90, 125 * MIB), 1: offer(50, 100 * MIB), 2: offer(40, 100 * MIB) },
     expected: [0, 90],
   },
   {
-    name: "nor is what is small in any case",
+    name: "allows any size difference between small checkpoints",
     offers: { 0: offer(90, 900), 1: offer(50), 2: offer(40) },
     expected: [0, 90],
   },
-  { name: "a tiny claim excludes nobody", offers: { 0: offer(90, 1), 1: offer(95), 2: offer(40) }, expected: [1, 95] },
-  { name: "not newer than the own state", offers: { 0: offer(50), 1: offer(60) }, position: 60, expected: null },
   {
-    name: "the log above it must be reachable",
+    name: "does not let one tiny claimed size exclude the other checkpoints",
+    offers: { 0: offer(90, 1), 1: offer(95), 2: offer(40) },
+    expected: [1, 95],
+  },
+  {
+    name: "skips checkpoints that are not newer than the local state",
+    offers: { 0: offer(50), 1: offer(60) },
+    position: 60,
+    expected: null,
+  },
+  {
+    name: "skips a checkpoint if no member has the log after it",
     offers: { 0: offer(50, 100, 56), 1: offer(60, 100, 56), 2: offer(55, 100, 56) },
     expected: [1, 60],
   },
   {
-    name: "and not only said to be",
+    name: "skips a checkpoint if the only member that claims the log after it does not serve it",
     offers: { 0: offer(50, 100, 1), 1: offer(60, 100, 99), 2: offer(55, 100, 99) },
     lackLog: [0],
     expected: null,
   },
-  { name: "excluded", offers: { 0: offer(50), 1: offer(60) }, excluded: [1], expected: [0, 50] },
-  { name: "tried before: after all others", offers: { 0: offer(50), 1: offer(60) }, tried: [1], expected: [0, 50] },
+  { name: "skips an excluded donor", offers: { 0: offer(50), 1: offer(60) }, excluded: [1], expected: [0, 50] },
   {
-    name: "tried before: rather than nobody",
+    name: "prefers an untried donor to one that was tried before",
+    offers: { 0: offer(50), 1: offer(60) },
+    tried: [1],
+    expected: [0, 50],
+  },
+  {
+    name: "retries a donor if all have been tried",
     offers: { 0: offer(50), 1: offer(60) },
     tried: [0, 1],
     expected: [1, 60],
   },
-  { name: "the asker itself offers nothing", offers: { 0: offer(50), 1: offer(60), 3: offer(99) }, expected: [1, 60] },
+  {
+    name: "ignores the fetching replica's own offer",
+    offers: { 0: offer(50), 1: offer(60), 3: offer(99) },
+    expected: [1, 60],
+  },
 ];
 
-describe("6: choosing a donor", () => {
+describe("6: choosing a checkpoint donor", () => {
   it.each(cases)("$name", ({ offers, roots, position = 0, lackLog, excluded, tried, expected }) => {
     const choice = chooseDonor({
       view,
@@ -114,21 +136,21 @@ describe("6: choosing a donor", () => {
     [1, [100, 110, 120], 8 * MIB],
     [1, [100, 110, 1e12], 8 * MIB],
     [2, [100, 110], null],
-  ])("f = %i, claims %j: at most %s bytes", (f, claims, expected) => {
+  ])("with f = %i and claimed sizes %j, limits a checkpoint to %s bytes", (f, claims, expected) => {
     expect(sizeBound(viewOfSize(3 * f + 1, f), claims)).toBe(expected);
   });
 });
 
-describe("a checkpoint with much log above it", () => {
+describe("an offered checkpoint", () => {
   const header = { instance: 100, digest: "", timestampMs: 0, chunks: 1, bytes: 20 * MIB, manifest: "" };
   const offer = { logFirst: 1, logBytes: 200 * MIB, decided: 200 };
 
   it.each([
-    ["is stale when the log above is large, and larger than half of it", header, offer, 200, true],
-    ["is not when little is above it", { ...header, instance: 190 }, offer, 200, false],
-    ["is not when it is itself much larger", { ...header, bytes: 300 * MIB }, offer, 200, false],
-    ["is not when nothing is above it", header, offer, 100, false],
-    ["is not when its donor has no log to judge by", header, { ...offer, logFirst: 0 }, 200, false],
+    ["is stale if the log after it is large and exceeds half of the checkpoint's size", header, offer, 200, true],
+    ["is not stale if little log follows it", { ...header, instance: 190 }, offer, 200, false],
+    ["is not stale if it is much larger than the log after it", { ...header, bytes: 300 * MIB }, offer, 200, false],
+    ["is not stale if no log follows it", header, offer, 100, false],
+    ["is not stale if its donor has no log to estimate from", header, { ...offer, logFirst: 0 }, 200, false],
   ])("%s", (_name, at, of, target, stale) => {
     expect(isStale(at, of, target)).toBe(stale);
   });

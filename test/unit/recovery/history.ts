@@ -1,4 +1,4 @@
-/** A decided history of a toy state, with everything members say about it: certificates, images, signed roots. */
+/** A decided history of a toy state, with its certificates, images and signed roots. */
 
 import { bytesOf, type Digest, latin1, utf8 } from "../../../protocol/base/bytes.ts";
 import { Reader } from "../../../protocol/base/layout.ts";
@@ -124,7 +124,7 @@ export class History {
     return entries;
   }
 
-  /** The image after an instance; with `extra` entries, that of a liar. */
+  /** The image after an instance. `extra` entries make it a forged one. */
   image(instance: number, extra: Readonly<Record<string, string>> = {}): Image {
     const name = `${instance} ${JSON.stringify(extra)}`;
     const known = this.#images.get(name);

@@ -1,8 +1,8 @@
-/** A fetched state at a level that is not known here (protocol section 9). */
+/** State transfer of a state at an unsupported level (protocol section 9). */
 import { expect, it } from "vitest";
 import { cluster } from "./cluster.ts";
 
-it("9.5: one donor that claims such a level is passed over, and not blamed: it may run a later release", () => {
+it("9.5: skips a donor whose state is at an unsupported level, without reporting it as faulty", () => {
   const first = cluster(1, []).run.until(20).donors;
   expect(first).toHaveLength(1);
   const { run } = cluster(1, [], { beyond: new Set(first) });
@@ -13,7 +13,7 @@ it("9.5: one donor that claims such a level is passed over, and not blamed: it m
   expect(run.of("levelUnknown")).toEqual([]);
 });
 
-it("9.5: when W members show such a level, one of them is correct: it ends, and nobody is blamed", () => {
+it("9.5: aborts the state transfer, reporting no donor as faulty, if f+1 donors are at an unsupported level", () => {
   const { run } = cluster(1, [], { beyond: new Set([0, 1, 2]) });
   run.until(40);
   expect(run.of("levelUnknown")).toHaveLength(1);

@@ -75,7 +75,7 @@ function fetchLog({ batches, batchBytes, bytesPerS, faulty = 0, provenFrom = 1, 
 }
 
 it.each([0, 20, 100_000, 1_000_000])(
-  "a faulty source that sends %i bytes a second delays small batches by a second",
+  "a faulty log source that sends %i bytes a second delays small batches by about a second",
   (rate) => {
     for (const batches of [1, 5, 200]) {
       const bytesPerS = (member: number): number => (member === 0 ? rate : 10_000_000);
@@ -85,19 +85,19 @@ it.each([0, 20, 100_000, 1_000_000])(
 );
 
 it.each([0, 20, 100_000])(
-  "two faulty sources that send %i bytes a second delay small batches by two seconds",
+  "two faulty log sources that send %i bytes a second delay small batches by about two seconds",
   (rate) => {
     const bytesPerS = (member: number): number => (member < 2 ? rate : 10_000_000);
     expect(fetchLog({ batches: 5, batchBytes: 300, faulty: 2, bytesPerS }).seconds).toBeLessThan(2.5);
   },
 );
 
-it("a source that trickles loses more batches if the first ones cannot be proven alone", () => {
+it("reassigns more batches from a very slow log source if the first ones cannot be verified alone", () => {
   const bytesPerS = (member: number): number => (member === 0 ? 20 : 10_000_000);
   expect(fetchLog({ batches: 5, batchBytes: 300, faulty: 1, provenFrom: 5, bytesPerS }).seconds).toBeLessThan(5);
 });
 
-it("large batches are taken from a source if another proves far faster", () => {
+it("moves large batches from a slow log source to one that is much faster", () => {
   const bytesPerS = (member: number): number => (member === 0 ? 300_000 : 10_000_000);
   expect(fetchLog({ batches: 8, batchBytes: 500_000, bytesPerS }).seconds).toBeLessThan(2);
 });
@@ -109,7 +109,7 @@ it.each([
   expect(fetchLog({ batches: 40, batchBytes: 100_000, bytesPerS }).amplification).toBeLessThan(1.1);
 });
 
-it("answers shrink until they fit into connections that keep breaking", () => {
+it("shrinks log requests until the answers complete on connections that keep resetting", () => {
   const { seconds } = fetchLog({ batches: 200, batchBytes: 10_000, bytesPerS: () => 20_000, resetUs: 20_000_000 });
   expect(seconds).toBeLessThan(200);
 });

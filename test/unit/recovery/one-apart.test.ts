@@ -1,6 +1,6 @@
 /**
- * Nobody decides anything, and the last members that are up stand one instance apart: nothing proves the newer one
- * (decision 021). The batch of that instance is executed on trial.
+ * The cluster is stalled, and the running members are one instance apart, so nothing proves the newer instance
+ * (decision 021). Its batch is executed on trial.
  */
 import { describe, expect, it } from "vitest";
 import { cluster, flipped, lying, type Setup } from "./cluster.ts";
@@ -8,7 +8,7 @@ import { signedStatus } from "./history.ts";
 
 const AT = 300;
 
-/** Member 0 stands at 300 and can be fetched from, member 1 at 301; each has a root where it stands, and none else. */
+/** Member 0 is at instance 300 and member 1 at 301. Each has a checkpoint and a root only at its own instance. */
 function oneApart(options: { older?: Setup; newer?: Setup; third?: Setup } = {}) {
   const { older, newer, third = { down: true } } = options;
   return cluster(
@@ -22,8 +22,8 @@ function oneApart(options: { older?: Setup; newer?: Setup; third?: Setup } = {})
   );
 }
 
-describe("6: the others stand one instance apart", () => {
-  it("n = 4, one down: the state of the older one is believed, right from the newer one on", () => {
+describe("6: state transfer from stalled peers that are one instance apart", () => {
+  it("n = 4, one down: confirms the older peer's state by executing the newer peer's batch on trial", () => {
     const { run } = oneApart();
     run.until(30);
     expect(run.right).toBe(true);
@@ -32,14 +32,14 @@ describe("6: the others stand one instance apart", () => {
     expect(run.blamed).toEqual([]);
   });
 
-  it("with a checkpoint below and log up to where the older one stands", () => {
+  it("also succeeds from an earlier checkpoint plus the log up to the older peer's instance", () => {
     const { run } = oneApart({ older: { checkpoints: [200] } });
     run.until(60);
     expect(run.right).toBe(true);
     expect(run.accepted).toMatchObject({ place: { instance: AT }, settledFrom: AT + 1 });
   });
 
-  it("n = 7, two down, of five two at the newer instance: W of them do not say so", () => {
+  it("n = 7, two down: succeeds although fewer than f+1 peers have the newer instance", () => {
     const older: Setup = { height: AT, checkpoints: [AT], neverTakes: true };
     const newer: Setup = { height: AT + 1, checkpoints: [AT + 1], neverTakes: true };
     const { run } = cluster(2, [older, { ...older }, { ...newer }, { ...newer }, { down: true }, { down: true }], {
@@ -50,7 +50,7 @@ describe("6: the others stand one instance apart", () => {
     expect(run.accepted?.settledFrom).toBe(AT + 1);
   });
 
-  it("while anything can be proven nothing is tried", () => {
+  it("executes no batch on trial if the newer instance can be proven", () => {
     const { run } = oneApart({ third: { height: AT + 1, neverTakes: true } });
     run.until(30);
     expect(run.right).toBe(true);
@@ -58,7 +58,7 @@ describe("6: the others stand one instance apart", () => {
     expect(run.accepted).toMatchObject({ place: { instance: AT + 1 }, settledFrom: 0 });
   });
 
-  it("log that only a member could prove which has gone since its offer is not waited for", () => {
+  it("does not wait for a log proof from a member that went silent after its offer", () => {
     let answers = 0;
     const gone: Setup = { height: AT + 1, neverTakes: true, lie: (message) => (answers++ === 0 ? message : null) };
     const { run, peers } = oneApart({ newer: { checkpoints: [], roots: [AT + 1] }, third: gone });
@@ -68,7 +68,7 @@ describe("6: the others stand one instance apart", () => {
     expect(run.accepted).toMatchObject({ place: { instance: AT }, settledFrom: AT + 1 });
   });
 
-  it("what is decided meanwhile settles the state", () => {
+  it("succeeds if the older peer decides the newer instance during the trial", () => {
     const { run, peers } = oneApart();
     run.until(30, () => {
       if (run.of("believed").length > 0) return;
@@ -80,7 +80,7 @@ describe("6: the others stand one instance apart", () => {
     expect(run.accepted?.settledFrom).toBe(run.accepted?.place.instance === AT ? AT + 1 : 0);
   });
 
-  it("the older one lies: its state is not believed, and one contradiction drops nobody", () => {
+  it("does not accept a forged state from the older peer, and drops no donor on a single mismatch", () => {
     const { run } = oneApart({ older: { extra: { evil: "1" } } });
     run.until(30);
     expect(run.accepted).toBeNull();
@@ -88,7 +88,7 @@ describe("6: the others stand one instance apart", () => {
     expect(run.dropped).toEqual([]);
   });
 
-  it("what a lie and the trial both write over is gone after the newer instance", () => {
+  it("may accept a forged value that the next batch overwrites, so the state is correct after that batch", () => {
     // Instance 301 writes z1: only the state before that is false.
     const { run, history } = oneApart({ older: { extra: { z1: "evil" } } });
     run.until(30);
@@ -98,11 +98,11 @@ describe("6: the others stand one instance apart", () => {
   });
 
   it.each<[string, Setup]>([
-    ["its root is false", { rootExtra: { evil: "1" } }],
-    ["its batch is another", { lie: lying("HISTORY", (m) => ({ ...m, batches: m.batches.map(flipped) })) }],
-    ["its batch is none", { lie: lying("HISTORY", (m) => ({ ...m, batches: [new Uint8Array(3)] })) }],
-    ["its batch stands on another history", { lie: lying("HISTORY", (m) => ({ ...m, previous: "x".repeat(32) })) }],
-  ])("the newer one lies: %s; it is tried no more, and a correct one does", (_name, newer) => {
+    ["a forged root", { rootExtra: { evil: "1" } }],
+    ["a modified batch", { lie: lying("HISTORY", (m) => ({ ...m, batches: m.batches.map(flipped) })) }],
+    ["a malformed batch", { lie: lying("HISTORY", (m) => ({ ...m, batches: [new Uint8Array(3)] })) }],
+    ["a batch from another history", { lie: lying("HISTORY", (m) => ({ ...m, previous: "x".repeat(32) })) }],
+  ])("does not retry a newer peer that sends %s, and finishes when a correct peer returns", (_name, newer) => {
     const { run, peers } = oneApart({ newer });
     run.until(20);
     expect(run.accepted).toBeNull();
@@ -115,7 +115,7 @@ describe("6: the others stand one instance apart", () => {
     expect(run.of("try").length).toBeLessThanOrEqual(1);
   });
 
-  it("a silent one is left for another", () => {
+  it("asks another peer for the newer batch if the first one is silent", () => {
     const newer: Setup = { height: AT + 1, checkpoints: [AT + 1], neverTakes: true };
     const silent = lying("HISTORY", () => null);
     const older: Setup = { height: AT, checkpoints: [AT], neverTakes: true };

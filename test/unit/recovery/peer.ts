@@ -11,13 +11,13 @@ export interface PeerOptions {
   logFirst?: number;
   height?: number;
   down?: boolean;
-  /** What its state has beyond the right one. */
+  /** Forged entries that are added to its state. */
   extra?: Record<string, string>;
-  /** The same of its roots alone. */
+  /** Forged entries that affect only its roots. */
   rootExtra?: Record<string, string>;
   /** Takes no checkpoint when asked for a root. */
   neverTakes?: boolean;
-  /** How far above the truth it says its checkpoints stand. */
+  /** How much it overstates the instances of its checkpoints. */
   heightLie?: number;
   /** Alters or swallows what it sends. */
   lie?: (message: Message) => Message | null;

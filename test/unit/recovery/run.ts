@@ -18,13 +18,13 @@ export interface RunOptions {
   readonly self: number;
   readonly peers: readonly Peer[];
   readonly position?: number;
-  /** The own journal reaches down to the own state. */
+  /** The local journal reaches back to the local state, so the replica could catch up from the log instead. */
   readonly optional?: boolean;
   readonly held?: Map<Digest, Chunk>;
   readonly logBufferBytesMax?: number;
   /** Donors whose state is at a level that is not known here. */
   readonly beyond?: ReadonlySet<number>;
-  /** No STATUS is heard from anybody. */
+  /** No peer sends a STATUS. */
   readonly withoutStatus?: boolean;
 }
 
@@ -56,7 +56,7 @@ export class Run {
     this.input({ type: "started", optional, nowUs: 0, instance: position, held: this.#held() });
   }
 
-  /** Runs until accepted, or for so long; `each` is called at every tick. */
+  /** Runs until the state is accepted, or for `seconds`. `each` is called at every tick. */
   until(seconds: number, each: (run: Run) => void = () => {}): this {
     const endUs = this.nowUs + seconds * 1_000_000;
     let tickUs = this.nowUs;
@@ -103,7 +103,7 @@ export class Run {
     );
   }
 
-  /** True when the staged state is the right one of the accepted place. */
+  /** True if the staged state is the correct one for the accepted instance. */
   get right(): boolean {
     if (!this.accepted || !this.#state) return false;
     const { history } = this.#options;
@@ -216,7 +216,7 @@ export class Run {
       apply(state, bytes);
       root = imageOf(this.#options.history.view, { instance, digest, timestampMs: 1000 + instance }, state).root;
     } catch {
-      // What is no batch cannot be executed.
+      // A malformed batch cannot be executed.
     }
     this.input({ type: "tried", instance, root });
   }

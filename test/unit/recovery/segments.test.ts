@@ -1,4 +1,4 @@
-/** Segments prove themselves, and the buffer of proven ones (protocol section 6). */
+/** Verification of log segments, and the buffer of verified ones (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import type { HistoryProof } from "../../../protocol/ordering/messages.ts";
 import { ProvenLog } from "../../../server/recovery/proven-log.ts";
@@ -20,17 +20,17 @@ function proof(certificateAt: number, linksFrom = certificateAt + 1): HistoryPro
   return { links, certificate: history.certificate(certificateAt) };
 }
 
-describe("what a certificate proves of a segment", () => {
+describe("verifying a log segment", () => {
   it.each([
-    ["beyond it: all", 10, 20, proof(21, 21), 11],
-    ["far beyond it, linked: all", 10, 20, proof(25, 21), 11],
-    ["of its last instance: all but that", 10, 20, proof(20), 10],
-    ["in its middle: what lies below", 10, 20, proof(15), 5],
-    ["of its first: nothing", 10, 20, proof(10), 0],
-    ["below it: nothing", 10, 20, proof(5), 0],
-    ["links missing: a contradiction", 10, 20, proof(25, 22), "false"],
+    ["a certificate just after the segment proves all its batches", 10, 20, proof(21, 21), 11],
+    ["a later certificate with a chain of digests proves all batches", 10, 20, proof(25, 21), 11],
+    ["a certificate for the last instance proves all batches but the last", 10, 20, proof(20), 10],
+    ["a certificate in the middle proves the batches before it", 10, 20, proof(15), 5],
+    ["a certificate for the first instance proves nothing", 10, 20, proof(10), 0],
+    ["a certificate before the segment proves nothing", 10, 20, proof(5), 0],
+    ["rejects a proof with a gap in its chain of digests", 10, 20, proof(25, 22), "false"],
     [
-      "links of something else: a contradiction",
+      "rejects a proof with the digest of a different batch",
       10,
       20,
       { ...proof(21, 21), links: [crypto.sha256(history.batch(1))] },
@@ -40,7 +40,7 @@ describe("what a certificate proves of a segment", () => {
     expect(provenCount(crypto, view, segment(from, to), given)).toBe(expected);
   });
 
-  it("a false beginning or a false batch contradicts it", () => {
+  it("rejects a segment with a wrong previous digest or reordered batches", () => {
     const honest = segment(10, 20);
     const base = { type: "HISTORY", view: 0, regency: 0, from: 10, proof: null } as const;
     const batches = honest.batches.map((batch) => batch.bytes);
@@ -51,8 +51,8 @@ describe("what a certificate proves of a segment", () => {
   });
 });
 
-describe("the buffer of the proven log", () => {
-  it("joins segments in any order and without overlap, and hands them out in order", () => {
+describe("the buffer of verified log segments", () => {
+  it("merges overlapping segments in any order, and returns their batches in order", () => {
     const log = new ProvenLog(1_000_000);
     log.rebase(9);
     expect(log.add(segment(20, 30))).toBe(true);
@@ -68,7 +68,7 @@ describe("the buffer of the proven log", () => {
     expect(log.take(30, 1).map((batch) => batch.instance)).toEqual([16]);
   });
 
-  it("knows the digest below, also of nothing but an empty prefix and after going back", () => {
+  it("tracks the digest at its base, also from an empty segment, and forgets it when the base moves back", () => {
     const log = new ProvenLog(1_000_000);
     log.rebase(9);
     expect(log.add(prefix(segment(10, 12), 0))).toBe(true);
@@ -80,7 +80,7 @@ describe("the buffer of the proven log", () => {
     expect(log.baseDigest).toBe(null);
   });
 
-  it("names gaps that are neither here nor on their way", () => {
+  it("reports the next range that is neither buffered nor requested", () => {
     const log = new ProvenLog(1_000_000);
     log.rebase(9);
     log.add(segment(20, 25));
@@ -90,7 +90,7 @@ describe("the buffer of the proven log", () => {
     expect(log.gap(25, 256, [{ from: 10, to: 19 }])).toBe(null);
   });
 
-  it("full, it takes only what execution waits for", () => {
+  it("when full, accepts only the segment that execution is waiting for", () => {
     const log = new ProvenLog(1000);
     log.rebase(9);
     log.add(segment(20, 30));

@@ -46,10 +46,10 @@ function throttle(peer: Peer, bytesPerS = (_seconds: number) => 100_000): (run: 
   };
 }
 
-describe("a slow donor", () => {
+describe("a slow checkpoint donor", () => {
   const same = { checkpoints: [400] };
 
-  it("is overtaken by a member with the same chunks", () => {
+  it("is supplemented by a faster member that has the same chunks", () => {
     const { run, peers } = cluster(1, [same, same, same]);
     expect(run.until(6, throttle(peers[0] as Peer)).right).toBe(true);
     expect(run.donors).toEqual([0]);
@@ -67,14 +67,14 @@ describe("a slow donor", () => {
   });
 });
 
-describe("a donor that trickles", () => {
+describe("a donor that sends extremely slowly", () => {
   const same = { checkpoints: [400] };
   const unlike = { ...same, extra: Object.fromEntries(Array.from({ length: 12 }, (_, at) => [`k${at}.`, "x"])) };
 
   it.each([
     ["chunks that the others have too", same],
-    ["chunks that nobody else has", unlike],
-  ])("%s delays the transfer by seconds", (_, donor) => {
+    ["chunks that no other member has", unlike],
+  ])("delays the transfer by only seconds with %s", (_, donor) => {
     const { run, peers } = cluster(1, [donor, same, same]);
     expect(
       run.until(
@@ -87,14 +87,14 @@ describe("a donor that trickles", () => {
   it.each([
     ["its manifest", "MANIFEST", 1],
     ["a chunk that never ends", "CHUNK", 10_000],
-  ] as const)("%s is replaced", (_, type, bytes) => {
+  ] as const)("is replaced while it sends %s", (_, type, bytes) => {
     const { run } = cluster(1, [{ ...unlike, lie: lying(type, () => null) }, same, same]);
     run.until(21, () => run.input({ type: "progress", from: 0, progress: { type, bytes } }));
     expect([run.right, run.dropped]).toEqual([true, ["0 SLOW"]]);
   });
 });
 
-describe("where all members are equally slow", () => {
+describe("state transfer when all members are equally slow", () => {
   const transfer = (bytesPerS: (seconds: number) => number) => {
     const { run, peers, history } = cluster(1, []);
     const deliveries = peers.map((peer) => throttle(peer, bytesPerS));
@@ -105,13 +105,13 @@ describe("where all members are equally slow", () => {
     return { run, chunks: history.image(400).chunks.length };
   };
 
-  it("the first donor stays, and hardly any chunk is requested twice", () => {
+  it("keeps the first donor, and requests at most one chunk twice", () => {
     const { run, chunks } = transfer(() => 4_000);
     expect(run.dropped).toEqual([]);
     expect(run.sent("FETCH_CHUNK").length).toBeLessThanOrEqual(chunks + 1);
   });
 
-  it("pauses beyond the first limit on silence do not prevent the transfer", () => {
+  it("completes despite pauses longer than the initial silence timeout", () => {
     const { run } = transfer((seconds) => (seconds % 10 < 2 ? 50_000 : 0));
     expect(
       run.dropped.filter((drop) => drop.endsWith("STALLED")).length,

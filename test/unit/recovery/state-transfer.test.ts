@@ -17,8 +17,8 @@ const IDLE_PORT: TransferPort = {
   blame: () => undefined,
 };
 
-describe("6: an empty replica fetches a checkpoint and the log", () => {
-  it.each([1, 2, 3])("f = %i: everybody correct", (f) => {
+describe("6: state transfer", () => {
+  it.each([1, 2, 3])("f = %i: fetches the correct state from one donor when all peers are correct", (f) => {
     const { run, history } = cluster(f, []);
     run.until(20);
     expect(run.right).toBe(true);
@@ -28,13 +28,13 @@ describe("6: an empty replica fetches a checkpoint and the log", () => {
     expect(run.blamed).toEqual([]);
   });
 
-  it.each([1, 2, 3])("f = %i: f peers down", (f) => {
+  it.each([1, 2, 3])("f = %i: fetches the correct state with f peers down", (f) => {
     const down = Array.from({ length: f }, () => ({ down: true }));
     const { run } = cluster(f, down);
     expect(run.until(30).right).toBe(true);
   });
 
-  it("f = 0: the proven history alone speaks for the checkpoint", () => {
+  it("f = 0: accepts a checkpoint that matches the proven history, without comparing roots", () => {
     const history = new History(viewOfSize(2, 0), 50);
     const peers = [new Peer({ id: 0, history, checkpoints: [20] })];
     const run = new Run({ history, self: 1, peers }).until(10);
@@ -42,13 +42,13 @@ describe("6: an empty replica fetches a checkpoint and the log", () => {
     expect(run.of("computeRoot")).toEqual([]);
   });
 
-  it("nobody has a checkpoint yet: they are asked to take one", () => {
+  it("asks the peers to take a checkpoint if none has one", () => {
     const { run } = cluster(1, [{ checkpoints: [] }, { checkpoints: [] }, { checkpoints: [] }]);
     expect(run.until(20).right).toBe(true);
     expect(run.sent("FETCH_OFFER").some(({ message }) => message.rootsFrom === 1)).toBe(true);
   });
 
-  it("nobody has anything newer: who could go on by log does", () => {
+  it("falls back to the log, where possible, if no peer has a newer checkpoint", () => {
     const { run, history } = cluster(1, [], { position: 400, optional: true });
     run.until(5);
     expect(history.length).toBe(400);
@@ -56,21 +56,21 @@ describe("6: an empty replica fetches a checkpoint and the log", () => {
     expect(cluster(1, [], { position: 400 }).run.until(5).of("needless")).toEqual([]);
   });
 
-  it("nobody has answered yet: that does not say that nobody has anything newer", () => {
+  it("waits longer before falling back to the log if no peer has answered", () => {
     const silent = { down: true };
     const { run } = cluster(1, [silent, silent, silent], { optional: true });
     expect(run.until(15).of("needless")).toEqual([]);
     expect(run.until(10).of("needless")).toHaveLength(1);
   });
 
-  it("nobody can be fetched from: who could go on by log does, after a while", () => {
+  it("falls back to the log after a delay if no peer offers a checkpoint", () => {
     const silent = lying("OFFER", (m) => ({ ...m, checkpoints: [], roots: [] }));
     const { run } = cluster(1, [{ lie: silent }, { lie: silent }, { lie: silent }], { optional: true });
     expect(run.until(18).of("needless")).toEqual([]);
     expect(run.until(4).of("needless")).toHaveLength(1);
   });
 
-  it("one donor and no root of anybody else: who could go on by log does not wait for others that wait like it", () => {
+  it("falls back to the log, where possible, if no other peer has a root to confirm the donor's checkpoint", () => {
     const rootless = { checkpoints: [60], height: 100, neverTakes: true };
     const setups = [{ checkpoints: [150] }, rootless, rootless];
     const { run } = cluster(1, setups, { optional: true, position: 100 });
@@ -78,11 +78,11 @@ describe("6: an empty replica fetches a checkpoint and the log", () => {
     expect(run.until(12).of("needless")).toHaveLength(1);
     expect(run.donors).toEqual([0]);
     const empty = cluster(1, setups, { position: 100 }).run.until(40);
-    expect(empty.of("needless"), "who cannot waits on").toEqual([]);
+    expect(empty.of("needless"), "a replica that cannot use the log keeps waiting").toEqual([]);
     expect(empty.accepted).toBeNull();
   });
 
-  it("a certificate proves that the instance below it is decided, and no more", () => {
+  it("treats a certificate as proof of the previous instance's decision only", () => {
     const { run } = cluster(1, [{ height: 300 }, { height: 300 }, { height: 300 }]);
     const newest = run.transfer.state.target;
     expect(newest).toBe(0);
@@ -94,17 +94,17 @@ describe("6: an empty replica fetches a checkpoint and the log", () => {
     expect(offers.target).toBe((certificate as Certificate).instance - 1);
   });
 
-  it("a certificate is kept of the history that was fetched: of the instance above it there is no batch here", () => {
+  it("prefers to keep a certificate within the fetched history, since the next instance's batch is missing", () => {
     const { run } = cluster(1, [{ height: 390, logFirst: 1_000 }]);
     expect(run.until(20).accepted).toMatchObject({ place: { instance: 399 }, certificate: { instance: 390 } });
     const { run: all } = cluster(1, []);
     const { place, certificate } = all.until(20).accepted ?? {};
-    expect(certificate?.instance, "where nobody offers one, all that answered have its batch").toBe(
+    expect(certificate?.instance, "if no peer offers one, all that answered have the next batch").toBe(
       (place?.instance ?? 0) + 1,
     );
   });
 
-  it("a standstill: the last instance, which no certificate is above, is reached through roots", () => {
+  it("reaches an idle cluster's last instance through matching roots, without STATUS messages", () => {
     const { run, history } = cluster(1, [{ checkpoints: [150] }, { checkpoints: [] }, { down: true }], {
       withoutStatus: true,
     });
@@ -113,14 +113,14 @@ describe("6: an empty replica fetches a checkpoint and the log", () => {
     expect(run.accepted?.place.instance).toBe(history.length);
   });
 
-  it("a standstill: W signed STATUS prove the last instance", () => {
+  it("accepts f+1 signed STATUS messages as proof of an idle cluster's last instance", () => {
     const { run, history } = cluster(1, [{ roots: [400] }, { roots: [400] }, { roots: [400] }]);
     run.until(20);
     expect(run.right).toBe(true);
     expect(run.accepted?.place.instance).toBe(history.length);
   });
 
-  it("roots roll on while the cluster goes on deciding", () => {
+  it("completes while the cluster keeps deciding and the peers' roots keep changing", () => {
     const { run, history, peers } = cluster(1, [
       { checkpoints: [300] },
       { checkpoints: [280], neverTakes: true },
@@ -136,7 +136,7 @@ describe("6: an empty replica fetches a checkpoint and the log", () => {
     expect(run.accepted?.place.instance).toBeGreaterThan(300);
   });
 
-  it("only what is newer than the own state helps, and own roots do not count", () => {
+  it("chooses only a checkpoint that is newer than the local state", () => {
     const { run } = cluster(1, [], { position: 170 });
     run.until(20);
     expect(run.right).toBe(true);
@@ -144,8 +144,8 @@ describe("6: an empty replica fetches a checkpoint and the log", () => {
   });
 });
 
-describe("6: the log comes from the others", () => {
-  it("in parallel, and not from the donor", () => {
+describe("6: fetching the log during state transfer", () => {
+  it("fetches from several peers in parallel, and not from the checkpoint donor", () => {
     const { run } = cluster(2, [], { length: 3000 });
     run.until(20);
     const [donor] = run.donors;
@@ -156,14 +156,14 @@ describe("6: the log comes from the others", () => {
     expect(new Set(first.map(({ message }) => message.from)).size).toBe(4);
   });
 
-  it("from the donor when nobody else has it", () => {
+  it("fetches from the checkpoint donor if no other peer has the log", () => {
     const { run } = cluster(1, [{ logFirst: 390 }, {}, { logFirst: 390 }]);
     run.until(40);
     expect(run.right).toBe(true);
     expect(run.sent("FETCH_HISTORY").some(({ to }) => to === run.donors[0])).toBe(true);
   });
 
-  it("a peer that answers empty is not asked below that again", () => {
+  it("completes although one peer sends only empty answers", () => {
     const { run, peers } = cluster(1, [{}, { lie: lying("HISTORY", (m) => ({ ...m, batches: [], proof: null })) }, {}]);
     run.until(20);
     expect(run.right).toBe(true);
@@ -171,15 +171,15 @@ describe("6: the log comes from the others", () => {
     expect(froms).toEqual([...froms].sort((a, b) => a - b));
   });
 
-  it("a silent source is left for another", () => {
+  it("switches from a silent peer to another one", () => {
     const { run } = cluster(1, [{ lie: lying("HISTORY", () => null) }, {}, {}]);
     expect(run.until(20).right).toBe(true);
   });
 
   it.each([
-    ["a false batch", lying("HISTORY", (m) => ({ ...m, batches: m.batches.map(flipped) })), "HISTORY_CHAIN"],
+    ["a modified batch", lying("HISTORY", (m) => ({ ...m, batches: m.batches.map(flipped) })), "HISTORY_CHAIN"],
     [
-      "a false beginning",
+      "a wrong previous digest",
       lying("HISTORY", (m) => ({ ...m, previous: m.proof?.certificate.digest ?? "" })),
       "HISTORY_CHAIN",
     ],
@@ -194,7 +194,7 @@ describe("6: the log comes from the others", () => {
       "HISTORY_CERTIFICATE",
     ],
     [
-      "too few votes",
+      "a certificate with too few votes",
       lying("HISTORY", (m) => {
         if (!m.proof) return m;
         const { certificate } = m.proof;
@@ -202,7 +202,7 @@ describe("6: the log comes from the others", () => {
       }),
       "HISTORY_CHAIN",
     ],
-  ] as const)("a log liar is named and not asked again: %s", (_name, lie, code) => {
+  ] as const)("reports and stops asking a peer that sends %s", (_name, lie, code) => {
     const { run, peers } = cluster(1, [{ lie }, {}, {}]);
     run.until(20);
     expect(run.right).toBe(true);
@@ -210,19 +210,19 @@ describe("6: the log comes from the others", () => {
     expect(peers[0]?.count("FETCH_HISTORY")).toBe(1);
   });
 
-  it("is bounded in memory, and still gets through", () => {
+  it("completes with a small limit on the log buffer", () => {
     const { run } = cluster(1, [], { length: 3000, logBufferBytesMax: 64 * 1024 });
     expect(run.until(60).right).toBe(true);
   });
 });
 
-describe("6: donors that lie", () => {
+describe("6: state transfer with Byzantine peers", () => {
   const witnesses = { roots: [300] };
 
   it.each([
     ["chunk", lying("CHUNK", (m) => ({ ...m, chunk: flipped(m.chunk) })), "CHUNK_DIGEST"],
     ["manifest", lying("MANIFEST", (m) => ({ ...m, manifest: flipped(m.manifest) })), "MANIFEST_DIGEST"],
-  ] as const)("a wrong %s: the next donor, keeping what is verified", (_name, lie, code) => {
+  ] as const)("reports a donor that sends a corrupt %s, and switches to the next donor", (_name, lie, code) => {
     const { run } = cluster(1, [{ lie }, witnesses, witnesses]);
     run.until(20);
     expect(run.right).toBe(true);
@@ -230,7 +230,7 @@ describe("6: donors that lie", () => {
     expect(run.blamed).toEqual([`0 ${code}`]);
   });
 
-  it("a state of its own is refuted by W others, never by one", () => {
+  it("drops a donor whose forged state contradicts the roots of f+1 other peers", () => {
     const { run } = cluster(1, [{ extra: { evil: "1" } }, witnesses, witnesses]);
     run.until(20);
     expect(run.right).toBe(true);
@@ -238,14 +238,14 @@ describe("6: donors that lie", () => {
     expect(run.of("dropped")).toHaveLength(1);
   });
 
-  it("a false height: the proven history below the log contradicts it", () => {
+  it("drops a donor whose claimed checkpoint instance contradicts the proven history", () => {
     const { run } = cluster(1, [{ heightLie: 50 }, witnesses, witnesses]);
     run.until(20);
     expect(run.right).toBe(true);
     expect(run.dropped).toEqual(["0 CHECKPOINT_HISTORY"]);
   });
 
-  it("a false time: the batches above are older", () => {
+  it("drops a donor whose checkpoint timestamp is later than the batches after it", () => {
     const lie = lying("OFFER", (m) => ({
       ...m,
       checkpoints: m.checkpoints.map((header) => ({ ...header, timestampMs: 9_000_000 })),
@@ -256,7 +256,7 @@ describe("6: donors that lie", () => {
     expect(run.dropped).toEqual(["0 CHECKPOINT_TIME"]);
   });
 
-  it("an inflated size is not fetched", () => {
+  it("does not fetch a checkpoint with an inflated size", () => {
     const lie = lying("OFFER", (m) => ({
       ...m,
       checkpoints: m.checkpoints.map((header) => ({ ...header, bytes: header.bytes * 100, chunks: 90_000 })),
@@ -267,7 +267,7 @@ describe("6: donors that lie", () => {
     expect(peers[0]?.count("FETCH_MANIFEST")).toBe(0);
   });
 
-  it("f = 2: a donor and a witness together do not get a false state believed", () => {
+  it("f = 2: rejects a forged state that the donor and a colluding peer both sign", () => {
     const evil = { extra: { evil: "1" } };
     const { run } = cluster(2, [
       { ...evil, checkpoints: [250] },
@@ -281,7 +281,7 @@ describe("6: donors that lie", () => {
     expect(run.blamed).toContain("0 CHECKPOINT_ROOT");
   });
 
-  it("a liar that contradicts a right donor drops nobody and is named", () => {
+  it("reports a peer whose root contradicts a correct donor, and keeps the donor", () => {
     const { run } = cluster(1, [{}, { roots: [300], rootExtra: { evil: "1" } }, { roots: [350] }]);
     run.until(20);
     expect(run.right).toBe(true);
@@ -289,7 +289,7 @@ describe("6: donors that lie", () => {
     expect(run.blamed).toEqual(["1 ROOT_CONTRADICTS"]);
   });
 
-  it("roots with false signatures count for nothing", () => {
+  it("ignores roots with bad signatures and reports their sender", () => {
     const lie = lying("OFFER", (m) => ({
       ...m,
       roots: m.roots.map((root) => ({ ...root, signature: flipped(root.signature) })),
@@ -300,7 +300,7 @@ describe("6: donors that lie", () => {
     expect(run.blamed).toEqual(["1 ROOT_SIGNATURE"]);
   });
 
-  it("a forged newest certificate sets no target", () => {
+  it("does not take its target instance from a forged certificate", () => {
     const lie = lying("OFFER", (m) => {
       if (!m.newest) return m;
       return { ...m, decided: 10_000_000, newest: { ...m.newest, instance: 10_000_000 } };
@@ -312,7 +312,7 @@ describe("6: donors that lie", () => {
     expect(run.transfer.state.target).toBeLessThan(1000);
   });
 
-  it("a root far above everything decided holds nothing up", () => {
+  it("does not wait for a root far beyond the last decided instance", () => {
     const { run, peers } = cluster(1, [{ checkpoints: [180] }, { checkpoints: [160] }, { down: true }]);
     const far = peers[1] as Peer;
     run.until(30, (current) => {
@@ -328,8 +328,8 @@ describe("6: donors that lie", () => {
   });
 });
 
-describe("6: donors that do not deliver", () => {
-  it("a stall: the next donor, and equal chunks are not fetched twice", () => {
+describe("6: state transfer with unresponsive donors", () => {
+  it("switches from a stalled donor to the next, without fetching the same chunks again", () => {
     let chunks = 0;
     const lie = lying("CHUNK", (m) => (++chunks > 1 ? null : m));
     const { run, peers, history } = cluster(1, [{ lie }, { roots: [300] }, { roots: [300] }]);
@@ -340,7 +340,7 @@ describe("6: donors that do not deliver", () => {
     expect(peers[1]?.count("FETCH_CHUNK")).toBe(all - 1);
   });
 
-  it("a checkpoint that is not offered any more: the next", () => {
+  it("switches to the next donor, without reporting a fault, if a checkpoint is no longer available", () => {
     const { run, peers } = cluster(1, [{}, { roots: [300] }, { roots: [300] }]);
     run.until(20, (current) => {
       const [donor] = peers;
@@ -353,7 +353,7 @@ describe("6: donors that do not deliver", () => {
     expect(run.blamed).toEqual([]);
   });
 
-  it("nor is it excluded at another member: where nothing is decided any more there is no other", () => {
+  it("fetches the same checkpoint from another member if the first donor no longer has it", () => {
     const idle = { checkpoints: [400], neverTakes: true };
     const lie = lying("MANIFEST", (m) => ({ ...m, manifest: new Uint8Array(0) }));
     const { run, history } = cluster(1, [{ ...idle, lie }, idle, idle]);
@@ -363,7 +363,7 @@ describe("6: donors that do not deliver", () => {
     expect(run.accepted?.place.instance).toBe(history.length);
   });
 
-  it("nor for good: a member that offers the same again has it again", () => {
+  it("retries a donor that offers a previously unavailable checkpoint again", () => {
     const idle = { checkpoints: [400], neverTakes: true };
     const silent = lying("MANIFEST", () => null);
     const { run, peers } = cluster(1, [idle, { ...idle, lie: silent }, { ...idle, lie: silent }]);
@@ -377,7 +377,7 @@ describe("6: donors that do not deliver", () => {
     expect(run.dropped[0]).toBe("0 CHECKPOINT_GONE");
   });
 
-  it("a new link to the donor: what was asked is asked again at once", () => {
+  it("resends outstanding requests at once when the donor reconnects", () => {
     let lost = true;
     const lie = lying("CHUNK", (m) => (lost ? null : m));
     const { run } = cluster(1, [{ lie }, { roots: [300] }, { roots: [300] }]);
@@ -391,8 +391,8 @@ describe("6: donors that do not deliver", () => {
   });
 });
 
-describe("6: a restart goes on with what is staged", () => {
-  it("chunks that are held are not fetched again", () => {
+describe("6: resuming a state transfer after a restart", () => {
+  it("does not fetch staged chunks again", () => {
     const first = cluster(1, []);
     const chunks = first.history.image(first.peers[1]?.checkpoints[0] ?? 0).chunks;
     expect(chunks.length).toBeGreaterThan(2);
@@ -403,7 +403,7 @@ describe("6: a restart goes on with what is staged", () => {
     expect(peers[1]?.count("FETCH_CHUNK")).toBe(chunks.length - 2);
   });
 
-  it("everything held: nothing is fetched but the log, and strangers are dropped", () => {
+  it("fetches no chunks if all are staged, and discards chunks of other checkpoints", () => {
     const first = cluster(1, []);
     const held = heldChunks(first.history.image(first.peers[1]?.checkpoints[0] ?? 0).chunks);
     for (const [digest, chunk] of heldChunks(first.history.image(7, { other: "1" }).chunks)) held.set(digest, chunk);

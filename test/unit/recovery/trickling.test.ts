@@ -25,7 +25,7 @@ function trickle(peer: Peer): (run: Run) => void {
 it.each([
   ["another member", 1],
   ["only the donor", 990],
-])("one member trickles the log, and %s has it too", (_, logFirst) => {
+])("state transfer is not delayed by a member that sends the log very slowly if %s has it too", (_, logFirst) => {
   const { run, peers } = cluster(1, [FAULTY, { checkpoints: [200] }, { checkpoints: [990], logFirst }], {
     length: 1_000,
   });
@@ -33,7 +33,7 @@ it.each([
   expect(run.donors).toEqual([1]);
 });
 
-it("a member reconnects instead of sending the log", () => {
+it("state transfer is not delayed by a member that keeps reconnecting instead of sending the log", () => {
   const silent = { ...FAULTY, lie: lying("HISTORY", () => null) };
   const { run } = cluster(1, [silent, { checkpoints: [200] }, { checkpoints: [990] }], { length: 1_000 });
   run.until(5, ({ nowUs }) => {
@@ -42,7 +42,7 @@ it("a member reconnects instead of sending the log", () => {
   expect(run.right).toBe(true);
 });
 
-it("a donor trickles the log that nobody else has", () => {
+it("state transfer drops a donor that very slowly sends a log that no other member has", () => {
   const { run, peers } = cluster(1, [
     { checkpoints: [100] },
     { checkpoints: [390], logFirst: 380 },
@@ -52,7 +52,7 @@ it("a donor trickles the log that nobody else has", () => {
   expect(run.dropped).toEqual(["0 SLOW"]);
 });
 
-it("a donor trickles after all others have failed once", () => {
+it("state transfer drops a very slow donor even if all other donors have already failed once", () => {
   let failing = true;
   const lie = lying("MANIFEST", (message) => (failing ? null : message));
   const correct = { checkpoints: [390], logFirst: 380, lie };

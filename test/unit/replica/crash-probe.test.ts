@@ -1,4 +1,4 @@
-/** Which refusals show that a member has crashed (protocol section 5, "A crashed leader"). */
+/** When a refused connection shows that a member has crashed (protocol section 5, "A crashed leader"). */
 import { expect, it } from "vitest";
 import type { Message } from "../../../protocol/ordering/messages.ts";
 import type { ProbeResult } from "../../../server/network/base/contract.ts";
@@ -41,7 +41,7 @@ function probing() {
   return { probe, addresses, crashed, answer, status };
 }
 
-it("reports a refusal at the address that accepted a connection before", () => {
+it("reports a member as crashed if an address that accepted connections before refuses one", () => {
   const { probe, addresses, crashed, answer, status } = probing();
   status();
   status();
@@ -52,7 +52,7 @@ it("reports a refusal at the address that accepted a connection before", () => {
   expect([addresses, crashed]).toEqual([[null, ACCEPTED.address], [0]]);
 });
 
-it("tries again if a dying process still accepts or resets a connection, but not for ever", () => {
+it("retries the crash probe a limited number of times if a dying process still accepts or resets connections", () => {
   const { probe, addresses, crashed, answer, status } = probing();
   status();
   answer(ACCEPTED);
@@ -72,7 +72,7 @@ it.each([REFUSED, FAILED])("does not probe a port whose first connection was $ty
   expect(addresses).toEqual([null]);
 });
 
-it("does not probe a member of another view, or a replica that is no member", () => {
+it("does not probe a member in another view, or a non-member", () => {
   const { probe, addresses, answer, status } = probing();
   status(1);
   status(0, 9);
@@ -81,7 +81,7 @@ it("does not probe a member of another view, or a replica that is no member", ()
   expect(addresses).toEqual([]);
 });
 
-it("forgets the address and the running probe when the member has a new link", () => {
+it("forgets a member's address and pending crash probe when the member reconnects", () => {
   const { probe, addresses, crashed, answer, status } = probing();
   status();
   answer(ACCEPTED);

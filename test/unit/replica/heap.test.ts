@@ -1,4 +1,4 @@
-/** When a replica takes its heap for nearly full (protocol section 8, "Memory"). */
+/** When a replica considers its heap nearly full (protocol section 8, "Memory"). */
 import { expect, test } from "vitest";
 import { Heap } from "../../../server/replica/heap.ts";
 import { ProcessMemory } from "../../../server/replica/process-memory.ts";
@@ -38,7 +38,7 @@ function guarded(heap: Heap, heldBytes: number): { memoryLow: boolean; ended: un
   return { ...seen, memoryLow: replica.space.memoryLow };
 }
 
-test("garbage is not taken for use", () => {
+test("uncollected garbage does not count as heap usage", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   fake.live = 300;
@@ -51,7 +51,7 @@ test("garbage is not taken for use", () => {
   expect(heap.look(700 * MIB)).toMatchObject({ heapBytes: 750 * MIB, low: true });
 });
 
-test("what was added and removed since the last collection counts at once", () => {
+test("data added or removed since the last garbage collection counts toward heap usage at once", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   fake.live = 600;
@@ -63,7 +63,7 @@ test("what was added and removed since the last collection counts at once", () =
   expect(heap.look(400 * MIB).low).toBe(false);
 });
 
-test("a replica that refuses keys collects garbage itself, so that it notices when it has room again", () => {
+test("a replica that is low on memory forces a garbage collection to notice freed space", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   // The last collection found messages that are not needed any more, and an idle replica collects nothing by itself.
@@ -76,7 +76,7 @@ test("a replica that refuses keys collects garbage itself, so that it notices wh
   expect(guarded(heap, 200 * MIB).memoryLow).toBe(false);
 });
 
-test("garbage that was still in use at the last collection is collected some seconds later", () => {
+test("the low-memory state ends within seconds after live data becomes garbage", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   fake.live = 800;
@@ -88,7 +88,7 @@ test("garbage that was still in use at the last collection is collected some sec
   expect(guarded(heap, 200 * MIB).memoryLow).toBe(false);
 });
 
-test("a replica that refuses keys spends at most a hundredth of its time on collections", () => {
+test("a replica that is low on memory spends at most 1% of its time on forced garbage collections", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   const collect = fake.collect.bind(fake);
@@ -105,7 +105,7 @@ test("a replica that refuses keys spends at most a hundredth of its time on coll
   expect(collections).toBeLessThanOrEqual(11);
 });
 
-test("growth is taken again some way below the border, and the alarm ends", () => {
+test("the MEMORY_LOW alarm clears only when heap usage is well below the threshold", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   fake.live = 710;
@@ -119,12 +119,12 @@ test("growth is taken again some way below the border, and the alarm ends", () =
   expect(heap.alarm).toBe(null);
 });
 
-test("keys that do not fit end the replica with a reason, before V8 does", () => {
+test("a replica halts with MEMORY_FULL when its heap stays nearly full, before V8 runs out of memory", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   fake.live = 900;
   fake.collect();
-  // Much is in use for a moment: that passes.
+  // A brief spike is tolerated.
   expect(guarded(heap, 700 * MIB).ended).toBe(null);
   fake.live = 700;
   fake.collect();
@@ -136,7 +136,7 @@ test("keys that do not fit end the replica with a reason, before V8 does", () =>
   expect(() => heap.require()).toThrow(expect.objectContaining({ code: "MEMORY_FULL" }));
 });
 
-test("what the service says that it holds is rough: it ends nothing by itself", () => {
+test("the service's own memory estimate alone neither halts the replica nor raises the low-memory state", () => {
   const fake = new Fake();
   const heap = new Heap(fake);
   fake.live = 600;
@@ -153,7 +153,7 @@ function inProcess() {
   return { fake, outside, heap: new Heap(fake, process) };
 }
 
-test("lasting memory outside the heap leaves less for keys, but a burst does not", () => {
+test("sustained off-heap memory use triggers the low-memory state, but a burst does not", () => {
   const { fake, outside, heap } = inProcess();
   fake.live = 400;
   fake.collect();
@@ -167,7 +167,7 @@ test("lasting memory outside the heap leaves less for keys, but a burst does not
   expect(lowAfter(100)).toBe(false);
 });
 
-test("close to its limit, the process collects garbage and keeps little in flight", () => {
+test("near its memory limit, the process collects garbage and reduces the bytes in flight", () => {
   const { fake, heap } = inProcess();
   fake.garbage = 300;
   heap.passed(2 * MIB);

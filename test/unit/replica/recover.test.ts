@@ -1,4 +1,4 @@
-/** What a start takes from the stored state (protocol section 6). */
+/** Loading the stored state at startup (protocol section 6). */
 import { describe, expect, it } from "vitest";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { recover } from "../../../server/replica/recover.ts";
@@ -13,8 +13,8 @@ async function keysOf(state: StateStore): Promise<string[]> {
   return Object.keys(await stateOf(state)).sort();
 }
 
-describe("an entry of the client table that was deleted and has come back", () => {
-  it("is deleted again before anything is executed: of a finished sequence, of a session that is gone", async () => {
+describe("a deleted client table entry that reappears on disk", () => {
+  it("is deleted again at startup, for both an acknowledged request and a removed session", async () => {
     const storage = await new SimulatedDisk().open({
       founding: { cluster: cluster.id, replica: 0, genesis: cluster.genesis },
     });

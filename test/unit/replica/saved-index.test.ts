@@ -1,4 +1,7 @@
-/** Starts from a saved index, on a simulated disk, beside a replica that never stops (docs/internals/store.md, "The saved index"). */
+/**
+ * Restarts from a saved index on a simulated disk, compared with a replica that never stops (docs/internals/store.md,
+ * "The saved index").
+ */
 import { describe, expect, it } from "vitest";
 import { bytesOf, hex } from "../../../protocol/base/bytes.ts";
 import { nodeCrypto } from "../../../protocol/crypto/node.ts";
@@ -35,7 +38,7 @@ class World {
   readonly space = { shortage: 0, diskFull: false };
   /** The sizes of the parts that were written. */
   readonly written: number[] = [];
-  /** After so many further writes of the index, the next ones are lost, as in a crash. */
+  /** The number of index writes that still succeed. Later ones are lost, as in a crash. */
   writesLeft = Number.POSITIVE_INFINITY;
   storage!: Storage;
   executor!: Executor;
@@ -49,7 +52,7 @@ class World {
     this.steady.batch([], NOW - 1);
   }
 
-  /** The `older` commands were executed at level 0, so their keys lie in entries of their own. */
+  /** The `older` commands were executed at level 0, so their keys are in entries of their own. */
   static async at(level = 6, older: readonly StoreCommand[] = []): Promise<World> {
     const entries = new Map<string, Uint8Array>([["mlevel", Uint8Array.of(0, 0, 0, level)]]);
     const service = new KvService({
@@ -224,8 +227,8 @@ function commandFrom(below: (count: number) => number, revision: number): StoreC
   return commands[below(commands.length)] as StoreCommand;
 }
 
-describe("a start from a saved index", () => {
-  it("gives the same answers and entries, wherever its updates are cut off", async () => {
+describe("startup from a saved key index", () => {
+  it("gives the same results and state as a replica that never stopped, wherever index writes are interrupted", async () => {
     const uses = { used: 0, none: 0, unusable: 0 };
     for (let seed = 1; seed <= searched(25); seed++) {
       const { below } = seeded(seed);
@@ -255,7 +258,7 @@ describe("a start from a saved index", () => {
     expect(uses.unusable).toBeGreaterThan(0);
   });
 
-  it("restores more keys and changes than one part has, and saves only the new changes again", async () => {
+  it("restores an index that spans several parts, whose updates keep the parts of older changes", async () => {
     const world = await World.at();
     const round = async (keys: number): Promise<void> => {
       for (let from = 0; from < keys; from += 500) {
@@ -277,7 +280,7 @@ describe("a start from a saved index", () => {
     world.expectSame();
   });
 
-  it("repeats the removals since the update", async () => {
+  it("reapplies a compaction that happened after the index was saved", async () => {
     const world = await World.at();
     await world.batch([put("gone", "1"), remove("gone"), ...puts("k", 8)]);
     world.writesLeft = 0;
@@ -287,7 +290,7 @@ describe("a start from a saved index", () => {
     world.expectSame();
   });
 
-  it("loads all entries if changes after the update were removed, and deletes the index", async () => {
+  it("falls back to a full load and deletes the index if newer changes were compacted away", async () => {
     const world = await saved();
     world.writesLeft = 0;
     await world.batch([put("k3", "1"), put("k3", "2")]);
@@ -298,7 +301,7 @@ describe("a start from a saved index", () => {
     expect(await world.parts()).toEqual([]);
   });
 
-  it("loads all entries if any part is missing or damaged, and saves the index again", async () => {
+  it("falls back to a full load and saves the index again if any part is missing or corrupt", async () => {
     for (const [at] of (await (await saved()).parts()).entries()) {
       for (const fault of ["missing", "damaged"]) {
         const world = await saved();
@@ -314,7 +317,7 @@ describe("a start from a saved index", () => {
     }
   });
 
-  it("loads all entries if it has the format without writers", async () => {
+  it("falls back to a full load and saves the index again if it has the older format", async () => {
     const world = await saved();
     for await (const [name, head] of world.storage.state.indexParts()) {
       if (name !== "" || !head) continue;
@@ -328,7 +331,7 @@ describe("a start from a saved index", () => {
     expect(await world.start()).toBe("used");
   });
 
-  it("notices a missing entry: a later one at once, and an earlier one when it is read", async () => {
+  it("detects a missing entry at startup if it is newer than the index, and on the first read if it is older", async () => {
     const later = await saved();
     await later.batch([put("k3", "1"), put("k3", "2")]);
     await later.damage(changeName(7, 0), null);
@@ -339,7 +342,7 @@ describe("a start from a saved index", () => {
     expect(() => earlier.execute([getAt("k1")])).toThrow(expect.objectContaining({ code: "STORAGE_DAMAGED" }));
   });
 
-  it("builds the trees from the store, and makes no head before they have all keys", async () => {
+  it("rebuilds the Merkle trees from the store, and produces no tree head until they have all keys", async () => {
     const world = await saved();
     await world.batch([put("k3", "1"), put("k4", "1"), put("l", "1")]);
     expect(await world.start()).toBe("used");
@@ -354,7 +357,7 @@ describe("a start from a saved index", () => {
     expect(world.trees.head(rangeOf("k"), NOW + 3_000)).toEqual(head);
   });
 
-  it("ends the reading of a tree although keys are appended faster than they are read", async () => {
+  it("finishes rebuilding a Merkle tree although keys are appended faster than they are read", async () => {
     const world = await saved();
     expect(await world.start()).toBe("used");
     for (let at = 0; at < 5; at++) {
@@ -368,8 +371,8 @@ describe("a start from a saved index", () => {
   });
 });
 
-describe("the index", () => {
-  it("takes effect only when the stored state has reached it", async () => {
+describe("the saved key index", () => {
+  it("is committed only once the stored state has reached its instance", async () => {
     const world = await saved();
     world.execute(puts("k2", 5));
     await world.save();
@@ -377,7 +380,7 @@ describe("the index", () => {
     expect(world.executor.revision).toBe(6);
   });
 
-  it("shows the instance of its update, whatever is executed before the parts are taken", async () => {
+  it("reflects the instance at which its update began, even if more is executed before it is written", async () => {
     const world = await World.at();
     world.execute([put("k1", "1"), ...puts("k2", 5)]);
     const update = world.executor.savedIndex?.update({ instance: 2, mayGrow: true, changesMin: CHANGES_MIN });
@@ -388,7 +391,7 @@ describe("the index", () => {
     world.expectSame();
   });
 
-  it("leaves no parts behind: of an earlier update, of one that was cut off, or after the history is gone", async () => {
+  it("leaves no stale parts after an update, an interrupted update or a full compaction", async () => {
     const world = await saved();
     const { length } = await world.parts();
     await world.batch(puts("k2", 5));
@@ -404,7 +407,7 @@ describe("the index", () => {
     expect(await world.parts()).toEqual([]);
   });
 
-  it("is not saved without old versions, while space is scarce, or below level 6", async () => {
+  it("is not saved if there are no old versions, if space is low, or below level 6", async () => {
     const [fresh, scarce, old] = [await World.at(), await World.at(), await World.at(5)];
     scarce.space.shortage = 1;
     await fresh.batch(Array.from({ length: 10 }, (_, at) => put(`k${at}`, "")));
@@ -415,7 +418,7 @@ describe("the index", () => {
     expect(await scarce.start()).toBe("used");
   });
 
-  it("is not used by a subclass that wants to see every entry", async () => {
+  it("is bypassed for a service subclass that overrides the loading of entries", async () => {
     let changes = 0;
     class Counting extends KvService {
       override loadNamed(name: string, value: Uint8Array): void {
@@ -427,7 +430,7 @@ describe("the index", () => {
     expect(changes).toBe(6);
   });
 
-  it("hides no change from the listener of a service of one's own, unless that takes `missed`", async () => {
+  it("is bypassed for a custom service's change listener, unless the listener implements `missed`", async () => {
     const { options } = await saved();
     const heard: string[] = [];
     const own: ChangeListener = { wants: () => true, changed: ({ key }) => heard.push(key) };

@@ -21,14 +21,14 @@ function follower() {
   return { core, instance, receive, propose };
 }
 
-test("a PROPOSE sets the timer itself, because no tick follows the WRITE", () => {
+test("a follower sets its timer when it votes on a PROPOSE, because the driver skips ticks during voting", () => {
   const { core, propose } = follower();
   expect(core.voting).toBe(false);
   expect(propose()).toMatchObject([{ type: "wake" }, { type: "broadcast", message: { type: "WRITE" } }]);
   expect(core.voting).toBe(true);
 });
 
-test("the decision needs a tick again", () => {
+test("a follower leaves the voting state on a decision, so that the driver ticks it again", () => {
   const { core, instance, receive, propose } = follower();
   const [write] = propose().flatMap((effect) => (effect.type === "broadcast" ? [effect.message] : []));
   if (write?.type !== "WRITE") throw new Error("the replica has not voted");

@@ -27,7 +27,7 @@ class World {
     },
   );
 
-  /** One more instance, with a request of so many bytes as far as the pace knows. */
+  /** Executes one more instance, which the write-behind counts as `bytes` bytes. */
   execute(bytes = 10, requests = true): void {
     const sequence = this.bench.executor.applied.instance + 1;
     this.bench.batch(requests ? [request({ sequence, commands: [put(`key ${sequence}`)] })] : []);
@@ -44,8 +44,8 @@ class World {
   }
 }
 
-describe("a cut of the write-behind", () => {
-  it("ends the group at once, whatever the pace says, and gives a snapshot of exactly that instance", async () => {
+describe("a snapshot request (`cut`) to the write-behind buffer", () => {
+  it("flushes at once regardless of the write interval, and yields a snapshot of exactly that instance", async () => {
     const world = new World();
     world.execute();
     world.behind.write();
@@ -66,7 +66,7 @@ describe("a cut of the write-behind", () => {
     expect(world.state.groups).toEqual([1, 3, 4]);
   });
 
-  it("waits for the write under way, and no later group overtakes its snapshot", async () => {
+  it("waits for the write in progress, and is served before any later write", async () => {
     const world = new World();
     world.state.held = true;
     world.execute();
@@ -92,7 +92,7 @@ describe("a cut of the write-behind", () => {
     expect(world.errors).toEqual([]);
   });
 
-  it("of an instance that changed nothing is exact, too; of a state on disk it waits for nothing", async () => {
+  it("is exact for an empty instance too, and needs no write if the state is already on disk", async () => {
     const world = new World();
     world.execute();
     world.execute(1, false);
@@ -106,14 +106,14 @@ describe("a cut of the write-behind", () => {
     world.us += INTERVAL_US;
     world.state.held = true;
     world.behind.write();
-    // Everything executed is taken, but not on disk.
+    // All changes are being written, but are not on disk yet.
     world.cut();
     expect(world.snapshots).toEqual([2, 2]);
     await world.state.complete();
     expect(world.snapshots).toEqual([2, 2, 3]);
   });
 
-  it("counts for `full` until its write begins, and at most four wait", async () => {
+  it("counts toward `full` until its write starts, and is refused if four are already queued", async () => {
     const world = new World();
     world.state.held = true;
     world.execute();
@@ -132,7 +132,7 @@ describe("a cut of the write-behind", () => {
     expect(world.cut()).toBe(true);
   });
 
-  it("`finish` writes cuts and the rest", async () => {
+  it("is completed by `finish`, which also writes the remaining changes", async () => {
     const world = new World();
     world.state.held = true;
     world.execute();
@@ -153,7 +153,7 @@ describe("a cut of the write-behind", () => {
     expect(world.snapshots).toEqual([1, 2]);
   });
 
-  it("a failed write is reported once, and no cut is answered after it", async () => {
+  it("is not served after a failed write, which is reported once", async () => {
     const world = new World();
     world.state.write = () => Promise.reject(new Error("disk"));
     world.execute();
@@ -167,7 +167,7 @@ describe("a cut of the write-behind", () => {
     expect(world.snapshots).toEqual([]);
   });
 
-  it("keeps its pace", () => {
+  it("is the only way to flush early: an ordinary write waits for the write interval", () => {
     const world = new World();
     world.execute();
     world.behind.write();

@@ -1,4 +1,4 @@
-/** What a cluster that is founded from a snapshot takes over of the store (docs/internals/store.md, "History"). */
+/** Which store entries a cluster restored from a snapshot starts with (docs/internals/store.md, "History"). */
 import { expect, test } from "vitest";
 import { newestEntries } from "../../../server/snapshot/newest-entries.ts";
 import { byteOrder, dump } from "../service/fixtures.ts";
@@ -18,7 +18,7 @@ async function foundedFrom({ disk, level }: StoreBench): Promise<Map<string, Uin
   return founded;
 }
 
-test("below level 2 every entry is taken over as it is, and the store revision rises", async () => {
+test("below level 2, a snapshot restore copies every entry unchanged and raises the store revision", async () => {
   const bench = new StoreBench(1);
   bench.batch([[write("b", "1")], [write("a", "1")], [write("b", "2")]]);
   const founded = await foundedFrom(bench);
@@ -28,7 +28,7 @@ test("below level 2 every entry is taken over as it is, and the store revision r
   expect(dump(founded)).toEqual(dump(bench.disk));
 });
 
-test("from level 2 on the newest versions are taken over, without history, leases and what hangs on them", async () => {
+test("from level 2 on, a snapshot restore copies only the newest versions, without history or leased keys", async () => {
   const bench = new StoreBench(1);
   bench.batch([[write("old", "1")], [write("both", "1")], [write("gone", "1")]]);
   bench.level = 2;

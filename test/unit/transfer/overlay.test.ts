@@ -25,8 +25,8 @@ async function contents(snapshot: StateSnapshot, range: { from: string; to: stri
   return found;
 }
 
-describe("a group above a snapshot", () => {
-  it("is the state after it, in order, whatever changed where", async () => {
+describe("a snapshot overlaid with unwritten changes", () => {
+  it("returns the updated entries in key order, for random changes and ranges", async () => {
     const random = seeded(7);
     for (let round = 0; round < 300; round++) {
       const before: Entries = new Map();

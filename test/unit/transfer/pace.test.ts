@@ -16,8 +16,8 @@ function after(
 it.each([
   { name: "a slow link", fetch: 200, writing: 5, votes: 205, replays: false },
   { name: "a fast link", fetch: 6, writing: 5, votes: 11, replays: false },
-  { name: "log to execute", fetch: 20, writing: 8, votes: 37, replays: true },
-])("the estimate is close with $name", ({ fetch, writing, votes, replays }) => {
+  { name: "a log to replay", fetch: 20, writing: 8, votes: 37, replays: true },
+])("estimates a state transfer's remaining time to within 2 s with $name", ({ fetch, writing, votes, replays }) => {
   const pace = new Pace();
   pace.sample(0, after(0));
   expect(pace.secondsLeft).toBeNull();
@@ -28,14 +28,14 @@ it.each([
   }
 });
 
-it("chunks that were staged before are neither received nor missing", () => {
+it("the estimate of a state transfer's remaining time excludes chunks that were already staged", () => {
   const pace = new Pace();
   pace.sample(0, after(0, { missingBytes: 10_000 }));
   pace.sample(SECOND_US, after(1_000, { missingBytes: 9_000 }));
   expect(pace.secondsLeft).toBe(9);
 });
 
-it("there is no estimate while nothing arrives, and another donor is measured anew", () => {
+it("gives no transfer time estimate while nothing arrives, and measures a new donor's rate from scratch", () => {
   const pace = new Pace();
   pace.sample(0, after(50_000_000));
   pace.sample(SECOND_US, after(50_000_000));

@@ -1,4 +1,4 @@
-/** A storage in memory of which only the staged state can be used, and the live state's place. */
+/** In-memory storage that supports only the staged state and the live state's position. */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { InvariantViolation } from "../../../protocol/base/errors.ts";
 import type { Position } from "../../../protocol/base/position.ts";
@@ -84,7 +84,7 @@ export class FakeStorage implements Storage {
     this.state = new FakeState(new Map(), { instance: 0, digest: genesis, timestampMs: 0 });
   }
 
-  /** Begins above the state: a transfer cannot be done without. */
+  /** The journal starts after the state, so a transfer is required. */
   readonly journal = { base: { instance: 1, digest: "" } } as unknown as Journal;
 
   async stage(): Promise<StagedState> {

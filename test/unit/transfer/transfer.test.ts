@@ -48,7 +48,7 @@ class ServiceHistory extends History {
   }
 }
 
-/** Time that goes on when it is told to. */
+/** A clock that advances only in `run`. */
 class ManualClock implements Clock {
   #nowUs = 0;
   #timers: { readonly us: number; readonly callback: () => void }[] = [];
@@ -74,7 +74,7 @@ class ManualClock implements Clock {
     };
   }
 
-  /** Until `done`, or for so many seconds. */
+  /** Runs until `done`, or for `seconds`. */
   async run(seconds: number, done: () => boolean): Promise<void> {
     const endUs = this.#nowUs + seconds * 1_000_000;
     while (!done() && this.#nowUs < endUs) {
@@ -163,7 +163,7 @@ function expectRight(storage: FakeStorage, instance: number): void {
 
 const usual = [{ checkpoints: [60] }, { checkpoints: [50], roots: [90] }, { checkpoints: [40], roots: [80] }];
 
-describe("6: a transfer from an empty disk", () => {
+describe("6: state transfer to an empty disk", () => {
   it("ends with the state that executing the whole history gives", async () => {
     const run = setUp(usual);
     const result = await outcome(run);
@@ -177,7 +177,7 @@ describe("6: a transfer from an empty disk", () => {
     expect(run.said).toContain("state transfer complete");
   });
 
-  it("a false state is executed on, refuted, and its chunks that are right serve the next donor", async () => {
+  it("rejects a forged checkpoint after replaying the log on it, and completes with another donor", async () => {
     const run = setUp([{ checkpoints: [60], extra: { kzz: "false" } }, usual[1] ?? {}, usual[2] ?? {}]);
     const result = await outcome(run);
     expect(result?.place.instance).toBe(119);
@@ -186,7 +186,7 @@ describe("6: a transfer from an empty disk", () => {
     expect(run.said.some((text) => text.startsWith("stopped fetching from a peer 0"))).toBe(true);
   });
 
-  it("entries that no service wrote are the donor's fault, not ours", async () => {
+  it("reports a donor whose checkpoint has malformed entries, and completes with another donor", async () => {
     const run = setUp([{ checkpoints: [60], extra: { c: "nonsense" } }, usual[1] ?? {}, usual[2] ?? {}]);
     const result = await outcome(run);
     expect(result?.place.instance).toBe(119);
@@ -194,7 +194,7 @@ describe("6: a transfer from an empty disk", () => {
     expect(run.faults).toContain("0 CHECKPOINT_UNUSABLE");
   });
 
-  it("a batch that is tried leaves nothing behind but where the state is right from", async () => {
+  it("rolls back a batch executed on trial, and records the instance from which the state is confirmed", async () => {
     const older = { height: 119, checkpoints: [90], roots: [], neverTakes: true };
     const newer = { height: 120, checkpoints: [120], neverTakes: true };
     const run = setUp([older, newer, { down: true }]);
@@ -205,13 +205,13 @@ describe("6: a transfer from an empty disk", () => {
     expect(run.faults).toEqual([]);
   });
 
-  it("a state that needs no trial is right as it stands", async () => {
+  it("marks the state as confirmed at once if no batch was executed on trial", async () => {
     const run = setUp(usual);
     await outcome(run);
     expect(run.storage.completed && settledFrom(run.storage.completed)).toBe(0);
   });
 
-  it("a batch that cannot be executed is undone, too, and speaks against nobody but its sender", async () => {
+  it("rolls back a malformed trial batch, and keeps the checkpoint donor", async () => {
     const none: PeerOptions["lie"] = (message) =>
       message.type === "HISTORY" && message.from === 120
         ? { ...message, batches: message.batches.map((bytes) => bytes.subarray(0, 20)) }
@@ -228,7 +228,7 @@ describe("6: a transfer from an empty disk", () => {
     expect(run.said.filter((text) => text.startsWith("stopped fetching"))).toEqual([]);
   });
 
-  it("stopped, it ends with nothing and leaves what is staged, to go on with at the next start", async () => {
+  it("resolves to null when stopped, and resumes from the staged chunks at the next start", async () => {
     const { chunks } = history.image(60);
     expect(chunks.length).toBeGreaterThan(1);
     const first = setUp(usual);
@@ -252,7 +252,7 @@ describe("6: a transfer from an empty disk", () => {
     expect(second.peers[0]?.count("FETCH_CHUNK")).toBe(chunks.length - 1);
   });
 
-  it("stopped while its staged state is opening, it leaves none open: the next one can begin", async () => {
+  it("closes the staging area if stopped while opening it, so that the next transfer can start", async () => {
     const storage = new FakeStorage(GENESIS);
     const { stage } = storage;
     let opened: () => void = () => undefined;
@@ -272,7 +272,7 @@ describe("6: a transfer from an empty disk", () => {
     expect((await outcome(setUp(usual, storage)))?.place.instance).toBe(119);
   });
 
-  it("a disk that fails ends it", async () => {
+  it("fails with the disk's error if a write fails", async () => {
     const storage = new FakeStorage(GENESIS);
     const failing = new Error("the disk is gone");
     const { stage } = storage;

@@ -22,18 +22,24 @@ function watching(bytes: number, rank = 1) {
   return { inclusion, waiting, batchesUntilMissed };
 }
 
-describe("the inclusion deadline", () => {
+describe("the deadline for including a pending request in a batch", () => {
   it.each([
     { what: "empty batches", bytes: 100, accounts: 0, rank: 1, batches: 4 },
     { what: "batches of nine other accounts", bytes: 100, accounts: 9, rank: 1, batches: 4 },
     { what: "batches of more accounts than a priority batch holds", bytes: 100, accounts: 100, rank: 1, batches: 7 },
-    { what: "batches of nine accounts, behind its own backlog", bytes: 100, accounts: 9, rank: 20, batches: 10 },
+    {
+      what: "batches of nine accounts, for a request behind its own account's backlog",
+      bytes: 100,
+      accounts: 9,
+      rank: 20,
+      batches: 10,
+    },
     { what: "batches of two accounts, for a large request", bytes: 10_000, accounts: 2, rank: 1, batches: 25 },
   ])("is missed after $batches $what", ({ bytes, accounts, rank, batches }) => {
     expect(watching(bytes, rank).batchesUntilMissed(accounts)).toBe(batches);
   });
 
-  it("counts neither batches within the grace, nor those of an earlier leader", () => {
+  it("counts neither batches within the grace period nor those of an earlier leader", () => {
     const { inclusion, waiting } = watching(100);
     const decide = (fromUs: number): boolean => {
       for (let at = 1; at <= 10; at++) inclusion.passed(fromUs + at, null, []);
@@ -45,9 +51,9 @@ describe("the inclusion deadline", () => {
   });
 
   it.each([
-    ["a small request share one M", 100, 9 * T_US + 4 * T_US],
-    ["a large request each have M", 10_000, Number.POSITIVE_INFINITY],
-  ])("lets the batches that pass %s", (_, bytes, untilUs) => {
+    ["a small request share one transfer time allowance", 100, 9 * T_US + 4 * T_US],
+    ["a large request each have their own transfer time allowance", 10_000, Number.POSITIVE_INFINITY],
+  ])("lets the batches that skip %s", (_, bytes, untilUs) => {
     const { inclusion, waiting } = watching(bytes);
     inclusion.passed(9 * T_US, { fromUs: 0, untilUs: M_US }, [clientOf(1)]);
     const running = { fromUs: 9 * T_US, untilUs: 9 * T_US + M_US };

@@ -1,7 +1,7 @@
 import { describe, expect, it } from "vitest";
 import { LeaderTimeout } from "../../../../server/consensus/deadlines/leader-timeout.ts";
 
-/** "i": another regency is installed; "d": a decision. What T is after each, in units of the first. */
+/** Events: "i" installs a regency, "d" is a decision. Returns the timeout after each, as a multiple of the base timeout. */
 function timeouts(events: string): number[] {
   const timeout = new LeaderTimeout({ self: 0, requestTimeoutMs: 300, statusIntervalMs: 100 });
   return [...events].map((event) => {
@@ -11,20 +11,20 @@ function timeouts(events: string): number[] {
   });
 }
 
-describe("section 5, timer: T doubles with every regency that ends without a decision, and falls back after progress", () => {
-  it("T is the configured time at first, in microseconds", () => {
+describe("section 5: the leader timeout", () => {
+  it("starts at the configured request timeout", () => {
     expect(new LeaderTimeout({ self: 0, requestTimeoutMs: 300, statusIntervalMs: 100 }).timeoutUs).toBe(300_000);
   });
 
   const ROWS: readonly (readonly [string, string, readonly number[]])[] = [
-    ["the first leader to go costs nothing: what was before it counts as progress", "i", [1]],
-    ["useless regencies double it", "iiii", [1, 2, 4, 8]],
-    ["up to a cap", "iiiiiiiii", [1, 2, 4, 8, 16, 32, 32, 32, 32]],
-    ["a regency with a decision does not", "idid", [1, 1, 1, 1]],
-    ["each decision takes one step back", "iiiiddd", [1, 2, 4, 8, 4, 2, 1]],
-    ["never below the first", "ddd", [1, 1, 1]],
-    ["one decision long ago is no excuse for the next regency", "idiii", [1, 1, 1, 2, 4]],
-    ["after progress it doubles from where it had fallen to", "iiiidii", [1, 2, 4, 8, 4, 4, 8]],
+    ["does not grow at the first leader change", "i", [1]],
+    ["doubles with each regency that decides nothing", "iiii", [1, 2, 4, 8]],
+    ["is capped at 32 times the base timeout", "iiiiiiiii", [1, 2, 4, 8, 16, 32, 32, 32, 32]],
+    ["does not grow after a regency with a decision", "idid", [1, 1, 1, 1]],
+    ["halves with each decision", "iiiiddd", [1, 2, 4, 8, 4, 2, 1]],
+    ["never falls below the base timeout", "ddd", [1, 1, 1]],
+    ["doubles after a regency without a decision, even if the regency before had one", "idiii", [1, 1, 1, 2, 4]],
+    ["doubles from its reduced value after a decision", "iiiidii", [1, 2, 4, 8, 4, 4, 8]],
   ];
   for (const [rule, events, expected] of ROWS) {
     it(rule, () => {
@@ -32,7 +32,7 @@ describe("section 5, timer: T doubles with every regency that ends without a dec
     });
   }
 
-  it("who is silent has T as at first, until it is heard again; nobody is silent to itself", () => {
+  it("falls back to the base timeout for a silent peer until it is heard again, but never for the replica itself", () => {
     const timeout = new LeaderTimeout({ self: 0, requestTimeoutMs: 300, statusIntervalMs: 100 });
     for (let count = 0; count < 3; count++) timeout.installed();
     expect(timeout.timeoutOfUs(1, 1_000_000)).toBe(1_200_000);
@@ -46,7 +46,7 @@ describe("section 5, timer: T doubles with every regency that ends without a dec
     expect(timeout.timeoutOfUs(1, 2_700_000)).toBe(1_200_000);
   });
 
-  it("heartbeats that are rarer than T leave nobody silent", () => {
+  it("treats a peer as silent only after eight heartbeat intervals if heartbeats are slower than the timeout", () => {
     const timeout = new LeaderTimeout({ self: 0, requestTimeoutMs: 50, statusIntervalMs: 250 });
     for (let count = 0; count < 3; count++) timeout.installed();
     timeout.heard(1, 0);

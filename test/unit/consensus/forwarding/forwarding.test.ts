@@ -53,10 +53,10 @@ function replicaOf(id: number) {
 
 it.each<[string, Fields]>([
   ["a RESOLVE", { kind: "resolve", commands: [encodeResolve({ session: 1, sequence: 1 })] }],
-  ["a statement", { kind: "administer" }],
-  ["a request outside its window", { sequence: 1 + SESSION_WINDOW }],
-  ["a request of a session far ahead", { session: Number.MAX_SAFE_INTEGER }],
-])("%s is taken only from W members", (_, fields) => {
+  ["an administrative statement", { kind: "administer" }],
+  ["a request outside its session window", { sequence: 1 + SESSION_WINDOW }],
+  ["a request with a session number far in the future", { session: Number.MAX_SAFE_INTEGER }],
+])("%s is queued only after f+1 members have forwarded it", (_, fields) => {
   const { queue, forward } = replicaOf(0);
   forward(requestOf(1, fields), [3, 3]);
   expect(queue.pending).toBe(0);
@@ -65,9 +65,9 @@ it.each<[string, Fields]>([
 });
 
 it.each<[string, Fields]>([
-  ["a request", {}],
-  ["another payload with its sequence", { commands: [Uint8Array.of(2)] }],
-])("the backlog is passed when W members forward %s", (_, fields) => {
+  ["it", {}],
+  ["another payload with the same sequence number", { commands: [Uint8Array.of(2)] }],
+])("a queued request jumps the backlog when f+1 members forward %s", (_, fields) => {
   const { queue, send, forward } = replicaOf(0);
   for (const sequence of [1, 2, 3]) send(requestOf(sequence));
   forward(requestOf(2, fields), [3]);
@@ -75,7 +75,7 @@ it.each<[string, Fields]>([
   expect(queue.take({ ...ONE, requestsMax: 10 }).map(({ request }) => request.sequence)).toEqual([3, 1, 2]);
 });
 
-it("an urgent request exceeds its client's share only after a while", () => {
+it("an urgent request may exceed its client's share of a batch only after a waiting period", () => {
   const { queue, send, forward } = replicaOf(0);
   const large = requestOf(1, { commands: [new Uint8Array(500_000)] });
   forward(large, [1, 2]);
@@ -88,7 +88,7 @@ it("an urgent request exceeds its client's share only after a while", () => {
   expect(sizes).toEqual([[false], [true]]);
 });
 
-it("one member's forwards leave room for an urgent request", () => {
+it("requests forwarded by one member cannot use up the queue space for an urgent request", () => {
   const { queue, forward } = replicaOf(0);
   const large = { commands: [new Uint8Array(FORWARDED_BYTES_PER_CLIENT_MAX / 8)] };
   for (let sequence = 1; sequence <= 8; sequence++) forward(requestOf(sequence, large), [3]);
@@ -97,7 +97,7 @@ it("one member's forwards leave room for an urgent request", () => {
   expect(queue.take(ONE)[0]?.request.sequence).toBe(9);
 });
 
-it("a space report needs neither room nor other members", () => {
+it("a low-disk report forwarded by a single member is queued even if the client's queue is full", () => {
   const { queue, forward } = replicaOf(0);
   for (let session = 2; session < PENDING_PER_CLIENT_MAX + 5; session++) forward(requestOf(1, { session }), [3]);
   const report = encodeSpaceReport({ cluster: CLUSTER, client: CLIENT, sequence: 1, shortage: LOW_DISK });
@@ -105,7 +105,7 @@ it("a space report needs neither room nor other members", () => {
   expect(queue.pending).toBe(PENDING_PER_CLIENT_MAX + 1);
 });
 
-it("a signed request that W members forward replaces a barred copy", () => {
+it("a signed request that f+1 members forward replaces a blocked unsigned copy", () => {
   const { queue, send, forward } = replicaOf(0);
   send(requestOf(1));
   queue.mustSign(CLIENT);
@@ -113,7 +113,7 @@ it("a signed request that W members forward replaces a barred copy", () => {
   expect(queue.waiting).toBe(1);
 });
 
-it("the leader has T for an old request that others have only just forwarded", () => {
+it("the leader gets a full request timeout for an old request that other members have only just forwarded", () => {
   const { cluster, core, send, forward } = replicaOf(1);
   send(requestOf(1));
   cluster.tick(3 * T_US);
@@ -124,10 +124,10 @@ it("the leader has T for an old request that others have only just forwarded", (
   expect(core.state.wantedRegency).toBe(1);
 });
 
-describe("a late FORWARD of a request that leaves no trace in the state", () => {
+describe("a late FORWARD of an executed request that leaves no trace in the state", () => {
   const RESOLVE = requestOf(1, { kind: "resolve", commands: [encodeResolve({ session: 1, sequence: 1 })] });
 
-  it("does not add up with a FORWARD from before the decision", () => {
+  it("is not counted together with a FORWARD from before the decision", () => {
     const { cluster, forward, core, queue } = replicaOf(1);
     forward(RESOLVE, [2]);
     const leader = cluster.replicas[0] as SimulatedReplica;
@@ -152,7 +152,7 @@ describe("a late FORWARD of a request that leaves no trace in the state", () => 
   });
 });
 
-describe("a large request", () => {
+describe("forwarding a large request", () => {
   const LARGE = requestOf(1, { commands: [new Uint8Array(10_000)] });
   const about = { view: 0, regency: 0, digests: [LARGE.digest] };
   const ANNOUNCE = { type: "ANNOUNCE", ...about, decided: 0, echo: false } as const;
@@ -174,7 +174,7 @@ describe("a large request", () => {
     };
   }
 
-  it("is announced when it is late, and then sent once to a member that asks", () => {
+  it("announces its digest when it is overdue, and sends the body once to a member that asks", () => {
     const { send, at, hear } = watched(1);
     send(LARGE);
     expect(hear(0, FETCH)).toEqual([]);
@@ -182,7 +182,7 @@ describe("a large request", () => {
     expect([hear(0, FETCH), hear(0, FETCH)]).toEqual([["FORWARD to 0"], []]);
   });
 
-  it("becomes urgent by announcements, without being fetched", () => {
+  it("marks a queued request as urgent on announcements alone, without fetching it", () => {
     const { send, hear, queue } = watched(1);
     send(LARGE);
     expect([hear(2, ANNOUNCE), hear(3, ANNOUNCE)]).toEqual([[], []]);
@@ -192,7 +192,7 @@ describe("a large request", () => {
   it.each([
     ["the leader", 0, ["FETCH_REQUESTS to 2"]],
     ["no follower", 1, []],
-  ])("is requested from a second member by %s while the first one trickles", (_, id, second) => {
+  ])("lets %s fetch it from a second member while the first one sends slowly", (_, id, second) => {
     const { hear, at, step, forward, queue } = watched(id);
     expect([hear(3, ANNOUNCE), hear(2, ANNOUNCE)]).toEqual([["FETCH_REQUESTS to 3"], []]);
     step({ type: "progress", from: 3, progress: { type: "FORWARD", bytes: 1 } });
@@ -201,7 +201,7 @@ describe("a large request", () => {
     expect(new Set(queue.find(LARGE.key)?.holders.keys())).toEqual(new Set([2, 3]));
   });
 
-  it("is requested from a third member if the first body came too early and the second trickles", () => {
+  it("fetches it from a third member if the first copy came too early and the second arrives slowly", () => {
     const { hear, at, step, forward } = watched(0);
     const needsW = requestOf(1 + SESSION_WINDOW, { commands: LARGE.commands });
     const announce = { ...ANNOUNCE, digests: [needsW.digest] };
@@ -213,14 +213,14 @@ describe("a large request", () => {
     expect(at(T_US / 4)).toEqual(["FETCH_REQUESTS to 3", "FETCH_REQUESTS to 2"]);
   });
 
-  it("is fetched from the leader only if that is cautious", () => {
+  it("fetches it from the leader only if the leader is in cautious mode", () => {
     const { hear, at } = watched(1);
     expect(hear(0, ANNOUNCE)).toEqual([]);
     hear(0, { type: "ASK", view: 0, regency: 0 });
     expect(at(T_US / 4)).toEqual(["FETCH_REQUESTS to 0"]);
   });
 
-  it("is echoed by digest once it is decided, and an echo gets no answer", () => {
+  it("echoes the digest of a decided request, and does not answer an echo", () => {
     const { cluster, send, hear, core } = watched(0);
     send(LARGE);
     cluster.settle();

@@ -1,6 +1,6 @@
 /**
- * No client stops others, whatever it proves to whom (protocol section 4, "Vouching" and "Cautious mode"). T is 1 s, and a
- * message, a write and a check take 2 ms each.
+ * A client cannot block others, whichever replicas can authenticate it (protocol section 4, "Vouching" and "Cautious
+ * mode"). The request timeout is 1 s; a message, a disk write and a signature check take 2 ms each.
  */
 import { describe, expect, it } from "vitest";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
@@ -14,12 +14,12 @@ function run(options: OddOptions): OddResult {
   return new OddClients(options).run();
 }
 
-/** So many replicas from this one on, of n. */
+/** `count` consecutive replica ids from `at`, modulo n. */
 function around(at: number, count: number, n: number): number[] {
   return Array.from({ length: count }, (_, step) => (at + step) % n);
 }
 
-describe("a client that proves itself to some replicas only", () => {
+describe("a faulty client whose requests only some replicas can authenticate", () => {
   it.each([
     [4, 1],
     [4, 2],
@@ -28,19 +28,22 @@ describe("a client that proves itself to some replicas only", () => {
     [7, 2],
     [7, 3],
     [7, 5],
-  ])("n = %i, %i can check each request: one change of leader at most, and nobody waits longer", (n, checkers) => {
-    const { unanswered, unproven, slowestMs, regency } = run({
-      n,
-      seconds: 8,
-      everyMs: 500,
-      checkable: (at) => around(at, checkers, n),
-    });
-    expect([unanswered, unproven]).toEqual([0, 0]);
-    expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
-    expect(regency).toBeLessThanOrEqual(1);
-  });
+  ])(
+    "n = %i, %i can authenticate each request: causes at most one leader change and no longer delay",
+    (n, checkers) => {
+      const { unanswered, unproven, slowestMs, regency } = run({
+        n,
+        seconds: 8,
+        everyMs: 500,
+        checkable: (at) => around(at, checkers, n),
+      });
+      expect([unanswered, unproven]).toEqual([0, 0]);
+      expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
+      expect(regency).toBeLessThanOrEqual(1);
+    },
+  );
 
-  it("a batch of which nobody can check everything, but W everything in turn, changes no leader", () => {
+  it("causes no leader change if each request in a batch has f+1 verifiers, though no follower can verify all", () => {
     // Each of the three followers lacks another one of the requests that the leader puts into one batch.
     const checkable = (_at: number, odd: number): number[] => [0, 1, 2, 3].filter((id) => id !== (odd % 3) + 1);
     const { unanswered, slowestMs, regency } = run({ seconds: 6, everyMs: 500, burst: 3, targets: [0], checkable });
@@ -48,7 +51,7 @@ describe("a client that proves itself to some replicas only", () => {
     expect(slowestMs).toBeLessThan(100);
   });
 
-  it("another payload of the same sequence at each replica, or at the leader alone, changes no leader", () => {
+  it("causes no leader change by sending replicas different payloads with the same sequence number", () => {
     for (const payloads of ["different", "leader-differs"] as const) {
       const { unanswered, slowestMs, regency } = run({ seconds: 4, everyMs: 500, payloads });
       expect([unanswered, regency]).toEqual([0, 0]);
@@ -56,7 +59,7 @@ describe("a client that proves itself to some replicas only", () => {
     }
   });
 
-  it("the same while replicas are cautious: no second change of leader", () => {
+  it("causes no second leader change by sending different payloads in cautious mode", () => {
     for (const payloads of ["different", "leader-differs"] as const) {
       const options = { seconds: 12, everyMs: 500, payloads, cautiousFirst: true };
       const { unanswered, slowestMs, regency, suspicions } = run(options);
@@ -69,40 +72,40 @@ describe("a client that proves itself to some replicas only", () => {
   it.each([
     ["a follower", [3], 2 * T_MS],
     ["the next leader", [1], 2 * T_MS],
-  ])("%s is dead meanwhile: the others stay cautious", (_who, dead, mostMs) => {
+  ])("causes at most two leader changes while %s is down", (_who, dead, mostMs) => {
     const { unanswered, slowestMs, regency } = run({ seconds: 10, everyMs: 500, dead });
     expect(unanswered).toBe(0);
     expect(slowestMs).toBeLessThan(mostMs);
     expect(regency).toBeLessThanOrEqual(2);
   });
 
-  it("one member of the first release, which knows neither ASK nor HAVE, changes nothing", () => {
+  it("causes only one leader change if a member runs the first release, without ASK and HAVE", () => {
     const { unanswered, slowestMs, regency } = run({ seconds: 8, everyMs: 500, firstRelease: [3] });
     expect([unanswered, regency]).toEqual([0, 1]);
     expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
   });
 
-  it("where leaders take turns, too, though each of them has such requests", () => {
+  it("causes only one leader change with rotating leaders", () => {
     const { unanswered, slowestMs, regency } = run({ seconds: 8, everyMs: 500, rotation: 4 });
     expect([unanswered, regency]).toEqual([0, 1]);
     expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
   });
 
-  it("a leader that clients deceived is not on probation", () => {
+  it("does not get the deceived leader put on probation", () => {
     const world = new OddClients({ seconds: 4, everyMs: 500, rotation: 40 });
     expect(world.run().suspicions).toContain("REQUEST_UNPROVEN");
     expect(world.correct.map(({ core }) => core.state.onProbation)).toEqual([[], [], [], []]);
   });
 
-  it("without such clients no ASK and no HAVE is sent", () => {
+  it("no ASK or HAVE message is sent as long as there is no such client", () => {
     const { messages, slowestMs } = run({ seconds: 4, everyMs: 100_000, targets: [] });
     expect([messages.get("ASK"), messages.get("HAVE")]).toEqual([undefined, undefined]);
     expect(slowestMs).toBeLessThan(20);
   });
 });
 
-describe("caution", () => {
-  it("ends after ten minutes, and begins again when such clients come back", () => {
+describe("cautious mode", () => {
+  it("ends after ten minutes, and starts again when partially authenticated requests return", () => {
     const world = new OddClients({ seconds: 5, everyMs: 500 });
     expect(world.run().regency).toBe(1);
     expect(world.correct.map(({ core }) => core.queue.cautious)).toEqual([true, true, true, true]);
@@ -114,11 +117,11 @@ describe("caution", () => {
   });
 });
 
-describe("with liars beside them", () => {
+describe("a faulty client combined with Byzantine replicas", () => {
   it.each([
-    ["leads next and proposes nothing", 4, [1]],
-    ["leads next, and so does the one after it", 7, [1, 2]],
-  ])("a liar %s: a change more for each", (_how, n, liars) => {
+    ["the next leader proposes nothing", 4, [1]],
+    ["the next two leaders propose nothing", 7, [1, 2]],
+  ])("if %s, each faulty leader costs at most one more leader change", (_how, n, liars) => {
     const liar = ({ from, message, leader }: Lie): readonly Message[] =>
       from === leader && (message.type === "PROPOSE" || message.type === "SYNC") ? [] : [message];
     const { unanswered, slowestMs, regency } = run({ n, seconds: 14, everyMs: 500, liars, liar });
@@ -127,23 +130,23 @@ describe("with liars beside them", () => {
     expect(regency).toBeLessThanOrEqual(1 + liars.length);
   });
 
-  it("one that never answers an ASK does not keep the others from being cautious", () => {
+  it("a replica that never answers an ASK does not disable cautious mode for the others", () => {
     const liar = ({ message }: Lie): readonly Message[] => (message.type === "HAVE" ? [] : [message]);
     const { unanswered, slowestMs, regency } = run({ seconds: 8, everyMs: 500, liars: [3], liar });
     expect([unanswered, regency]).toEqual([0, 1]);
     expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
   });
 
-  it("one that asks all the time gets a bounded number of answers", () => {
+  it("a replica that floods ASKs gets a bounded number of answers", () => {
     const ask: Message = { type: "ASK", view: 0, regency: 0 };
     const liar = ({ message }: Lie): readonly Message[] => [message, ...Array.from({ length: 20 }, () => ask)];
     const { messages, sent } = run({ seconds: 4, everyMs: 100_000, targets: [], liars: [3], liar });
-    // From each of three: one for each of 40 pauses a second, and for each proposal, which begins and ends.
+    // Each of the three correct replicas answers at most 40 times a second, and at the start and end of each proposal.
     expect(messages.get("HAVE")).toBeLessThan(3 * (4 * 40 + 2 * sent));
     expect(messages.get("HAVE")).toBeGreaterThan(3 * 4);
   });
 
-  /** Two of seven say to the leader alone that they have what only it can check, and do not vote for it. */
+  /** Tells only the leader that it has the faulty client's requests, and does not vote. */
   function vouchToTheLeader({ to, message, leader, odd }: Lie): readonly Message[] {
     if (message.type === "WRITE" || message.type === "ACCEPT" || message.type === "FORWARD") return [];
     if (message.type !== "HAVE") return [message];
@@ -151,7 +154,7 @@ describe("with liars beside them", () => {
   }
 
   it.each([1, 2, 3])(
-    "two that vouch to the leader for what %i can check, and do not vote, gain nothing",
+    "two replicas that vouch falsely to the leader and never vote cause at most one leader change (%i can authenticate)",
     (checkers) => {
       const checkable = (at: number): number[] => around(at, checkers, 7);
       const { unanswered, slowestMs, regency } = run({
@@ -169,19 +172,22 @@ describe("with liars beside them", () => {
   );
 });
 
-describe("requests that are parked", () => {
+describe("a flood of requests that too few replicas can authenticate", () => {
   it.each([
     ["followers", 300, [1, 2, 3]],
     ["the leader", 300, [0]],
-  ])("at %s, %i a second: honest clients are served, and hear no BUSY after 3 s", (_where, perSecond, targets) => {
-    const { unanswered, busyLater, slowestMs } = run({
-      seconds: 12,
-      quietAtLast: 0,
-      everyMs: 10,
-      burst: perSecond / 100,
-      targets,
-    });
-    expect([unanswered, busyLater]).toEqual([0, 0]);
-    expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
-  });
+  ])(
+    "sent to %s at %i per second does not starve correct clients, which get no BUSY after 3 s",
+    (_where, perSecond, targets) => {
+      const { unanswered, busyLater, slowestMs } = run({
+        seconds: 12,
+        quietAtLast: 0,
+        everyMs: 10,
+        burst: perSecond / 100,
+        targets,
+      });
+      expect([unanswered, busyLater]).toEqual([0, 0]);
+      expect(slowestMs).toBeLessThan(ONE_CHANGE_MS);
+    },
+  );
 });

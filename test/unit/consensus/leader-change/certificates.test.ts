@@ -3,7 +3,7 @@ import { writeStatement } from "../../../../protocol/ordering/messages.ts";
 import { CoreCluster } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
 
-/** Writes with a bad signature whose journal records could outlive their verification. */
+/** Replica 1 sends WRITEs with bad signatures, which others may journal before the verification finishes. */
 function clusterWithForger(seed: number): CoreCluster {
   return new CoreCluster({
     n: 4,
@@ -13,7 +13,7 @@ function clusterWithForger(seed: number): CoreCluster {
   });
 }
 
-it("4.3: no certificate stays in a journal that does not verify, whenever its verification ends", () => {
+it("4.3: no invalid certificate stays in a journal, however late its verification finishes", () => {
   let certificates = 0;
   for (let seed = 1; seed <= 60; seed++) {
     const cluster = clusterWithForger(seed);

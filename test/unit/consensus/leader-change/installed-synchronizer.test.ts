@@ -37,8 +37,8 @@ function installed(answer: Answer = (_, message) => [message]) {
   return { cluster, carried, asked, digest };
 }
 
-describe("5: a synchronizer that never had the selected batch, which it has decided", () => {
-  it("fetches it and goes on in its own regency", () => {
+describe("5: a new leader that was restored from a checkpoint and lacks the batch for its SYNC", () => {
+  it("fetches the batch and completes the leader change", () => {
     const { cluster, carried, asked } = installed();
     cluster.settle(120);
     expect(carried[0]).toBe("1 r1");
@@ -46,7 +46,7 @@ describe("5: a synchronizer that never had the selected batch, which it has deci
     expect(cluster.heights().slice(1)).toEqual([2, 2, 2]);
   });
 
-  it("takes no other batch, whatever is said to lie below it, and asks the next", () => {
+  it("rejects a modified batch and asks the next peer", () => {
     let lies = 0;
     const { cluster, carried, asked } = installed((from, message) => {
       if (lies > 0) return [message];

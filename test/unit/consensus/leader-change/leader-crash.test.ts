@@ -15,7 +15,7 @@ function follower() {
   return { crash: new LeaderCrash(context as unknown as CoreContext, ordering), ordering, probed, reasons };
 }
 
-it("probes a member without a link once, when it has to act", () => {
+it("probes a disconnected member once, when it becomes the leader, and suspects it on a refused connection", () => {
   const { crash, ordering, probed, reasons } = follower();
   crash.disconnected(1);
   crash.refused(1);
@@ -28,7 +28,7 @@ it("probes a member without a link once, when it has to act", () => {
   expect([probed, reasons]).toEqual([[1], ["LEADER_DOWN"]]);
 });
 
-it("ignores a refusal once the leader has a link again", () => {
+it("ignores a refused connection once the leader has reconnected", () => {
   const { crash, reasons } = follower();
   crash.disconnected(0);
   crash.connected(0);
@@ -36,7 +36,7 @@ it("ignores a refusal once the leader has a link again", () => {
   expect(reasons).toEqual([]);
 });
 
-it("ignores a refusal while the view is ending", () => {
+it("ignores a refused connection to the leader while the view is ending", () => {
   const { crash, ordering, reasons } = follower();
   crash.disconnected(0);
   ordering.ending = true;

@@ -32,13 +32,13 @@ function follower() {
   return { context, move, says, decide, execute };
 }
 
-test("it asks for the next regency of the chosen member, unless that leads", () => {
+test("a MOVE requests the next regency that the target member leads, unless it already leads", () => {
   const { decide, execute } = follower();
   decide(PROPOSED);
   expect([0, 1, 2, 3].map(execute)).toEqual([8, 9, null, 7]);
 });
 
-test("a MOVE from the journal, from a SYNC or a log, or from an earlier regency has no effect", () => {
+test("a MOVE that is replayed, learned in a SYNC or by catch-up, or from an earlier regency has no effect", () => {
   const { move, decide, execute } = follower();
   expect(execute(0)).toBeNull();
   decide(null);
@@ -48,7 +48,7 @@ test("a MOVE from the journal, from a SYNC or a log, or from an earlier regency 
   expect(execute(0)).toBeNull();
 });
 
-test("it does not ask for a member that is far behind or silent", () => {
+test("a MOVE to a member that is far behind or silent is ignored", () => {
   const { context, says, decide, execute } = follower();
   decide(PROPOSED);
   says(0, 4_000);

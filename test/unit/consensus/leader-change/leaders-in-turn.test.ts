@@ -1,4 +1,4 @@
-/** Leaders in turn (protocol section 5) in clusters of real cores; step by step in scenario/turns-*.txt. */
+/** Rotating leaders (protocol section 5) in clusters of real cores. scenario/turns-*.txt show them step by step. */
 
 import { describe, expect, it } from "vitest";
 import { isRejection } from "../../../../protocol/base/errors.ts";
@@ -22,14 +22,14 @@ function replica(cluster: CoreCluster, id: number): SimulatedReplica {
   return cluster.replicas[id] as SimulatedReplica;
 }
 
-describe("section 5, leaders in turn", () => {
+describe("section 5, rotating leaders", () => {
   it.each([
     [4, 1],
     [4, 2],
     [4, 5],
     [7, 1],
     [7, 3],
-  ])("n = %i, K = %i: every instance is proposed by the leader of its regency alone", (n, rotation) => {
+  ])("n = %i, turns of %i instances: only the scheduled leader proposes each instance", (n, rotation) => {
     const proposers = new Map<string, Set<number>>();
     const cluster: CoreCluster = new CoreCluster({
       n,
@@ -57,7 +57,7 @@ describe("section 5, leaders in turn", () => {
     expect(cluster.misbehaviour).toEqual([]);
   });
 
-  it("with f members dead everything is executed, and their turns cost an eighth of a timeout once they are known", () => {
+  it("a crashed member's turn costs the full timeout once, and much less when it is on probation", () => {
     const cluster = new CoreCluster({ n: 4, rotation: 1, seed: 7, requestTimeoutMs: 1_000 });
     cluster.crash(2);
     const waits: number[] = [];
@@ -70,18 +70,18 @@ describe("section 5, leaders in turn", () => {
     }
     expect(replica(cluster, 0).core.state.onProbation).toEqual([2]);
     expect(replica(cluster, 0).core.state.regency).toBeGreaterThan(4);
-    expect(waits.filter((waitUs) => waitUs > 1_500_000).length, "full patience").toBe(1);
+    expect(waits.filter((waitUs) => waitUs > 1_500_000).length, "waits for the full timeout").toBe(1);
     expect(Math.max(...waits.slice(12))).toBeLessThan(750_000);
   });
 
-  it("a STOP that a leader said before its turn came is joined when it repeats it and nothing is proposed", () => {
+  it("a leader's STOP is ignored before its turn, and joined when repeated in its turn", () => {
     const cluster = new CoreCluster({ n: 4, rotation: 1, seed: 1 });
     const { core } = replica(cluster, 0);
     const stop: Message = { type: "STOP", view: 0, regency: 1, named: [] };
     const hear = (from: number): void => cluster.receive(replica(cluster, 0), from, stop);
     const resigning = leaderOf(cluster.view, 0, 3);
     hear(resigning);
-    expect(core.state.wantedRegency, "not its turn, nor the next").toBe(0);
+    expect(core.state.wantedRegency, "it leads neither this turn nor the next").toBe(0);
     while (core.lastDecided < 2) {
       cluster.request();
       cluster.settle(20);
@@ -92,7 +92,7 @@ describe("section 5, leaders in turn", () => {
     expect(core.state.wantedRegency).toBe(1);
   });
 
-  it("a request that W forward is taken only with a signature: whoever takes it may have to propose it", () => {
+  it("a request that f+1 members forward is queued only with a signature, since any member may propose it", () => {
     const cluster = new CoreCluster({ n: 4, rotation: 1, seed: 1, authentic: () => false });
     const { bytes, key } = cluster.request({ to: [] });
     const hear = (from: number, envelope: Uint8Array): void => {
@@ -108,7 +108,7 @@ describe("section 5, leaders in turn", () => {
     expect(envelope && !isRejection(envelope) && envelope.authenticator.type).toBe("signature");
   });
 
-  it("a proposal without a signature is refused, though W others have the request", () => {
+  it("a proposal with an unsigned request is rejected, although f+1 other members have the request", () => {
     const cluster = new CoreCluster({ n: 4, rotation: 1, seed: 1, authentic: (id) => id !== 3 });
     const leader = leaderOf(cluster.view, 0, 1);
     const { bytes } = cluster.request({ to: [leader] });
@@ -120,7 +120,7 @@ describe("section 5, leaders in turn", () => {
     expect(cluster.misbehaviour).toContainEqual({ at: 3, replica: leader, code: "PROPOSE_UNSIGNED" });
   });
 
-  it("an empty batch that was wanted is not proposed in one's own turn after somebody else's passed an instance", () => {
+  it("a requested empty batch is not proposed once another leader's batch has been decided", () => {
     const options = {
       batchRequestsMax: 1,
       batchBytesMax: 1_000,
@@ -141,6 +141,6 @@ describe("section 5, leaders in turn", () => {
     batching.take({ instance: 1, timestampMs: 1 }, 1, LEVEL_NEWEST);
     batching.wantEmpty();
     batching.decided([], 2);
-    expect(batching.due(2, 2, LEVEL_NEWEST), "wanted while our own was under way").toBe(0);
+    expect(batching.due(2, 2, LEVEL_NEWEST), "requested while the replica's own batch was in flight").toBe(0);
   });
 });

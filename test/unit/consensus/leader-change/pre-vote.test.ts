@@ -50,7 +50,7 @@ function member(options: { n: number; mode?: Mode; self?: number; released?: rea
   };
 }
 
-describe("a follower's suspicion", () => {
+describe("a follower's suspicion of the leader (pre-vote)", () => {
   it.each([
     { n: 2, others: 0 },
     { n: 3, others: 1 },
@@ -76,7 +76,7 @@ describe("a follower's suspicion", () => {
     expect(stopped()).toBe(false);
   });
 
-  it("is not supported by a SUSPECT that has expired, is repeated, or is of another regency", () => {
+  it("gets no support from a SUSPECT that is expired, duplicated or from another regency", () => {
     const { preVote, pass, hear, stopped } = member({ n: 5 });
     hear(2);
     pass(1_000);
@@ -86,7 +86,7 @@ describe("a follower's suspicion", () => {
     expect(stopped()).toBe(false);
   });
 
-  it("is not held against the next leader", () => {
+  it("does not carry over to the next leader", () => {
     const { preVote, regency, hear, stopped } = member({ n: 3 });
     hear(2);
     regency.number++;
@@ -95,7 +95,7 @@ describe("a follower's suspicion", () => {
     expect(stopped()).toBe(false);
   });
 
-  it("is supported by a connected follower of an earlier release, but not by such a leader", () => {
+  it("counts a connected follower on an older release as support, but not a leader on an older release", () => {
     const stops = [[2], [0]].map((released) => {
       const { preVote, stopped } = member({ n: 3, released });
       preVote.suspect("REQUEST_OVERDUE");
@@ -104,7 +104,7 @@ describe("a follower's suspicion", () => {
     expect(stops).toEqual([true, false]);
   });
 
-  it("is shared by a member that has not heard the leader for 2 T, which suspects nothing by itself", () => {
+  it("is joined by a member that has not heard from the leader for two timeouts, but never started by it", () => {
     const { pass, hear, stopped, sent, effects } = member({ n: 3 });
     pass(1_900, () => hear(2));
     expect([stopped(), sent]).toEqual([false, []]);

@@ -4,7 +4,7 @@ import { VotesChecker } from "../../../simulation/checkers/votes.ts";
 import { CoreCluster } from "../../../simulation/core-cluster.ts";
 import { fastCrypto } from "../../../simulation/fast-crypto.ts";
 
-/** Everything that waits is done but what is said here: messages of these types are lost, or no journal completes. */
+/** Completes all pending work, except that messages of type `lost` are dropped and journal writes may be held. */
 function work(cluster: CoreCluster, options: { lost?: MessageType; journals?: boolean }): void {
   const { lost, journals = true } = options;
   const deliver = (): void => {
@@ -26,7 +26,7 @@ function work(cluster: CoreCluster, options: { lost?: MessageType; journals?: bo
   deliver();
 }
 
-it("section 4, restart rules: no SYNC leaves before the clean-stop record is erased; a crash would forget it", () => {
+it("section 4: a restarted replica sends no SYNC until its clean-stop record is erased from disk", () => {
   const syncs: string[] = [];
   const cluster = new CoreCluster({
     n: 4,

@@ -14,7 +14,7 @@ function stopsOf(arrivals: readonly (readonly [number, number])[]): Stops {
   return stops;
 }
 
-describe("section 5: a STOP for a higher regency counts for all below", () => {
+describe("section 5: counting STOP votes for a leader change", () => {
   const { weakQuorum, quorum } = coreView(4);
   const ROWS: readonly {
     readonly rule: string;
@@ -22,10 +22,10 @@ describe("section 5: a STOP for a higher regency counts for all below", () => {
     readonly joined: number;
     readonly installed: number;
   }[] = [
-    { rule: "nobody asks", arrivals: [], joined: 0, installed: 0 },
-    { rule: "one alone moves nobody, however high", arrivals: [[3, 99]], joined: 0, installed: 0 },
+    { rule: "joins and installs no regency without STOPs", arrivals: [], joined: 0, installed: 0 },
+    { rule: "ignores a single member's STOP, however high its regency", arrivals: [[3, 99]], joined: 0, installed: 0 },
     {
-      rule: "W are joined",
+      rule: "joins a regency that f+1 members request",
       arrivals: [
         [0, 1],
         [1, 1],
@@ -34,7 +34,7 @@ describe("section 5: a STOP for a higher regency counts for all below", () => {
       installed: 0,
     },
     {
-      rule: "Q install",
+      rule: "installs a regency that a quorum requests",
       arrivals: [
         [0, 1],
         [1, 1],
@@ -44,7 +44,7 @@ describe("section 5: a STOP for a higher regency counts for all below", () => {
       installed: 1,
     },
     {
-      rule: "the highest that W ask for is joined",
+      rule: "joins the highest regency that f+1 members have reached",
       arrivals: [
         [0, 1],
         [1, 4],
@@ -54,7 +54,7 @@ describe("section 5: a STOP for a higher regency counts for all below", () => {
       installed: 1,
     },
     {
-      rule: "a liar's high STOP counts for the low one",
+      rule: "counts a STOP for a high regency toward a lower one",
       arrivals: [
         [3, 99],
         [1, 2],
@@ -63,7 +63,7 @@ describe("section 5: a STOP for a higher regency counts for all below", () => {
       installed: 0,
     },
     {
-      rule: "and lifts nobody above the others",
+      rule: "does not let one high STOP raise the regency above what the other members request",
       arrivals: [
         [3, 99],
         [1, 2],
@@ -73,7 +73,7 @@ describe("section 5: a STOP for a higher regency counts for all below", () => {
       installed: 2,
     },
     {
-      rule: "the newest of each counts once",
+      rule: "counts several STOPs from one member once",
       arrivals: [
         [1, 1],
         [1, 2],
@@ -83,7 +83,7 @@ describe("section 5: a STOP for a higher regency counts for all below", () => {
       installed: 0,
     },
     {
-      rule: "a late low STOP takes nothing back",
+      rule: "does not let a late, lower STOP replace a member's higher one",
       arrivals: [
         [1, 3],
         [2, 3],
@@ -93,7 +93,7 @@ describe("section 5: a STOP for a higher regency counts for all below", () => {
       installed: 0,
     },
     {
-      rule: "order does not matter",
+      rule: "gives the same result for STOPs that arrive out of order",
       arrivals: [
         [2, 9],
         [0, 1],
@@ -112,7 +112,7 @@ describe("section 5: a STOP for a higher regency counts for all below", () => {
     });
   }
 
-  it("asking for as much again is nothing new", () => {
+  it("ignores a member's STOP unless its regency is higher than that of its previous one", () => {
     const stops = new Stops();
     expect(stops.add(1, { regency: 2, named: [] })).toBe(true);
     expect(stops.add(1, { regency: 2, named: [alice] })).toBe(false);
@@ -124,8 +124,8 @@ describe("section 5: a STOP for a higher regency counts for all below", () => {
   });
 });
 
-describe("section 4.2: a client named by W STOPs must sign", () => {
-  it("each member has one voice for a client, and its newest STOP is what it says", () => {
+describe("section 4.2: a client named in f+1 STOPs must sign its requests", () => {
+  it("counts each member once per client, using only its newest STOP", () => {
     const stops = new Stops();
     stops.add(0, { regency: 1, named: [bob, bob, alice] });
     expect(stops.namedBy(2)).toEqual([]);

@@ -36,12 +36,12 @@ function proposing(timestampOf: (proposed: number) => number) {
 
 describe("agreed time (section 4)", () => {
   for (const mode of ["bft", "cft"] as const) {
-    it(`${mode}: clocks that are set back by an hour everywhere stop nothing; agreed time goes on at half speed`, () => {
+    it(`${mode}: advances at half speed, without a leader change, after all clocks are set back by an hour`, () => {
       const cluster = new CoreCluster({ n: mode === "bft" ? 4 : 3, mode, seed: 1 });
       setClocks(cluster, () => HOUR_MS);
       serve(cluster, 2);
       setClocks(cluster, () => 0);
-      // Until each of them has heard that the clocks of the others are set back, too.
+      // Until every replica has heard that the other clocks were set back too.
       serve(cluster, 50);
       const [fromUs, fromMs] = [cluster.nowUs, lastTimeMs(cluster)];
       serve(cluster, 200);
@@ -54,7 +54,7 @@ describe("agreed time (section 4)", () => {
       expect(share).toBeLessThanOrEqual(0.5);
     });
 
-    it(`${mode}: agreed time follows the clocks again when they have caught up`, () => {
+    it(`${mode}: follows the clocks again once they have caught up`, () => {
       const cluster = new CoreCluster({ n: mode === "bft" ? 4 : 3, mode, seed: 2 });
       setClocks(cluster, () => 10_000);
       serve(cluster, 1);
@@ -64,7 +64,7 @@ describe("agreed time (section 4)", () => {
       expect(lastTimeMs(cluster)).toBeLessThanOrEqual(cluster.nowUs / 1_000);
     });
 
-    it(`${mode}: all restart while agreed time is ahead, some later than others`, () => {
+    it(`${mode}: does not block ordering after a staggered restart while it is ahead of the clocks`, () => {
       const cluster = new CoreCluster({ n: mode === "bft" ? 4 : 3, mode, seed: 3 });
       setClocks(cluster, () => HOUR_MS);
       serve(cluster, 3);
@@ -80,7 +80,7 @@ describe("agreed time (section 4)", () => {
     });
   }
 
-  it("a leader that proposes the latest time voters allow gains no more by many batches", () => {
+  it("stays within its rate limit when a leader proposes the latest allowed timestamp in every batch", () => {
     const latest = { ms: 0 };
     const cluster = new CoreCluster({ n: 4, seed: 4, liar: proposing((honest) => Math.max(honest, latest.ms)) });
     setClocks(cluster, () => HOUR_MS);
@@ -88,7 +88,7 @@ describe("agreed time (section 4)", () => {
     setClocks(cluster, () => 0);
     const [fromUs, fromMs] = [cluster.nowUs, lastTimeMs(cluster)];
     for (let index = 0; index < 300; index++) {
-      // As if it knew their limits: three quarters of the time that passed, on top of what was left to the clocks.
+      // The voters' limit: the allowed drift, plus three quarters of the elapsed time.
       latest.ms = Math.floor(fromMs + 5_000 + ((cluster.nowUs - fromUs) / 1_000) * 0.75);
       serve(cluster, 1);
     }
@@ -97,7 +97,7 @@ describe("agreed time (section 4)", () => {
     expect(lastTimeMs(cluster) - fromMs).toBeLessThanOrEqual(5_000 + passedMs * 0.75);
   });
 
-  it("a leader that adds a second to every batch is held", () => {
+  it("stays within its rate limit when a leader adds 6 s to each timestamp, because followers withhold votes", () => {
     let lies = false;
     const liar = proposing((honest) => honest + (lies ? 6_000 : 0));
     const cluster = new CoreCluster({ n: 4, seed: 5, liar });
@@ -112,7 +112,7 @@ describe("agreed time (section 4)", () => {
     expect(lastTimeMs(cluster) - fromMs).toBeLessThanOrEqual(5_000 + ((cluster.nowUs - fromUs) / 1_000) * 0.75);
   });
 
-  it("a batch proposed while the clocks were ahead, and received after they were set back, does not move agreed time", () => {
+  it("is not advanced by a batch proposed while the clocks were ahead and received after their correction", () => {
     const cluster = new CoreCluster({ n: 4, seed: 6 });
     serve(cluster, 1);
     setClocks(cluster, () => HOUR_MS);
@@ -126,7 +126,7 @@ describe("agreed time (section 4)", () => {
   });
 });
 
-describe("a leader that lets agreed time stand still (section 4)", () => {
+describe("a leader that freezes the batch timestamp (section 4)", () => {
   /** Replica 0 proposes the time of the last batch again and again. */
   function standingStill(seed: number, tellsClock: boolean, level = 0): CoreCluster {
     let lastMs = 0;
@@ -145,7 +145,7 @@ describe("a leader that lets agreed time stand still (section 4)", () => {
     return cluster;
   }
 
-  it("is replaced, and agreed time goes on", () => {
+  it("is replaced, and agreed time advances again", () => {
     const cluster = standingStill(7, true);
     const fromMs = lastTimeMs(cluster);
     serve(cluster, 400);
@@ -153,33 +153,33 @@ describe("a leader that lets agreed time stand still (section 4)", () => {
     expect(lastTimeMs(cluster)).toBeGreaterThan(fromMs + 5_000);
   });
 
-  it("is replaced above the founding level, though it tells no clock", () => {
+  it("is replaced above level 0, even if it sends no CLOCK messages", () => {
     const cluster = standingStill(7, false, 1);
     serve(cluster, 400);
     expect(cluster.replicas[1]?.core.state.regency).toBeGreaterThan(0);
   });
 
-  it("is not replaced if it is of the first release, which does not know better", () => {
+  it("is tolerated at level 0 if it sends no CLOCK messages, like the first release", () => {
     const cluster = standingStill(8, false);
     serve(cluster, 400);
     expect(cluster.replicas[1]?.core.state.regency).toBe(0);
   });
 });
 
-describe("clocks that are wrong (section 4)", () => {
+describe("clock skew (section 4)", () => {
   const DAY_MS = 24 * HOUR_MS;
   const jumps: readonly (readonly [name: string, n: number, skewsMs: readonly number[]])[] = [
-    ["the leader's, ahead", 4, [DAY_MS, 0, 0, 0]],
-    ["the leader's, behind", 4, [-DAY_MS, 0, 0, 0]],
-    ["a follower's, ahead", 4, [0, DAY_MS, 0, 0]],
-    ["a follower's, behind", 4, [0, -DAY_MS, 0, 0]],
-    ["f of seven, both ways", 7, [DAY_MS, 0, -DAY_MS, 0, 0, 0, 0]],
-    ["half of them", 4, [DAY_MS, DAY_MS, 0, 0]],
-    ["each one another way", 4, [DAY_MS, -DAY_MS, HOUR_MS, 0]],
-    ["one of three in crash mode", 3, [DAY_MS, 0, 0]],
+    ["the leader's clock is a day ahead", 4, [DAY_MS, 0, 0, 0]],
+    ["the leader's clock is a day behind", 4, [-DAY_MS, 0, 0, 0]],
+    ["a follower's clock is a day ahead", 4, [0, DAY_MS, 0, 0]],
+    ["a follower's clock is a day behind", 4, [0, -DAY_MS, 0, 0]],
+    ["two of seven clocks are off in opposite directions", 7, [DAY_MS, 0, -DAY_MS, 0, 0, 0, 0]],
+    ["half of the clocks are a day ahead", 4, [DAY_MS, DAY_MS, 0, 0]],
+    ["all clocks differ", 4, [DAY_MS, -DAY_MS, HOUR_MS, 0]],
+    ["one of three clocks is a day ahead in crash mode", 3, [DAY_MS, 0, 0]],
   ];
   for (const [name, n, skewsMs] of jumps) {
-    it(`${name}: no write waits, and no leader is replaced`, () => {
+    it(`${name}: all requests are ordered without a leader change`, () => {
       const cluster = new CoreCluster({ n, seed: n, mode: n === 3 ? "cft" : "bft" });
       // So that no clock shows a time before 1970.
       const base = 10 * DAY_MS;
@@ -188,7 +188,7 @@ describe("clocks that are wrong (section 4)", () => {
       serve(cluster, 5);
       setClocks(cluster, (id) => base + (skewsMs[id] as number));
       serve(cluster, 60);
-      // The last one may have to wait for what the results before it cost.
+      // The last request may be delayed by the cost of earlier results.
       cluster.settle(40);
       expect(new Set(cluster.heights()).size).toBe(1);
       expect(cluster.replicas.map(({ core }) => core.queue.pending)).toEqual(cluster.replicas.map(() => 0));
@@ -196,7 +196,7 @@ describe("clocks that are wrong (section 4)", () => {
     });
   }
 
-  it("at most f of them do not move agreed time", () => {
+  it("a single wrong clock is corrected and does not move agreed time", () => {
     const cluster = new CoreCluster({ n: 4, seed: 9 });
     setClocks(cluster, (id) => (id === 0 ? HOUR_MS : 0));
     cluster.settle(40);
@@ -206,7 +206,7 @@ describe("clocks that are wrong (section 4)", () => {
   });
 });
 
-describe("Clocks", () => {
+describe("clock correction from peers' clocks", () => {
   const clocks = (told: readonly number[], witnesses = 3) => {
     const each = new Clocks({ view: { witnesses }, toleranceMs: 2_500 });
     told.forEach((wallMs, index) => {
@@ -215,24 +215,24 @@ describe("Clocks", () => {
     return each;
   };
 
-  it("the median counts, whatever f members say", () => {
+  it("uses the median, so f members cannot skew it", () => {
     expect(clocks([0, 0, 9e15]).correctionMs(HOUR_MS, 0)).toBe(-HOUR_MS);
     expect(clocks([0, 0, 0]).correctionMs(HOUR_MS, 0)).toBe(-HOUR_MS);
     expect(clocks([0, 9e15]).correctionMs(0, 0)).toBe(0);
   });
 
-  it("too few clocks say nothing, and a small difference is none", () => {
+  it("makes no correction with too few clocks or a small difference", () => {
     expect(clocks([0]).correctionMs(HOUR_MS, 0)).toBe(0);
     expect(clocks([2_000, 2_500, 2_500]).correctionMs(0, 0)).toBe(0);
   });
 
-  it("clocks run on between two words, and count no more when nobody tells them", () => {
+  it("extrapolates a peer's clock between reports, and discards it when reports stop", () => {
     const each = clocks([HOUR_MS, HOUR_MS, HOUR_MS]);
     expect(each.correctionMs(9_000, 9_000_000)).toBe(HOUR_MS);
     expect(each.correctionMs(11_000, 11_000_000)).toBe(0);
   });
 
-  it("one message that was under way for long does not make a clock late", () => {
+  it("is not skewed by a single delayed clock report", () => {
     const each = clocks([0, 0, 0]);
     for (const replica of [1, 2, 3]) each.heard(replica, 1_000, 9_000_000);
     expect(each.correctionMs(9_000, 9_000_000)).toBe(0);
@@ -253,7 +253,7 @@ describe("AgreedTime", () => {
     return { context, time, pass };
   }
 
-  it("a pause of an hour saves up a step of one second for the leader and of five for voters", () => {
+  it("after an idle hour, lets the leader advance by one second and voters accept five", () => {
     const { time, pass } = at(10 * HOUR_MS);
     time.next();
     pass(HOUR_MS);
@@ -262,7 +262,7 @@ describe("AgreedTime", () => {
     expect(time.allows(10 * HOUR_MS + 5_001, AT)).toBe(false);
   });
 
-  it("thousands of batches a second move agreed time by half of the time that passed", () => {
+  it("advances by half of the elapsed time while ahead of the clock, even at 4,000 batches a second", () => {
     const { time, pass } = at(HOUR_MS);
     time.next();
     for (let index = 0; index < 40_000; index++) {
@@ -272,7 +272,7 @@ describe("AgreedTime", () => {
     expect(time.next() - HOUR_MS).toBe(5_000);
   });
 
-  it("what others decided beyond the limit here gives no room for more", () => {
+  it("allows no further advance after a batch was decided beyond the local limit", () => {
     const { time } = at(HOUR_MS);
     time.decided(2 * HOUR_MS, 0);
     expect(time.allows(2 * HOUR_MS, AT)).toBe(true);

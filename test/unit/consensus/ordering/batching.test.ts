@@ -8,7 +8,7 @@ import { batchingContext, clientOf, requestOf } from "../queue/queue-model.ts";
 
 const INSTANCE_US = 5_000;
 
-/** A leader whose clients, one session each, have sent so many requests. */
+/** A leader's batching over a fake queue. Each client has one session. */
 function leader({ batchWaitUs = 1_000_000, rotation = 0 } = {}) {
   const queue = { waiting: 0, clients: 0, readyUs: () => 0, take: () => [], eligible: (): object => queue };
   Object.assign(queue, { accounts: new RequestQueue().accounts });
@@ -42,7 +42,7 @@ test("an idle leader proposes at once", () => {
   expect(leader().waits(1)).toBe(0);
 });
 
-test("under load, it waits for most clients of the last two batches, and for at most two instances", () => {
+test("under load, the leader waits at most two instance durations for most of the recent clients to send again", () => {
   const busy = leader();
   busy.instance(100, 10);
   busy.instance(100, 10);
@@ -50,7 +50,7 @@ test("under load, it waits for most clients of the last two batches, and for at 
   expect(busy.waits(80)).toBe(0);
 });
 
-test("it waits for up to four instances while this fills the batches", () => {
+test("the leader waits up to four instance durations as long as waiting fills the batches", () => {
   const busy = leader();
   for (let count = 0; count < 20; count++) busy.instance(100, 100);
   expect(busy.waits(50)).toBe(4);
@@ -60,19 +60,19 @@ test("it waits for up to four instances while this fills the batches", () => {
   expect(busy.waits(50)).toBe(2);
 });
 
-test("leaders in turn never wait longer than two instances, because a slow one is blamed", () => {
+test("a rotating leader waits at most two instance durations to fill a batch, so that it is not suspected", () => {
   const busy = leader({ rotation: 100 });
   for (let count = 0; count < 20; count++) busy.instance(100, 100);
   expect(busy.waits(50)).toBe(2);
 });
 
-test("it never waits longer than `batchWaitUs`", () => {
+test("the leader never waits longer than `batchWaitUs` to fill a batch", () => {
   const busy = leader({ batchWaitUs: INSTANCE_US });
   for (let count = 0; count < 20; count++) busy.instance(100, 100);
   expect(busy.waits(50)).toBe(1);
 });
 
-test("a debtor's backlog does not make the batch look full", () => {
+test("a throttled client's pending requests do not count toward filling a batch", () => {
   const queue = new RequestQueue();
   const batching = new Batching(queue, batchingContext({ batchWaitUs: 1_000_000 }));
   const add = (client: number, sequence: number) => queue.add(requestOf(client, sequence, 100), new Uint8Array(), 0, 0);

@@ -4,7 +4,7 @@ import { EMPTY } from "../../../../protocol/base/bytes.ts";
 import { ClosedLoop } from "../../../../server/consensus/ordering/closed-loop.ts";
 import { Distance } from "../../../../server/consensus/ordering/distance.ts";
 
-describe("a leader", () => {
+describe("a leader's estimate of network distance", () => {
   function leader() {
     const distance = new Distance(20_000);
     let nowUs = 0;
@@ -19,12 +19,12 @@ describe("a leader", () => {
     return decide;
   }
 
-  test("knows from its first instance that the members are far", () => {
+  test("classifies the members as far or near from the first instance's latency", () => {
     expect(leader()(1, 75_000)).toMatchObject({ far: true, wantsDirect: true });
     expect(leader()(1, 3_000)).toMatchObject({ far: false, wantsDirect: false });
   });
 
-  test("takes neither a load nor a pause for distance, but notices when the near members are gone", () => {
+  test("ignores a pause or a short load spike, but follows a lasting rise in latency", () => {
     const decide = leader();
     decide(1, 3_000);
     expect(decide(1, 2_000_000).far).toBe(false);
@@ -33,20 +33,23 @@ describe("a leader", () => {
     expect(decide(1, 3_000).far).toBe(false);
   });
 
-  test("does not change its advice with each instance near the threshold", () => {
+  test("does not flap when the latency is near the threshold", () => {
     const decide = leader();
     decide(1, 21_000);
     expect(decide(1, 19_000).far).toBe(true);
   });
 
-  test.each([{ requests: 100 }, { requests: 20, bytes: 64_000 }])("collects replies again under %o", (load) => {
-    const decide = leader();
-    expect(decide(50, 75_000, load)).toMatchObject({ far: true, wantsDirect: false });
-    expect(decide(20, 75_000).wantsDirect).toBe(true);
-  });
+  test.each([{ requests: 100 }, { requests: 20, bytes: 64_000 }])(
+    "switches from direct to collected replies under a load of %o",
+    (load) => {
+      const decide = leader();
+      expect(decide(50, 75_000, load)).toMatchObject({ far: true, wantsDirect: false });
+      expect(decide(20, 75_000).wantsDirect).toBe(true);
+    },
+  );
 });
 
-describe("the wait for a closed loop", () => {
+describe("the leader's wait for closed-loop clients before it proposes", () => {
   function having(populations: readonly number[], limits = {}) {
     const queue = { pending: 0, pendingBytes: 0, pendingCommands: 0 };
     const loop = new ClosedLoop(queue, { batchRequestsMax: 100, batchBytesMax: 100_000, ...limits });
@@ -59,24 +62,27 @@ describe("the wait for a closed loop", () => {
   }
   const STEADY = [10, 10, 10, 10, 10];
 
-  test("ends when all callers are back, or after an instance", () => {
+  test("ends when all callers have sent again, or after one instance duration", () => {
     expect(having(STEADY)(9)).toBe(100);
     expect(having(STEADY)(10)).toBe(0);
   });
 
-  test("gives late callers half an instance, which further requests do not extend", () => {
+  test("gives late callers half an instance duration, which further requests do not extend", () => {
     const wait = having(STEADY);
     expect([wait(1, 90), wait(2, 130)]).toEqual([140, 140]);
   });
 
-  test.each([{ batchRequestsMax: 9 }, { batchBytesMax: 10_000 }])("is left out if %o cannot hold all", (limits) => {
-    expect(having(STEADY, limits)(9)).toBe(0);
-  });
+  test.each([{ batchRequestsMax: 9 }, { batchBytesMax: 10_000 }])(
+    "is skipped if a batch limited to %o cannot hold all callers",
+    (limits) => {
+      expect(having(STEADY, limits)(9)).toBe(0);
+    },
+  );
 
   test.each([
     { back: 6, waits: 80 },
     { back: 5, waits: 4 },
-  ])("if $back of 10 missing callers come back, happens in $waits of 80 instances", ({ back, waits }) => {
+  ])("if $back of 10 callers have sent again, happens in $waits of 80 instances", ({ back, waits }) => {
     const queue = { pending: 0, pendingBytes: 0, pendingCommands: 0 };
     const loop = new ClosedLoop(queue, { batchRequestsMax: 100, batchBytesMax: 100_000 });
     let count = 0;
@@ -94,7 +100,7 @@ describe("the wait for a closed loop", () => {
     expect(having(STEADY)(1, 201)).toBe(0);
   });
 
-  test("needs a population that is reached again and again, and never exceeded", () => {
+  test("happens only if recent batches repeatedly reach the same number of callers and never exceed it", () => {
     expect(having([10, 7, 10, 10, 3, 4, 10, 10])(9)).toBe(100);
     expect(having([10, 10, 10, 10])(9)).toBe(0);
     expect(having([...STEADY, 11])(9)).toBe(0);

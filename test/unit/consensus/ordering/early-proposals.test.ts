@@ -80,7 +80,7 @@ function acceptedByLeaderAlone(cluster: CoreCluster, leader: SimulatedReplica): 
 
 const noAccepts = ({ type }: Message): boolean => type !== "ACCEPT" && type !== "STATUS";
 
-test("the PROPOSE follows the leader's accept record, and all votes wait for the decision", () => {
+test("an early proposal is sent once the leader's accept record is on disk, and gets no votes before the decision", () => {
   const { flow, sent } = running();
   flow(noAccepts, { journals: false });
   expect(sent("PROPOSE", 3)).toEqual([]);
@@ -89,7 +89,7 @@ test("the PROPOSE follows the leader's accept record, and all votes wait for the
   expect(sent("WRITE", 3)).toEqual([]);
 });
 
-test("it is the only proposal of its instance, and none runs further ahead", () => {
+test("an early proposal is the only proposal for its instance, and at most one instance ahead", () => {
   const { cluster, flow, sent } = running();
   flow(noAccepts);
   cluster.request();
@@ -102,10 +102,10 @@ test("it is the only proposal of its instance, and none runs further ahead", () 
 });
 
 test.each<[string, Partial<ClusterOptions>]>([
-  ["between near members", { far: false }],
+  ["between nearby members", { far: false }],
   ["below level 6", { level: LEVEL_6 - 1 }],
   ["in crash mode", { mode: "cft", n: 3 }],
-])("there is none %s", (_, options) => {
+])("the leader makes no early proposal %s", (_, options) => {
   const { flow, sent } = running(options);
   flow(noAccepts);
   expect(sent("ACCEPT", 2)).not.toEqual([]);
@@ -113,11 +113,11 @@ test.each<[string, Partial<ClusterOptions>]>([
 });
 
 test.each([
-  ["a plain batch", { next: null, batch: {} }, 0, true],
-  ["a batch that ends the view", { next: {}, batch: {} }, 0, false],
-  ["an UPGRADE", { next: null, batch: { upgrade: 7 } }, 0, false],
-  ["a batch of a leader in turn", { next: null, batch: {} }, 5, false],
-])("what may follow %s", (_, candidate, rotation, may) => {
+  ["is allowed after an ordinary batch", { next: null, batch: {} }, 0, true],
+  ["is not allowed after a batch that ends the view", { next: {}, batch: {} }, 0, false],
+  ["is not allowed after an UPGRADE", { next: null, batch: { upgrade: 7 } }, 0, false],
+  ["is not allowed with rotating leaders", { next: null, batch: {} }, 5, false],
+])("an early proposal %s", (_, candidate, rotation, may) => {
   const context = { self: 0, view: { mode: "bft", rotation }, level: () => LEVEL_6 };
   const unused = null as never;
   const start = { lastDecided: {} } as never;
@@ -126,14 +126,14 @@ test.each([
   expect(permission.mayProposeEarly({ round } as never)).toBe(may);
 });
 
-test("its timestamp is not below that of the running batch, even if the clock was set back", () => {
+test("an early proposal's timestamp is not below the running batch's, even if the clock was set back", () => {
   const { replica, flow, batchOf } = running();
   replica(0).skewMs = -1_000;
   flow(noAccepts);
   expect(batchOf(3)?.timestampMs).toBe(batchOf(2)?.timestampMs);
 });
 
-test("it does not report the elapsed time of the running batch again", () => {
+test("an early proposal does not count the running batch's elapsed time again", () => {
   const { cluster, flow, batchOf } = running({ wakeMs: (timestampMs) => timestampMs + 1_000 });
   cluster.tick(70_000);
   flow(noAccepts);
@@ -141,7 +141,7 @@ test("it does not report the elapsed time of the running batch again", () => {
   expect(batchOf(3)?.elapsedMs).toBe(70);
 });
 
-test("its timestamp is allowed however long the running instance takes", () => {
+test("an early proposal's timestamp stays valid however long the running instance takes", () => {
   const { cluster, flow, sent } = running({ requestTimeoutMs: 10_000 });
   flow(noAccepts);
   expect(sent("PROPOSE", 3)).toHaveLength(1);
@@ -150,7 +150,7 @@ test("its timestamp is allowed however long the running instance takes", () => {
   expect([cluster.heights(), cluster.suspicions]).toEqual([[3, 3, 3, 3], []]);
 });
 
-test("or a stop of all members, of which only the leader has accepted that instance", () => {
+test("an early proposal stays valid across a long stop of all members if only the leader accepted its predecessor", () => {
   const { cluster, replica, sent } = running();
   acceptedByLeaderAlone(cluster, replica(0));
   expect(sent("PROPOSE", 3)).toHaveLength(1);
@@ -162,8 +162,8 @@ test("or a stop of all members, of which only the leader has accepted that insta
 });
 
 test.each([
-  ["its own batch", "misbehaves", false],
-  ["the batch of a later regency", "is not blamed", true],
+  ["its own previous batch", "is reported as faulty", false],
+  ["the batch of a later regency", "is not reported as faulty", true],
 ])("a leader whose timestamp is below that of %s %s", (_, __, replaced) => {
   const { cluster, replica, flow, sent, batchOf } = running();
   flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
@@ -186,7 +186,7 @@ test.each([
   expect(cluster.misbehaviour).toHaveLength(replaced ? 0 : 1);
 });
 
-test("a new link gets it again", () => {
+test("an early proposal is resent after a reconnect", () => {
   const { cluster, flow } = running();
   flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
   for (const id of [1, 2, 3]) {
@@ -197,7 +197,7 @@ test("a new link gets it again", () => {
   expect([cluster.heights(), cluster.installed]).toEqual([[3, 3, 3, 3], []]);
 });
 
-test("after a change of the leader, its requests are ordered in the new regency", () => {
+test("the requests of an early proposal are ordered in the new regency after a leader change", () => {
   const { cluster, flow, sent } = running();
   flow(noAccepts);
   cluster.tick(2_100_000);
@@ -224,20 +224,23 @@ function restarted({ cluster, flow }: ReturnType<typeof running>, pass = (_: Mes
   expect(Math.min(...cluster.heights())).toBeGreaterThanOrEqual(3);
 }
 
-test.each(["a clean stop", "a crash", "a restored disk"])("after %s the leader makes no second one", (trouble) => {
-  const world = running();
-  const { cluster, replica, flow, sent } = world;
-  const older = copyOfDisk(replica(0).disk);
-  flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
-  expect(sent("PROPOSE", 3)).toHaveLength(1);
-  if (trouble === "a clean stop") cluster.stopCleanly(0);
-  else cluster.crash(0);
-  if (trouble === "a restored disk") cluster.replaceDisk(0, older);
-  restarted(world);
-});
+test.each(["a clean stop", "a crash", "a restored disk"])(
+  "after %s, the leader makes no second proposal for the instance of its early proposal",
+  (trouble) => {
+    const world = running();
+    const { cluster, replica, flow, sent } = world;
+    const older = copyOfDisk(replica(0).disk);
+    flow((message) => noAccepts(message) && !(message.type === "PROPOSE" && message.instance === 3));
+    expect(sent("PROPOSE", 3)).toHaveLength(1);
+    if (trouble === "a clean stop") cluster.stopCleanly(0);
+    else cluster.crash(0);
+    if (trouble === "a restored disk") cluster.replaceDisk(0, older);
+    restarted(world);
+  },
+);
 
 test.each([false, true])(
-  "nor after a lost journal, whether the others have got the first one (%s) or not",
+  "after losing its journal, the leader makes no second proposal for an instance (first one delivered: %s)",
   (arrived) => {
     const world = running();
     const { cluster, replica, sent } = world;

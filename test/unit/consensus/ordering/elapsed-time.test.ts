@@ -1,4 +1,4 @@
-/** The time by which leases end (protocol section 4, "Elapsed time"). */
+/** The elapsed time by which leases expire (protocol section 4, "Elapsed time"). */
 import { describe, expect, it } from "vitest";
 import {
   type Batch,
@@ -63,8 +63,8 @@ class Timed {
   }
 }
 
-describe("with correct leaders", () => {
-  it.each([0, 4_000, 12_000, HOUR_MS, -HOUR_MS])("clocks that are set back by %i ms change nothing", (backMs) => {
+describe("lease time with correct leaders", () => {
+  it.each([0, 4_000, 12_000, HOUR_MS, -HOUR_MS])("stays accurate when all clocks are set back by %i ms", (backMs) => {
     for (const options of [{}, { n: 3, mode: "cft" }, { n: 1, mode: "cft" }, { rotation: 4 }] as const) {
       const timed = new Timed(options);
       timed.setClocks(10 * HOUR_MS - backMs);
@@ -76,32 +76,32 @@ describe("with correct leaders", () => {
   });
 
   const standstills: Record<string, (timed: Timed, seconds: number) => void> = {
-    "all are paused": ({ cluster }, seconds) => cluster.tick(seconds * 1_000_000),
-    "all are stopped": ({ cluster }, seconds) => {
+    "all replicas are paused": ({ cluster }, seconds) => cluster.tick(seconds * 1_000_000),
+    "all replicas are stopped": ({ cluster }, seconds) => {
       for (const { slot } of cluster.replicas) cluster.stopCleanly(slot);
       cluster.tick(seconds * 1_000_000);
       for (const { slot } of cluster.replicas) cluster.restart(slot);
     },
-    "no quorum": (timed, seconds) => {
+    "the quorum is lost": (timed, seconds) => {
       for (const id of [2, 3]) timed.cluster.stopCleanly(id);
       timed.pass(seconds);
       for (const id of [2, 3]) timed.cluster.restart(id);
     },
   };
   for (const [name, standStill] of Object.entries(standstills)) {
-    it.each([3, 5, 60])(`a standstill of %i s counts as a second: ${name}`, (seconds) => {
+    it.each([3, 5, 60])(`advances by at most 2 s during an outage of %i s in which ${name}`, (seconds) => {
       const timed = new Timed();
       const { reportedMs } = timed;
       standStill(timed, seconds);
       const fromUs = timed.cluster.nowUs;
       timed.pass(10);
-      // The first second is the time since the last batch, the second one that of a proposal which the standstill interrupted.
+      // One second since the last batch, and one for a proposal that the outage interrupted.
       expect(timed.reportedMs - reportedMs - (timed.cluster.nowUs - fromUs) / 1_000).toBeLessThanOrEqual(2_000);
       expect(timed.pass(10).lateMs).toBeLessThan(1_500);
     });
   }
 
-  it("a proposal whose timestamp is a little too late gets its votes when the clocks have moved on", () => {
+  it("a proposal with a timestamp slightly too far ahead is delayed, without a leader change", () => {
     const timed = new Timed();
     const { time } = timed.core(0);
     const next = time.next.bind(time);
@@ -114,7 +114,7 @@ describe("with correct leaders", () => {
     expect(timed.cluster.installed).toEqual([]);
   });
 
-  it("the time of a change of the leader is reported at once", () => {
+  it("includes the duration of a leader change", () => {
     const timed = new Timed();
     timed.cluster.crash(0);
     const { earlyMs, lateMs } = timed.pass(20);
@@ -123,16 +123,16 @@ describe("with correct leaders", () => {
   });
 });
 
-describe("beside a lying leader", () => {
+describe("lease time with a Byzantine leader", () => {
   const lies: Record<string, (honestMs: number) => number | undefined> = {
-    "reports nothing": () => 0,
-    "reports half": (honestMs) => Math.min(honestMs, 500),
-    "reports too much": (honestMs) => honestMs + 400,
-    "reports an hour": () => HOUR_MS,
-    "states no time, and lets timestamps stand still and jump": () => undefined,
+    "reports no elapsed time": () => 0,
+    "reports half of the elapsed time": (honestMs) => Math.min(honestMs, 500),
+    "reports too much elapsed time": (honestMs) => honestMs + 400,
+    "reports an hour in each batch": () => HOUR_MS,
+    "omits the elapsed time and makes timestamps freeze and jump": () => undefined,
   };
   for (const [name, lie] of Object.entries(lies)) {
-    it.each([{}, { rotation: 8 }])(`that ${name}, leases end on time (%j)`, (options) => {
+    it.each([{}, { rotation: 8 }])(`leases expire on time if the leader ${name} (%j)`, (options) => {
       const timed = new Timed(options);
       const { elapsedTime, time } = timed.core(0);
       const [elapsed, timestamp] = [elapsedTime.next.bind(elapsedTime), time.next.bind(time)];
@@ -150,20 +150,23 @@ describe("beside a lying leader", () => {
     });
   }
 
-  it.each([{}, { rotation: 8 }])("that proposes as seldom as it may, leases end on time (%j)", (options) => {
-    const timed = new Timed(options);
-    const { elapsedTime, time } = timed.core(0);
-    let proposedUs = 0;
-    elapsedTime.next = () => {
-      proposedUs = timed.cluster.nowUs;
-      return 1_000;
-    };
-    Object.defineProperty(elapsedTime, "lags", { value: false });
-    time.msUntil = () => Math.max(0, 3_700 - (timed.cluster.nowUs - proposedUs) / 1_000);
-    expect(timed.pass(120).lateMs).toBeLessThan(7_000);
-  });
+  it.each([{}, { rotation: 8 }])(
+    "leases expire on time if the leader proposes as rarely as allowed (%j)",
+    (options) => {
+      const timed = new Timed(options);
+      const { elapsedTime, time } = timed.core(0);
+      let proposedUs = 0;
+      elapsedTime.next = () => {
+        proposedUs = timed.cluster.nowUs;
+        return 1_000;
+      };
+      Object.defineProperty(elapsedTime, "lags", { value: false });
+      time.msUntil = () => Math.max(0, 3_700 - (timed.cluster.nowUs - proposedUs) / 1_000);
+      expect(timed.pass(120).lateMs).toBeLessThan(7_000);
+    },
+  );
 
-  it("a standstill costs at most 9 s", () => {
+  it("an outage shortens a lease by at most 9 s", () => {
     const timed = new Timed();
     const { reportedMs } = timed;
     timed.core(0).elapsedTime.next = () => 4_000;
@@ -181,7 +184,7 @@ describe("beside a lying leader", () => {
   });
 });
 
-describe("one replica", () => {
+describe("a follower's check of the elapsed time in batches", () => {
   const batchOf = (elapsedMs: number): Batch => ({ instance: 1, timestampMs: 0, requests: [], elapsedMs });
   function follower() {
     const options = { requestTimeoutMs: 1_000, statusIntervalMs: 250 };
@@ -191,7 +194,7 @@ describe("one replica", () => {
     return { context, time };
   }
 
-  it("does not judge the time of a quiet cluster whose service wants a batch only much later", () => {
+  it("is skipped in an idle cluster whose service needs no batch for a long time", () => {
     const { context, time } = follower();
     context.wakeMs = () => HOUR_MS;
     for (let heartbeat = 0; heartbeat < 24; heartbeat++) {
@@ -202,7 +205,7 @@ describe("one replica", () => {
     expect([time.next(), time.overdueSinceUs]).toEqual([undefined, null]);
   });
 
-  it("that has caught up votes for the next batch at once, but gains nothing by missing more batches", () => {
+  it("allows the next batch right after catching up, but grants no extra credit for further missed batches", () => {
     const { time } = follower();
     for (let batch = 0; batch < 600; batch++) time.decided(1_000, { own: false });
     expect(time.allows(batchOf(100), 0)).toBe(true);
@@ -210,19 +213,16 @@ describe("one replica", () => {
     expect(time.allows(batchOf(1), 0)).toBe(false);
   });
 
-  it.each([-50, 50])(
-    "whose clock differs by %i millionths from the leader's agrees with it for a week",
-    (millionths) => {
-      const { context, time } = follower();
-      let objections = 0;
-      for (let batch = 0; batch < 7 * 86_400; batch++) {
-        context.nowUs += 999_000 * (1 + millionths / 1e6);
-        if (!time.allows(batchOf(999), 0) || time.overdueSinceUs !== null) objections++;
-        time.decided(999, { own: false });
-      }
-      expect(objections).toBe(0);
-    },
-  );
+  it.each([-50, 50])("accepts a leader whose clock drifts by %i ppm for a week", (millionths) => {
+    const { context, time } = follower();
+    let objections = 0;
+    for (let batch = 0; batch < 7 * 86_400; batch++) {
+      context.nowUs += 999_000 * (1 + millionths / 1e6);
+      if (!time.allows(batchOf(999), 0) || time.overdueSinceUs !== null) objections++;
+      time.decided(999, { own: false });
+    }
+    expect(objections).toBe(0);
+  });
 });
 
 it("the digest of a batch covers its elapsed time, also with a large request", () => {

@@ -1,4 +1,4 @@
-/** Protocol section 12, "Evidence from votes": whom a replica reports for two WRITEs, and how much work a liar can cause. */
+/** Protocol section 12, "Evidence from votes": when equivocation is reported, and how much work a faulty member can cause. */
 import { afterEach, describe, expect, it, vi } from "vitest";
 import { utf8 } from "../../../../protocol/base/bytes.ts";
 import { type Equivocation, type MessageOf, writeStatement } from "../../../../protocol/ordering/messages.ts";
@@ -43,7 +43,7 @@ function evidenceOf(...writes: [Write, Write]): Equivocation {
 
 afterEach(() => void vi.restoreAllMocks());
 
-describe("two different WRITEs of one round", () => {
+describe("two conflicting WRITEs from one member in one voting round", () => {
   it("are reported with both signatures, also on a full disk", () => {
     const { found, send } = watched();
     send(write("a"), write("b"));
@@ -60,7 +60,7 @@ describe("two different WRITEs of one round", () => {
     expect(found).toEqual([evidenceOf(write("", { digest: cluster.decided.get(1) ?? "" }), write("b"))]);
   });
 
-  it("are reported when their instance begins, if they came early", () => {
+  it("are reported when their instance starts, if they arrived early", () => {
     const { cluster, found, send } = watched();
     send(write("a", { instance: 2 }), write("b", { instance: 2 }));
     expect(found).toEqual([]);
@@ -70,9 +70,9 @@ describe("two different WRITEs of one round", () => {
   });
 
   it.each([
-    ["a second with a false signature", [write("a"), forged("x"), write("b")]],
-    ["a first with a false signature", [forged("x"), write("a"), write("b")]],
-    ["a false signature on the same batch", [forged("a"), write("a"), write("b")]],
+    ["a badly signed WRITE between them", [write("a"), forged("x"), write("b")]],
+    ["a badly signed WRITE before them", [forged("x"), write("a"), write("b")]],
+    ["an earlier, badly signed WRITE for the same batch", [forged("a"), write("a"), write("b")]],
   ])("are not hidden by %s", (_, writes) => {
     const { found, send } = watched();
     send(...writes);
@@ -80,10 +80,10 @@ describe("two different WRITEs of one round", () => {
   });
 });
 
-describe("nobody is reported for", () => {
+describe("no equivocation is reported for", () => {
   it.each([
-    ["a first WRITE with a false signature", [forged("a"), write("b")]],
-    ["a second WRITE with a false signature", [write("a"), forged("b")]],
+    ["two conflicting WRITEs if the first has a bad signature", [forged("a"), write("b")]],
+    ["two conflicting WRITEs if the second has a bad signature", [write("a"), forged("b")]],
     ["WRITEs of two views", [write("a"), write("b", { view: 1 })]],
   ])("%s", (_, writes) => {
     const { found, send } = watched();
@@ -112,15 +112,15 @@ describe("nobody is reported for", () => {
   });
 });
 
-describe("the work", () => {
-  it("for a WRITE that is sent again is no verification", () => {
+describe("equivocation detection", () => {
+  it("verifies no signature for a duplicate WRITE", () => {
     const { send } = watched();
     const verify = vi.spyOn(fastCrypto, "verify");
     send(write("a"), write("a"), write("a"));
     expect(verify).not.toHaveBeenCalled();
   });
 
-  it("for false signatures is bounded in each second, and the liar is reported in a later one", () => {
+  it("limits signature checks per second, and still reports the faulty member later", () => {
     const { cluster, found, send } = watched();
     const verify = vi.spyOn(fastCrypto, "verify");
     send(write("a"), ...Array.from({ length: 500 }, (_, number) => forged(`x${number}`)));
@@ -131,7 +131,7 @@ describe("the work", () => {
     expect(found).toEqual([evidenceOf(write("a"), write("b"))]);
   });
 
-  it("for a member that was reported is none for a minute", () => {
+  it("verifies nothing for a minute from a member that was already reported", () => {
     const { cluster, found, send } = watched();
     send(write("a"), write("b"));
     const verify = vi.spyOn(fastCrypto, "verify");

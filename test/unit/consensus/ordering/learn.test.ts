@@ -2,7 +2,7 @@ import { expect, it } from "vitest";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { CoreCluster, type SimulatedReplica } from "../../../simulation/core-cluster.ts";
 
-it("4.7: what is learned from the log is journaled in order, also when waiting messages decide its successor", () => {
+it("4.7: batches learned by catch-up are journaled in order, even if buffered messages decide the next instance", () => {
   const missed: { from: number; message: Message }[] = [];
   const ordering = new Set(["PROPOSE", "WRITE", "ACCEPT"]);
   const cluster = new CoreCluster({

@@ -30,7 +30,7 @@ function order(cluster: CoreCluster, request: Request): void {
     cluster.input(each, { type: "request", request, envelope: ENVELOPE, replier: 0 });
 }
 
-/** The batches that a replica's journal holds, as which it is: with an UPGRADE, or any other. */
+/** One character for each journaled batch: "U" for an UPGRADE, "." for any other. */
 function journaled({ disk }: SimulatedReplica): string {
   return [...disk.instances.values()].map(({ batch }) => (holdsUpgrade(batch) ? "U" : ".")).join("");
 }
@@ -42,7 +42,7 @@ function proposeToReplica1(cluster: CoreCluster, proposal: Message): void {
 }
 
 describe.each(MODES)("in $mode mode", ({ mode, n }) => {
-  test("9.2: an UPGRADE is alone in its batch, which says so, whatever waits beside it", () => {
+  test("9.2: an UPGRADE gets a marked batch of its own, even if other requests are pending", () => {
     const cluster = clusterOf({ mode, n });
     order(cluster, upgradeTo(1));
     cluster.request();
@@ -52,7 +52,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     expect(replica(cluster, 1).executedKeys.size).toBe(3);
   });
 
-  test("9.3: nobody votes on the next instance before the UPGRADE is executed", () => {
+  test("9.3: no replica votes on the next instance before it has executed the UPGRADE", () => {
     const said: { instance: number; type: Message["type"] }[] = [];
     const cluster = clusterOf({
       mode,
@@ -79,7 +79,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     deliver();
     expect(cluster.heights()).toEqual(cluster.replicas.map(() => 1));
     expect(said.filter(({ instance }) => instance > 1)).toEqual([]);
-    // Its leader goes first, and the others hear of a proposal that they must not judge yet.
+    // The leader executes first, so the followers receive a proposal that they must not validate yet.
     cluster.executeOne(replica(cluster, 0));
     deliver();
     expect(said.filter(({ instance }) => instance > 1).every(({ type }) => type !== "ACCEPT" || mode === "cft")).toBe(
@@ -91,7 +91,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     expect(cluster.heights()).toEqual(cluster.replicas.map(() => 2));
   });
 
-  test("9.5: a replica that does not know the level never votes for it, and stops before it when it is decided", () => {
+  test("9.5: a replica never votes for an UPGRADE to an unsupported level, and halts when it is decided", () => {
     const votes: Message["type"][] = [];
     const cluster = clusterOf({
       mode,
@@ -111,7 +111,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     expect(replica(cluster, 2).executedKeys.size).toBe(2);
   });
 
-  test("9.5: where too few know the level it is not decided, and the others go on once its time is over", () => {
+  test("9.5: an UPGRADE that too few members support is not decided, and ordering resumes when it expires", () => {
     const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
     const wallMs = Math.floor(cluster.nowUs / 1000);
     order(cluster, upgradeTo(1, { notAfterMs: wallMs + 3_000 }));
@@ -127,7 +127,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     }
   });
 
-  test("9.4: its time is over after 30 s, also while agreed time is ahead of the clocks and hardly moves", () => {
+  test("9.4: an unsupported UPGRADE expires after 30 s even while agreed time is ahead of the clocks", () => {
     const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
     const hourMs = 3_600_000;
     for (const each of cluster.replicas) each.skewMs = hourMs;
@@ -145,7 +145,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     for (const each of cluster.replicas) expect(journaled(each)).not.toContain("U");
   });
 
-  test("9.4: one that is valid for days delays the others no longer than one of 30 s, and is not decided later by itself", () => {
+  test("9.4: an unsupported UPGRADE that is valid for days blocks ordering only briefly and is never decided", () => {
     const cluster = clusterOf({ mode, n, levelNewest: (id) => (id < 2 ? 0 : 1) });
     const startMs = Math.floor(cluster.nowUs / 1000);
     order(cluster, upgradeTo(1, { notAfterMs: startMs + 7 * 86_400_000 }));
@@ -157,7 +157,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     for (const each of cluster.replicas) expect([each.executedKeys.size, journaled(each)]).toEqual([2, ".."]);
   });
 
-  test("9.5: one that the administrators did not sign is invalid for everybody", () => {
+  test("9.5: a follower rejects a proposed UPGRADE that the administrators did not sign", () => {
     const cluster = clusterOf({ mode, n });
     const instance = 1;
     const timestampMs = Math.floor(cluster.nowUs / 1000);
@@ -172,7 +172,7 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     { level: LEVEL_5 - 1, outlined: false },
     { level: LEVEL_5, outlined: true },
   ])(
-    "9.9: at level $level, batches begin with QBT3: $outlined; also after a change of the leader",
+    "9.9: at level $level, batches use the QBT3 format: $outlined, also after a leader change",
     ({ level, outlined }) => {
       const cluster = clusterOf({ mode, n, level });
       cluster.request();
@@ -190,17 +190,20 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     { level: LEVEL_5 - 1, outlined: true, suspicions: [{ at: 1, reason: "PROPOSE_LEVEL" }] },
     { level: LEVEL_5, outlined: true, suspicions: [] },
     { level: LEVEL_5, outlined: false, suspicions: [] },
-  ])("9.9: only QBT3 below level 5 is invalid (level $level, QBT3: $outlined)", ({ level, outlined, suspicions }) => {
-    const cluster = clusterOf({ mode, n, level });
-    const batch = encodeBatch({ instance: 1, timestampMs: Math.floor(cluster.nowUs / 1000), requests: [], outlined });
-    const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [] };
-    proposeToReplica1(cluster, message);
-    expect(cluster.suspicions).toEqual(suspicions);
-  });
+  ])(
+    "9.9: a batch is rejected only if it uses the QBT3 format below level 5 (level $level, QBT3: $outlined)",
+    ({ level, outlined, suspicions }) => {
+      const cluster = clusterOf({ mode, n, level });
+      const batch = encodeBatch({ instance: 1, timestampMs: Math.floor(cluster.nowUs / 1000), requests: [], outlined });
+      const message: Message = { type: "PROPOSE", view: 0, regency: 0, instance: 1, batch, envelopes: [] };
+      proposeToReplica1(cluster, message);
+      expect(cluster.suspicions).toEqual(suspicions);
+    },
+  );
 });
 
 describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
-  test("orders the UPGRADEs that it was founded with before anything else", () => {
+  test("orders its founding UPGRADEs before any other request", () => {
     const cluster = clusterOf({ mode, n, levelNewest: () => 2, foundingUpgrades: () => [upgradeTo(1), upgradeTo(2)] });
     cluster.request();
     cluster.settle();
@@ -208,7 +211,7 @@ describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
     expect(cluster.installed).toEqual([]);
   });
 
-  test("gives them up where too few know the level, and serves its clients", () => {
+  test("abandons its founding UPGRADEs if too few members support the level, and serves its clients", () => {
     const knows = (id: number): boolean => id < (mode === "bft" ? 2 : 1);
     const cluster = clusterOf({
       mode,
@@ -224,7 +227,7 @@ describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
     }
   });
 
-  test("orders none of them after anything else", () => {
+  test("orders no founding UPGRADE once another request has been ordered", () => {
     const cluster = clusterOf({ mode, n, foundingUpgrades: (id) => (id === 0 ? [] : [upgradeTo(1)]) });
     cluster.request();
     cluster.settle();
@@ -236,7 +239,7 @@ describe.each(MODES)("9.7: a new cluster in $mode mode", ({ mode, n }) => {
   });
 });
 
-test("9.9: at level 5, a leader proposes a RECONFIGURE in a batch that begins with QBT1", () => {
+test("9.9: at level 5, a leader proposes a RECONFIGURE in the original batch format (QBT1)", () => {
   const world = new Reconfigured();
   const queue = new RequestQueue();
   queue.add(
@@ -251,7 +254,7 @@ test("9.9: at level 5, a leader proposes a RECONFIGURE in a batch that begins wi
   expect(latin1(batch.subarray(0, 4))).toBe("QBT1");
 });
 
-test("9.6: a clean stop leaves no UPGRADE to be sent again: an earlier release may be started next", () => {
+test("9.6: a clean stop saves no UPGRADE proposal for resending, because an older release may start next", () => {
   for (const upgrades of [false, true]) {
     const cluster = clusterOf();
     if (upgrades) order(cluster, upgradeTo(1));

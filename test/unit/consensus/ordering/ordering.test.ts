@@ -17,7 +17,7 @@ function requestsAt(at: SimulatedReplica): number {
 
 describe("normal operation (section 4)", () => {
   for (const n of [4, 5, 7, 10]) {
-    it(`n = ${n}: every request is decided once, everywhere, in one history`, () => {
+    it(`n = ${n}: all replicas decide every request exactly once, in the same order`, () => {
       const cluster = new CoreCluster({ n, seed: n });
       for (let index = 0; index < 30; index++) {
         cluster.request();
@@ -35,7 +35,7 @@ describe("normal operation (section 4)", () => {
       expect(cluster.misbehaviour).toEqual([]);
     });
 
-    it(`n = ${n}: f silent followers stop nothing`, () => {
+    it(`n = ${n}: ordering continues with f crashed followers`, () => {
       const cluster = new CoreCluster({ n, seed: 100 + n });
       for (let id = n - cluster.view.f; id < n; id++) cluster.crash(id);
       cluster.request();
@@ -43,7 +43,7 @@ describe("normal operation (section 4)", () => {
       expect(cluster.heights()[0]).toBe(1);
     });
 
-    it(`n = ${n}: without a quorum nothing is decided, and it goes on when one comes back after a clean stop`, () => {
+    it(`n = ${n}: nothing is decided without a quorum, and ordering resumes when a stopped replica restarts`, () => {
       const cluster = new CoreCluster({ n, seed: 200 + n });
       cluster.request();
       cluster.settle(2);
@@ -58,7 +58,7 @@ describe("normal operation (section 4)", () => {
     });
   }
 
-  it("4.3: ACCEPT leaves only after the journal record and its certificate are through", () => {
+  it("4.3: ACCEPT is sent only after the accept record is on disk and its certificate is verified", () => {
     const cluster = new CoreCluster({ n: 4, seed: 1 });
     cluster.settle(1);
     cluster.request();
@@ -82,7 +82,7 @@ describe("normal operation (section 4)", () => {
     expect(accepts()).toBe(6);
   });
 
-  it("4.3: a WRITE with a bad signature counts for nothing, and the certificate is made without it", () => {
+  it("4.3: a WRITE with a bad signature is reported and left out of the certificate", () => {
     const cluster = new CoreCluster({
       n: 4,
       seed: 2,
@@ -100,7 +100,7 @@ describe("normal operation (section 4)", () => {
     expect(cluster.misbehaviour.some((entry) => entry.replica === 1 && entry.code === "WRITE_SIGNATURE")).toBe(true);
   });
 
-  it("4.2: a proposal with a request that is not proven is held, and W matching WRITEs vouch for it", () => {
+  it("4.2: a replica that cannot authenticate a request holds the proposal until f+1 matching WRITEs arrive", () => {
     const cluster = new CoreCluster({ n: 4, seed: 3, authentic: (id) => id !== 3 });
     cluster.settle(1);
     cluster.request({ to: [0, 1, 2] });
@@ -109,7 +109,7 @@ describe("normal operation (section 4)", () => {
     expect(cluster.suspicions).toContainEqual({ at: 3, reason: "HELD_UNPROVEN" });
   });
 
-  it("4.1: a request above the size of a batch is ordered alone, and changes no leader", () => {
+  it("4.1: a request larger than the batch size limit is ordered without a leader change", () => {
     const cluster = new CoreCluster({ n: 4, seed: 5 });
     // Batches of the simulated cluster have 1,000,000 bytes at most.
     const large = cluster.request({ text: "x".repeat(1_200_000) });
@@ -121,21 +121,21 @@ describe("normal operation (section 4)", () => {
     expect([cluster.suspicions, cluster.installed]).toEqual([[], []]);
   });
 
-  it("4.2: a fabricated request, proven to nobody, is held by all and never decided", () => {
+  it("4.2: a fabricated request that no replica can authenticate is never executed", () => {
     const cluster = new CoreCluster({ n: 4, seed: 4, authentic: () => false });
     cluster.request({ to: [0] });
     cluster.settle(10);
     expect(cluster.replicas.flatMap(({ executedKeys }) => [...executedKeys])).toEqual([]);
   });
 
-  it("4.2: W FORWARDs of the request vouch for a held proposal", () => {
+  it("4.2: f+1 FORWARDs of a request let replicas vote for it without authenticating it", () => {
     const cluster = new CoreCluster({ n: 7, seed: 5, authentic: () => false, requestTimeoutMs: 100 });
     cluster.request({ to: [0, 1, 2] });
     cluster.settle(10);
     expect(cluster.heights()).toEqual([1, 1, 1, 1, 1, 1, 1]);
   });
 
-  it("4.2: a timestamp outside the drift holds the proposal; below the previous batch's it is invalid", () => {
+  it("4.2: a proposal is held if its timestamp exceeds the allowed drift, and rejected if it goes backward", () => {
     const shift =
       (ms: number) =>
       (from: number, _to: number, message: Message): Message[] => {
@@ -169,7 +169,7 @@ describe("normal operation (section 4)", () => {
     expect(behind.suspicions.map((each) => each.reason)).toContain("PROPOSE_TIMESTAMP");
   });
 
-  it("4.2: a held proposal goes on once the client's keys are known, without anybody vouching", () => {
+  it("4.2: a held proposal is decided as soon as the replicas can authenticate its client", () => {
     let known = false;
     const cluster = new CoreCluster({ n: 4, seed: 6, authentic: () => known });
     cluster.settle(1);
@@ -181,7 +181,7 @@ describe("normal operation (section 4)", () => {
     expect(cluster.heights()).toEqual([1, 1, 1, 1]);
   });
 
-  it("4.2: a proposal from before a long stop of everybody is not held for its age", () => {
+  it("4.2: a proposal from before a long stop of all replicas is decided despite its old timestamp", () => {
     const cluster = new CoreCluster({ n: 4, seed: 6 });
     cluster.request();
     cluster.settle(2);
@@ -199,7 +199,7 @@ describe("normal operation (section 4)", () => {
     expect(cluster.heights()).toEqual([2, 2, 2, 2]);
   });
 
-  it("an equivocating leader splits the WRITEs: at most one value is decided", () => {
+  it("all replicas decide the same batch although the leader equivocates", () => {
     for (let seed = 0; seed < 40; seed++) {
       const cluster = new CoreCluster({
         n: 4,
@@ -220,7 +220,7 @@ describe("normal operation (section 4)", () => {
     }
   });
 
-  it("one vote per sender: a second, different WRITE or ACCEPT of a replica changes nothing", () => {
+  it("ignores a second, different WRITE or ACCEPT from the same replica", () => {
     const other = fastCrypto.sha256(new Uint8Array([9]));
     const cluster = new CoreCluster({
       n: 4,
@@ -283,7 +283,7 @@ describe("normal operation (section 4)", () => {
     expect(cluster.heights()).toEqual([4, 4, 4, 4]);
   });
 
-  it("a replica that was cut off catches up by history with proof, and votes again", () => {
+  it("a partitioned replica catches up from its peers' logs and votes again", () => {
     for (let seed = 0; seed < 20; seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       for (const id of [0, 1, 2]) cluster.cut(3, id);
@@ -303,7 +303,7 @@ describe("normal operation (section 4)", () => {
     }
   });
 
-  it("a lying donor cannot make a lagging replica decide anything else", () => {
+  it("a peer that serves forged history cannot make a lagging replica decide a different batch", () => {
     const forge = (from: number, _to: number, message: Message): Message[] => {
       if (from !== 1 || message.type !== "HISTORY") return [message];
       const batches = message.batches.map((bytes) => {
@@ -323,7 +323,7 @@ describe("normal operation (section 4)", () => {
     expect(new Set(cluster.heights()).size).toBe(1);
   });
 
-  it("a certificate of too few, repeated or foreign voters proves nothing", () => {
+  it("catch-up rejects a certificate with too few, duplicate or non-member voters", () => {
     const { view } = new CoreCluster({ n: 4, seed: 0 });
     const forged =
       (voters: readonly number[]) =>
@@ -377,13 +377,13 @@ describe("normal operation (section 4)", () => {
     expect(height([0, 1])).toBe(0);
     expect(height([0, 1, 1])).toBe(0);
     expect(height([0, 1, 9])).toBe(0);
-    // The same forgery with a real quorum of signatures is believed: the test can fail.
+    // Control: with a real quorum of signatures the same forgery is accepted.
     expect(height([0, 1, 2])).toBe(-1);
   });
 });
 
 describe("restart rules (section 4)", () => {
-  it("followers crash and restart again and again: nobody votes twice, the service goes on, all catch up", () => {
+  it("followers that crash and restart repeatedly never vote twice and always catch up", () => {
     for (let seed = 0; seed < 60; seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       for (let round = 0; round < 6; round++) {
@@ -404,7 +404,7 @@ describe("restart rules (section 4)", () => {
     }
   });
 
-  it("an abstaining replica is carried over its abstention by empty batches, so the next fault finds a quorum", () => {
+  it("empty batches end a restarted replica's abstention, so the cluster survives the next crash", () => {
     const cluster = new CoreCluster({ n: 4, seed: 1 });
     cluster.request();
     cluster.settle(2);
@@ -420,7 +420,7 @@ describe("restart rules (section 4)", () => {
     expect(cluster.heights()[0]).toBe(before + 1);
   });
 
-  it("all stopped cleanly under load and started again: they go on, no request is lost, nobody votes twice", () => {
+  it("a clean restart of all replicas under load loses no request and causes no double vote", () => {
     for (let seed = 0; seed < 60; seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       const sent: Request[] = [];
@@ -450,7 +450,7 @@ describe("restart rules (section 4)", () => {
     }
   });
 
-  it("all stopped cleanly while the leader hands over, and started again: nobody stays behind in another regency", () => {
+  it("a clean restart of all replicas during a leader handover leaves them all in the same regency", () => {
     for (let seed = 0; seed < 60; seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       for (let round = 0; round < 4; round++) {
@@ -469,7 +469,7 @@ describe("restart rules (section 4)", () => {
     }
   });
 
-  it("a clean stop while abstaining after a crash does not end the abstention: nobody votes twice", () => {
+  it("a clean stop does not end the abstention that follows a crash, so no replica votes twice", () => {
     for (let seed = 0; seed < 60; seed++) {
       const cluster = new CoreCluster({ n: 4, seed });
       cluster.request();

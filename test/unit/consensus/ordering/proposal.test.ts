@@ -19,7 +19,7 @@ function largeRequest(lastByte: number): Request {
   );
 }
 
-test("a large request in a batch is taken for a pending request only if all bytes are the same", () => {
+test("a large request in a proposal reuses a pending request only if all bytes are equal", () => {
   const queue = new RequestQueue();
   const pending = largeRequest(1);
   queue.add(pending, ENVELOPE, 0, 0);
@@ -33,7 +33,7 @@ test("a large request in a batch is taken for a pending request only if all byte
   expect(proposed(largeRequest(2))?.digest).toBe(largeRequest(2).digest);
 });
 
-test("in a QBT3 batch, a large request is hashed once, and not at all if the check of the log has hashed it", () => {
+test("a large request in a QBT3 batch is hashed once, and not again if log verification has hashed it", () => {
   const request = largeRequest(1);
   const batch = encodeBatch({ instance: 1, timestampMs: 1, requests: [request.bytes], outlined: true });
   const digests = hashBatch(fastCrypto, batch);

@@ -41,12 +41,15 @@ function meanDuration(attemptUs: (attempt: number) => number): number {
   return context.nowUs / BATCHES / ORDINARY_US;
 }
 
-it("is used for almost all batches while it gains time", () => {
+it("sending a large proposal to a quorum first is used for almost all batches while it saves time", () => {
   expect(meanDuration(() => 0.7 * ORDINARY_US)).toBeLessThan(0.73);
 });
 
-it.each([1, 2, 5, 17])("loses less than 5%% if a member of the quorum stalls one attempt in %d", (period) => {
-  expect(
-    meanDuration((attempt) => (attempt % period === 0 ? Number.POSITIVE_INFINITY : 0.9 * ORDINARY_US)),
-  ).toBeLessThan(1.05);
-});
+it.each([1, 2, 5, 17])(
+  "sending a large proposal to a quorum first costs under 5%% if a member stalls one attempt in %d",
+  (period) => {
+    expect(
+      meanDuration((attempt) => (attempt % period === 0 ? Number.POSITIVE_INFINITY : 0.9 * ORDINARY_US)),
+    ).toBeLessThan(1.05);
+  },
+);

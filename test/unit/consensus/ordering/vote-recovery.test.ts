@@ -1,6 +1,7 @@
 /**
- * What a replica may have said and does not know any more (protocol section 4, "Lost journal"): a lost disk, one
- * rolled back to an older copy, and liars about either. Agreement and "nobody votes twice" are checked at every step.
+ * Recovery of votes that a replica may have sent but no longer knows (protocol section 4, "Lost journal"): lost disks,
+ * disks rolled back to an older copy, and peers that lie about either. Every step checks agreement, and that no replica
+ * votes twice.
  */
 
 import { describe, expect, it } from "vitest";
@@ -50,7 +51,7 @@ function reconnect(cluster: CoreCluster, a: number, b: number): void {
   cluster.reconnect(a, b);
 }
 
-/** It is up again at once, with an empty one. */
+/** Restarts the replica at once with an empty disk. */
 function loseDisk(cluster: CoreCluster, id: number): void {
   cluster.crash(id);
   cluster.replaceDisk(id, null);
@@ -60,8 +61,8 @@ function loseDisk(cluster: CoreCluster, id: number): void {
 const OTHERS = [0, 1, 2] as const;
 const PLACE = { view: 0, regency: 0 } as const;
 
-describe("section 4: what a replica may have forgotten", () => {
-  it("nobody votes before enough others said what they remember of it", () => {
+describe("section 4: vote recovery after a lost or rolled-back disk", () => {
+  it("a starting replica waits until enough peers have reported its earlier votes", () => {
     const cluster = new CoreCluster({ n: 4, seed: 1, recoversVotes: true });
     for (const id of OTHERS) cluster.cut(3, id);
     for (const id of [0, 1]) cluster.cut(2, id);
@@ -74,40 +75,43 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(cluster.heights().slice(0, 3)).toEqual([1, 1, 1]);
   });
 
-  it.each([4, 7, 10])("n = %i: a lost disk is caught up, and votes again above what it may have voted", (n) => {
-    const cluster = started({ n });
-    run(cluster, 6);
-    const height = cluster.heights()[0] as number;
-    cluster.crash(3);
-    cluster.replaceDisk(3, null);
-    const sent: MessageOf<"WRITE" | "ACCEPT" | "PROPOSE">[] = [];
-    const original = replica(cluster, 3).core;
-    cluster.restart(3);
-    expect(replica(cluster, 3).core).not.toBe(original);
-    expect(replica(cluster, 3).core.state.forgotten).toBe(true);
-    const step = replica(cluster, 3).core.step.bind(replica(cluster, 3).core);
-    replica(cluster, 3).core.step = (input) => {
-      const effects = step(input);
-      for (const effect of effects) {
-        if (effect.type !== "broadcast") continue;
-        const { message } = effect;
-        if (message.type === "WRITE" || message.type === "ACCEPT" || message.type === "PROPOSE") sent.push(message);
-      }
-      return effects;
-    };
-    cluster.settle(20);
-    run(cluster, 4);
-    cluster.settle(20);
-    const { core } = replica(cluster, 3);
-    expect(core.state.forgotten).toBe(false);
-    expect(core.lastDecided).toBe(cluster.heights()[0]);
-    expect(core.lastDecided).toBeGreaterThan(height + 4);
-    expect(sent.length).toBeGreaterThan(0);
-    // The others show a certificate for the last instance: the one after it may have been voted on, too.
-    expect(Math.min(...sent.map(({ instance }) => instance))).toBeGreaterThan(height + 1);
-  });
+  it.each([4, 7, 10])(
+    "n = %i: a replica with a lost disk catches up, and votes only above the instances it may have voted in",
+    (n) => {
+      const cluster = started({ n });
+      run(cluster, 6);
+      const height = cluster.heights()[0] as number;
+      cluster.crash(3);
+      cluster.replaceDisk(3, null);
+      const sent: MessageOf<"WRITE" | "ACCEPT" | "PROPOSE">[] = [];
+      const original = replica(cluster, 3).core;
+      cluster.restart(3);
+      expect(replica(cluster, 3).core).not.toBe(original);
+      expect(replica(cluster, 3).core.state.forgotten).toBe(true);
+      const step = replica(cluster, 3).core.step.bind(replica(cluster, 3).core);
+      replica(cluster, 3).core.step = (input) => {
+        const effects = step(input);
+        for (const effect of effects) {
+          if (effect.type !== "broadcast") continue;
+          const { message } = effect;
+          if (message.type === "WRITE" || message.type === "ACCEPT" || message.type === "PROPOSE") sent.push(message);
+        }
+        return effects;
+      };
+      cluster.settle(20);
+      run(cluster, 4);
+      cluster.settle(20);
+      const { core } = replica(cluster, 3);
+      expect(core.state.forgotten).toBe(false);
+      expect(core.lastDecided).toBe(cluster.heights()[0]);
+      expect(core.lastDecided).toBeGreaterThan(height + 4);
+      expect(sent.length).toBeGreaterThan(0);
+      // The others show a certificate for the last instance: the one after it may have been voted on, too.
+      expect(Math.min(...sent.map(({ instance }) => instance))).toBeGreaterThan(height + 1);
+    },
+  );
 
-  it("an idle cluster orders empty batches until the lost replica is back", () => {
+  it("an idle cluster orders empty batches until the recovering replica may vote again", () => {
     const cluster = started({ n: 4 });
     run(cluster, 3);
     loseDisk(cluster, 3);
@@ -118,23 +122,26 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(cluster.heights()[0]).toBe(height);
   });
 
-  it.each(["bft", "cft"] as const)("%s: whoever lost its disk lets its turn as leader pass, long before T", (mode) => {
-    const cluster = started({ n: 7, mode, requestTimeoutMs: 5_000 });
-    run(cluster, 3);
-    const height = cluster.heights()[3] as number;
-    cluster.crash(0);
-    loseDisk(cluster, 1);
-    cluster.request();
-    const regencies = (): number[] => cluster.replicas.slice(1).map(({ core }) => core.state.regency);
-    for (let rounds = 0; Math.max(...regencies()) === 0 && rounds < 400; rounds++) cluster.settle(1);
-    cluster.settle(10);
-    expect(regencies()).toEqual([2, 2, 2, 2, 2, 2]);
-    expect(cluster.heights()[3]).toBeGreaterThan(height);
-    cluster.settle(40);
-    expect(replica(cluster, 1).core.state.forgotten).toBe(false);
-  });
+  it.each(["bft", "cft"] as const)(
+    "%s: a recovering replica gives up its turn as leader long before the timeout",
+    (mode) => {
+      const cluster = started({ n: 7, mode, requestTimeoutMs: 5_000 });
+      run(cluster, 3);
+      const height = cluster.heights()[3] as number;
+      cluster.crash(0);
+      loseDisk(cluster, 1);
+      cluster.request();
+      const regencies = (): number[] => cluster.replicas.slice(1).map(({ core }) => core.state.regency);
+      for (let rounds = 0; Math.max(...regencies()) === 0 && rounds < 400; rounds++) cluster.settle(1);
+      cluster.settle(10);
+      expect(regencies()).toEqual([2, 2, 2, 2, 2, 2]);
+      expect(cluster.heights()[3]).toBeGreaterThan(height);
+      cluster.settle(40);
+      expect(replica(cluster, 1).core.state.forgotten).toBe(false);
+    },
+  );
 
-  it("whoever lost its disk, and does not lead, asks for no other leader", () => {
+  it("a recovering follower requests no leader change", () => {
     const cluster = started({ n: 4 });
     run(cluster, 3);
     loseDisk(cluster, 3);
@@ -142,7 +149,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(cluster.replicas.map(({ core }) => core.state.wantedRegency)).toEqual([0, 0, 0, 0]);
   });
 
-  it("a crash in the middle of it changes nothing", () => {
+  it("recovery completes despite repeated crashes during it", () => {
     for (let seed = 1; seed <= 20; seed++) {
       const cluster = started({ n: 4, seed });
       run(cluster, 3);
@@ -159,7 +166,7 @@ describe("section 4: what a replica may have forgotten", () => {
     }
   });
 
-  it("a disk rolled back to an older copy is noticed, whoever shows the vote", () => {
+  it("a rolled-back disk is detected from the votes that peers report", () => {
     const cluster = started({ n: 4 });
     run(cluster, 2);
     const old = copyOfDisk(replica(cluster, 3).disk);
@@ -175,7 +182,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(new Set(cluster.heights()).size).toBe(1);
   });
 
-  it("a replica on the disk that it left is not taken for one rolled back", () => {
+  it("an ordinary crash and restart is not mistaken for a rollback", () => {
     for (let seed = 1; seed <= 30; seed++) {
       const cluster = started({ n: 4, seed });
       run(cluster, 2);
@@ -191,7 +198,7 @@ describe("section 4: what a replica may have forgotten", () => {
     }
   });
 
-  it("nothing that could be said twice leaves before that", () => {
+  it("replicas send no proposal, vote, STOPDATA or SYNC until enough peers have reported their earlier votes", () => {
     const said: string[] = [];
     const watch = (_from: number, _to: number, message: Message): Message[] => {
       if (["PROPOSE", "WRITE", "ACCEPT", "SYNC", "STOPDATA"].includes(message.type)) said.push(message.type);
@@ -205,7 +212,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(said).toEqual([]);
   });
 
-  it("a replica that forgot remembers nothing for others before it knows how far", () => {
+  it("a recovering replica does not report its peers' votes before it knows its own abstention bound", () => {
     const offered: number[] = [];
     const watch = (from: number, _to: number, message: Message): Message[] => {
       if (message.type === "OFFER") offered.push(from);
@@ -224,7 +231,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(offered).not.toContain(3);
   });
 
-  it("a disk too old is noticed after another crash as well: before the others were heard the journal does not grow", () => {
+  it("a rollback is still detected after a second crash, since the journal does not grow before peers answer", () => {
     const cluster = started({ n: 4 });
     run(cluster, 2);
     const old = copyOfDisk(replica(cluster, 3).disk);
@@ -248,7 +255,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(replica(cluster, 3).core.state.forgotten).toBe(false);
   });
 
-  it("a stop before the others were heard leaves the record of the stop before it alone", () => {
+  it("a clean stop before the peers have answered does not overwrite the previous clean-stop record", () => {
     const start = startOf({ ...NOTHING, hear: 2 }, { instance: 0, digest: GENESIS, timestampMs: 0 });
     const core = coreOf(start);
     core.step({ type: "tick", nowUs: 1_000_000, wallMs: 1_000 });
@@ -257,7 +264,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(effects.find(({ type }) => type === "stopping")).toEqual({ type: "stopping", messages: null });
   });
 
-  it("is silent up to what it may have voted in, and in every regency below what others know of", () => {
+  it("a recovering replica abstains up to its instance bound, and in all regencies below its regency bound", () => {
     const forgotten = { until: 5, regency: 3 };
     const start = startOf({ ...NOTHING, forgotten, hear: 0 }, { instance: 0, digest: GENESIS, timestampMs: 0 });
     const milestones = { executedUpTo: 9, newestAccepted: null };
@@ -266,23 +273,26 @@ describe("section 4: what a replica may have forgotten", () => {
     expect([silent(5, 3), silent(6, 2), silent(6, 3)]).toEqual([true, true, false]);
   });
 
-  it("a vote that the bound covered is no news once nothing is forgotten", () => {
+  it("after recovery, an old vote within the abstention bound does not restart recovery", () => {
     const at = { forgotten: { until: 5, regency: 0 }, certified: 6 };
     const { context, voteRecovery } = alone(at);
     voteRecovery.onTimers();
     completeWrites(context);
     expect(voteRecovery.forgotten).toBeNull();
-    expect(shown(alone({ ...at, forgotten: null }), 5), "else it proves that the disk is older").toBe(true);
-    expect(shown({ context, voteRecovery }, 5)).toBe(false);
-    expect(shown({ context, voteRecovery }, 7), "what lies above the bound was never covered").toBe(true);
+    expect(
+      detectsRollback(alone({ ...at, forgotten: null }), 5),
+      "without a recovery, the vote proves a rollback",
+    ).toBe(true);
+    expect(detectsRollback({ context, voteRecovery }, 5)).toBe(false);
+    expect(detectsRollback({ context, voteRecovery }, 7), "a vote above the bound still proves a rollback").toBe(true);
   });
 
-  it("a regency that was asked for is remembered by who asked, though it restarted since, and asked for again with others", () => {
+  it("a replica persists its STOP before sending it, and after a restart repeats it when one peer sends the same", () => {
     const cluster = started({ n: 4 });
     const said = () => [...cluster.links.values()].flat().filter(({ type }) => type === "STOP").length;
-    // Its leader gives up.
+    // The leader resigns.
     cluster.receive(replica(cluster, 2), 0, stop(1));
-    expect([said(), replica(cluster, 2).disk.wanted], "nothing is said before it is on disk").toEqual([0, 0]);
+    expect([said(), replica(cluster, 2).disk.wanted], "no STOP is sent before it is on disk").toEqual([0, 0]);
     cluster.journalOne(replica(cluster, 2));
     expect([said(), replica(cluster, 2).disk.wanted]).toEqual([3, 1]);
     cluster.crash(2);
@@ -293,7 +303,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect([1, 2].map((id) => replica(cluster, id).core.state.wantedRegency)).toEqual([0, 1]);
   });
 
-  it("nobody hears of a regency before it is on disk: who installs it on that word may lose its journal next", () => {
+  it("a replica announces a new regency in its STATUS only after the regency is on disk", () => {
     const cluster = started({ n: 4 });
     const { core } = replica(cluster, 3);
     const journaling: number[] = [];
@@ -318,14 +328,14 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(heartbeat()).toEqual([1]);
   });
 
-  it("what a replica forgot speaks for others only through a certificate that is as new", () => {
+  it("a recovering replica answers its peers only once it has a certificate at or above its abstention bound", () => {
     const at = { forgotten: { until: 5, regency: 0 }, executed: 9 };
     expect(alone({ ...at, certified: 4 }).voteRecovery.factsFor(0)).toBeNull();
     expect(alone({ ...at, certified: 5 }).voteRecovery.factsFor(0)).toMatchObject({ newest: { instance: 5 } });
     expect(alone({ ...at, forgotten: null, certified: 4 }).voteRecovery.factsFor(0)).not.toBeNull();
   });
 
-  it("who is no member has no vote that anybody could show it", () => {
+  it("a non-member rejects a peer's report of its vote and flags the peer as faulty", () => {
     const { context, voteRecovery } = alone({ self: 9, forgotten: null, certified: 6 });
     voteRecovery.onOffer(0, offered(9, 7));
     completeChecks(context);
@@ -333,7 +343,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(context.takeEffects()).toContainEqual({ type: "misbehaved", replica: 0, code: "OFFER_WRITE" });
   });
 
-  it("a vote of this very run proves nothing, whoever shows it and when", () => {
+  it("a vote sent since the last start, in a later regency, is not treated as evidence of a rollback", () => {
     let write: MessageOf<"WRITE"> | null = null;
     const watch = (from: number, _to: number, message: Message): Message[] => {
       if (from === 3 && message.type === "WRITE") write = message;
@@ -357,7 +367,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(replica(cluster, 3).core.state).toMatchObject({ forgotten: false, heard: true });
   });
 
-  it("nobody can make up a vote of somebody else", () => {
+  it("a peer that forges the recovering replica's vote is reported and does not block recovery", () => {
     const liar = (from: number, _to: number, message: Message): Message[] => {
       if (from !== 0 || message.type !== "OFFER" || !message.newest) return [message];
       const { regency, instance, digest } = message.newest;
@@ -374,25 +384,28 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(cluster.misbehaviour.some(({ code }) => code === "OFFER_WRITE" || code === "OFFER_CERTIFICATE")).toBe(true);
   });
 
-  it.each(["lost", "rolled back"])("a replica whose disk was %s answers no read below what it had executed", (how) => {
-    const cluster = started({ n: 4 });
-    run(cluster, 2);
-    const old = how === "lost" ? null : copyOfDisk(replica(cluster, 3).disk);
-    run(cluster, 4);
-    const before = replica(cluster, 3).executedUpTo;
-    cluster.crash(3);
-    cluster.replaceDisk(3, old);
-    cluster.restart(3);
-    expect(replica(cluster, 3).core.current).toBe(false);
-    for (let step = 0; step < 4_000; step++) {
-      cluster.randomStep();
-      if (replica(cluster, 3).core.current) expect(replica(cluster, 3).executedUpTo).toBeGreaterThanOrEqual(before);
-    }
-    cluster.settle(40);
-    expect(replica(cluster, 3).core.current).toBe(true);
-  });
+  it.each(["lost", "rolled back"])(
+    "a replica whose disk was %s serves no reads until it has re-executed its earlier instances",
+    (how) => {
+      const cluster = started({ n: 4 });
+      run(cluster, 2);
+      const old = how === "lost" ? null : copyOfDisk(replica(cluster, 3).disk);
+      run(cluster, 4);
+      const before = replica(cluster, 3).executedUpTo;
+      cluster.crash(3);
+      cluster.replaceDisk(3, old);
+      cluster.restart(3);
+      expect(replica(cluster, 3).core.current).toBe(false);
+      for (let step = 0; step < 4_000; step++) {
+        cluster.randomStep();
+        if (replica(cluster, 3).core.current) expect(replica(cluster, 3).executedUpTo).toBeGreaterThanOrEqual(before);
+      }
+      cluster.settle(40);
+      expect(replica(cluster, 3).core.current).toBe(true);
+    },
+  );
 
-  it("a vote of this run shown to its voter is no proof that its disk is older", () => {
+  it("unsolicited reports of a replica's current votes are not treated as evidence of a rollback", () => {
     const cluster = started({ n: 4 });
     run(cluster, 4);
     cluster.settle(4);
@@ -407,7 +420,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(new Set(cluster.heights()).size).toBe(1);
   });
 
-  it("whoever asks very often is not answered as often", () => {
+  it("FETCH_OFFER requests are rate-limited per peer", () => {
     const cluster = started({ n: 4 });
     cluster.tick(1_000_000);
     const { core } = replica(cluster, 0);
@@ -418,7 +431,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(answers(1)).toBe(1);
   });
 
-  it("a false claim of a regency is believed only until those that were slow have answered", () => {
+  it("a peer's inflated regency delays recovery only until the slower peers have answered", () => {
     let slow = true;
     const liar = (from: number, to: number, message: Message): Message[] => {
       if (message.type !== "OFFER" || to !== 6) return [message];
@@ -431,7 +444,7 @@ describe("section 4: what a replica may have forgotten", () => {
     cluster.settle(80);
     const { state } = replica(cluster, 6).core;
     expect(state).toMatchObject({ heard: true, forgotten: true });
-    expect(state.wantedRegency, "nobody is asked for a regency that a liar may have made up").toBeLessThan(10);
+    expect(state.wantedRegency, "a regency that a faulty peer may have invented is not requested").toBeLessThan(10);
     slow = false;
     cluster.settle(40);
     run(cluster, 2);
@@ -439,7 +452,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(replica(cluster, 6).core.state.regency).toBeLessThan(10);
   });
 
-  it("in the first instance of a view votes may be forgotten, though nobody has a certificate of that view", () => {
+  it("a recovering replica abstains in a view's first instance even if no peer has a certificate of that view", () => {
     const { context, voteRecovery } = alone({
       forgotten: { until: null, regency: 0 },
       certified: 0,
@@ -453,7 +466,7 @@ describe("section 4: what a replica may have forgotten", () => {
     expect(records).toEqual([{ type: "forgotten", until: 10, regency: 0 }]);
   });
 
-  it("a lost replica says nothing about what it accepted before it holds a newer certificate", () => {
+  it("a recovering replica sends no STOPDATA until it holds a new certificate", () => {
     const cluster = started({ n: 4 });
     run(cluster, 3);
     loseDisk(cluster, 3);
@@ -465,7 +478,7 @@ describe("section 4: what a replica may have forgotten", () => {
       for (const effect of effects) {
         if (effect.type !== "send" || effect.message.type !== "STOPDATA") continue;
         reported = true;
-        expect(effect.message.record, "nothing is a lie of a replica that forgot").not.toBeNull();
+        expect(effect.message.record, "a recovering replica must not report that it accepted nothing").not.toBeNull();
       }
       return effects;
     };
@@ -498,7 +511,7 @@ interface Alone {
   readonly voteRecovery: VoteRecovery;
 }
 
-/** What one replica remembers that holds a certificate of this instance. */
+/** The vote recovery of a single replica that holds a certificate for instance `certified`. */
 function alone(at: {
   self?: number;
   forgotten: Forgotten | null;
@@ -525,8 +538,8 @@ function offered(self: number, instance: number): MessageOf<"OFFER"> {
   return { type: "OFFER", ...PLACE, wanted: 0, decided: 6, ...nothing, yourWrite };
 }
 
-/** Does the replica take its own vote of this instance for one that its disk should know of? */
-function shown({ context, voteRecovery }: Alone, instance: number): boolean {
+/** Whether a report of its own vote in `instance` makes the replica detect a rollback. */
+function detectsRollback({ context, voteRecovery }: Alone, instance: number): boolean {
   voteRecovery.onOffer(0, offered(3, instance));
   completeChecks(context);
   return voteRecovery.forgotten !== null;

@@ -1,4 +1,4 @@
-/** Batches that a service wants (protocol section 4, "Batches requested by the service"). */
+/** Batches that the service requests, e.g. to expire leases (protocol section 4, "Batches requested by the service"). */
 import { describe, expect, it } from "vitest";
 import type { Message } from "../../../../protocol/ordering/messages.ts";
 import { leaderOf } from "../../../../protocol/ordering/view.ts";
@@ -32,7 +32,7 @@ function expectNoLeaderChange(cluster: CoreCluster): void {
 }
 
 describe("an idle cluster", () => {
-  it("orders a batch when the service wants one, and no other", () => {
+  it("orders an empty batch only when the service requests one", () => {
     const cluster = clusterOf();
     const passed = pass(cluster, 60);
     expect(passed).toBeGreaterThan(50);
@@ -40,13 +40,13 @@ describe("an idle cluster", () => {
     expectNoLeaderChange(cluster);
   });
 
-  it("orders nothing when the service wants nothing", () => {
+  it("orders nothing if the service requests no batch", () => {
     const cluster = clusterOf({ wakeMs: () => null });
     expect(pass(cluster, 60)).toBe(0);
     expectNoLeaderChange(cluster);
   });
 
-  it("orders one batch after the other while the service wants each at once, and stops with the last", () => {
+  it("orders batches back to back while the service requests them immediately, and then stops", () => {
     let firstMs = 0;
     const cluster = clusterOf({
       wakeMs: (timestampMs) => {
@@ -59,7 +59,7 @@ describe("an idle cluster", () => {
     expectNoLeaderChange(cluster);
   });
 
-  it("waits for minutes if that is when the next batch is wanted, and judges the leader then", () => {
+  it("waits for a batch that is due in minutes, and suspects a silent leader only after that", () => {
     let silent = false;
     const cluster = clusterOf({
       wakeMs: (timestampMs) => timestampMs + 200_000,
@@ -76,7 +76,7 @@ describe("an idle cluster", () => {
     expect(cluster.suspicions).toContainEqual({ at: 1, reason: "BATCH_OVERDUE" });
   });
 
-  it("the leader asks for a tick when the next batch is due, and for one at once if it is due already; no follower does", () => {
+  it("sets a timer for the service's next batch on the leader only, firing at once if the batch is overdue", () => {
     let stepMs = 1_000;
     const wakes: { readonly at: number; readonly atUs: number }[] = [];
     const cluster = clusterOf({
@@ -103,14 +103,14 @@ describe("an idle cluster", () => {
   });
 });
 
-describe("a leader that never wakes", () => {
+describe("a leader that does not propose the batch that the service requests", () => {
   /** These leaders propose nothing to others, and do not resign either. */
   const sleeping =
     (sleepers: readonly number[]) =>
     (from: number, _to: number, message: Message): readonly Message[] =>
       ["PROPOSE", "STOP"].includes(message.type) && sleepers.includes(from) ? [] : [message];
 
-  it("is replaced after 2 T, and the next one orders the batch", () => {
+  it("is replaced after two request timeouts, and the next leader orders the batch", () => {
     const cluster = clusterOf({ liar: sleeping([0]) });
     expect(pass(cluster, 2, 1)).toBe(0);
     expect(pass(cluster, 10, 1)).toBeGreaterThan(5);
@@ -118,7 +118,7 @@ describe("a leader that never wakes", () => {
     expect(replica(cluster, 1).core.state.regency).toBe(1);
   });
 
-  it("is replaced in crash mode, too, where it is gone", () => {
+  it("is replaced in crash mode after it has crashed", () => {
     const cluster = clusterOf({ n: 3, mode: "cft" });
     pass(cluster, 5);
     cluster.crash(0);
@@ -126,7 +126,7 @@ describe("a leader that never wakes", () => {
     expect(replica(cluster, 1).core.state.regency).toBe(1);
   });
 
-  it("loses its turn where leaders take turns", () => {
+  it("loses its turn with rotating leaders", () => {
     const cluster = clusterOf({ rotation: 3 });
     expect(pass(cluster, 30)).toBeGreaterThan(25);
     expectNoLeaderChange(cluster);
@@ -137,8 +137,8 @@ describe("a leader that never wakes", () => {
   });
 });
 
-describe("a correct leader is not blamed", () => {
-  it("when clocks jump, alone or all together, forwards or back", () => {
+describe("a correct leader is not suspected of delaying the service's batches", () => {
+  it("when its own clock or all clocks jump forward or backward", () => {
     for (const jumpMs of [3_600_000, -3_600_000, 4_000, -4_000]) {
       const cluster = clusterOf();
       pass(cluster, 5);
@@ -154,7 +154,7 @@ describe("a correct leader is not blamed", () => {
     }
   });
 
-  it("while agreed time is ahead of the clocks and the service wants a batch much later: it goes on in steps", () => {
+  it("while agreed time is ahead of the clocks and reaches the requested time in several steps", () => {
     let wantedMs: number | null = null;
     const cluster = clusterOf({ wakeMs: (timestampMs) => (timestampMs < (wantedMs ?? 0) ? wantedMs : null) });
     cluster.request();
@@ -166,7 +166,7 @@ describe("a correct leader is not blamed", () => {
     expectNoLeaderChange(cluster);
   });
 
-  it("by a replica that was stopped or cut off for a minute, when it comes back", () => {
+  it("by a replica that returns from a pause or a one-minute partition", () => {
     for (const [n, mode] of [
       [4, "bft"],
       [3, "cft"],
@@ -201,8 +201,8 @@ describe("a correct leader is not blamed", () => {
   });
 });
 
-describe("the time is not lost", () => {
-  it("when all replicas restart, after a clean stop or a crash", () => {
+describe("batches that the service requests periodically", () => {
+  it("resume after all replicas restart from a clean stop or a crash", () => {
     for (const clean of [true, false]) {
       const cluster = clusterOf();
       pass(cluster, 5);
@@ -216,7 +216,7 @@ describe("the time is not lost", () => {
     }
   });
 
-  it("in any order of events: with random crashes and requests all replicas go on together", () => {
+  it("continue on all replicas under random crashes, requests and message orders", () => {
     for (let seed = 0; seed < 10; seed++) {
       const cluster = clusterOf({ seed, ...(seed % 4 === 3 ? { rotation: 2 } : {}) });
       for (let round = 0; round < 4; round++) {
@@ -235,10 +235,10 @@ describe("the time is not lost", () => {
   });
 });
 
-describe("a cluster with a charter", () => {
+describe("a new cluster that needs a first batch to apply its charter", () => {
   const chartered = (): CoreCluster => clusterOf({ wakeMs: () => null, wantsFirstBatch: true });
 
-  it("orders one batch, and proposes it only when a quorum runs", () => {
+  it("orders exactly one batch, once a quorum is running", () => {
     const cluster = chartered();
     for (const id of [1, 2, 3]) cluster.crash(id);
     pass(cluster, 120);
@@ -247,7 +247,7 @@ describe("a cluster with a charter", () => {
     expectNoLeaderChange(cluster);
   });
 
-  it("does not wait for its first leader", () => {
+  it("orders that batch even if its first leader is down", () => {
     const cluster = chartered();
     cluster.crash(0);
     expect(pass(cluster, 30, 1)).toBe(1);

@@ -31,21 +31,24 @@ function setUp() {
   return { queue, add, charge, move };
 }
 
-it.each([0, 200_000])("a client keeps its share against 20 added keys (results of %i bytes)", (resultBytes) => {
-  const served = (keys: number, parent?: number): number => {
-    const flood: Load = { type: "closed", underWay: 160 / keys, bytes: 100, resultBytes };
-    const clients: Load[] = [{ type: "closed", underWay: 32, bytes: 100 }, ...Array(keys).fill(flood)];
-    const options = { instanceUs: 10_000, usPerCost: 0.2, seconds: 2, clients, ...(parent ? { parent } : {}) };
-    const result = new QueueModel(options).run();
-    if (parent) expect(result.passedOver).toBe(false);
-    return result.served[0] ?? 0;
-  };
-  const againstOne = served(1);
-  expect(served(20, 1)).toBeGreaterThan(0.9 * againstOne);
-  expect(served(20), "against 20 accounts").toBeLessThan(0.8 * againstOne);
-});
+it.each([0, 200_000])(
+  "a client keeps its throughput share against 20 flooding clients of one account (results of %i bytes)",
+  (resultBytes) => {
+    const served = (keys: number, parent?: number): number => {
+      const flood: Load = { type: "closed", underWay: 160 / keys, bytes: 100, resultBytes };
+      const clients: Load[] = [{ type: "closed", underWay: 32, bytes: 100 }, ...Array(keys).fill(flood)];
+      const options = { instanceUs: 10_000, usPerCost: 0.2, seconds: 2, clients, ...(parent ? { parent } : {}) };
+      const result = new QueueModel(options).run();
+      if (parent) expect(result.passedOver).toBe(false);
+      return result.served[0] ?? 0;
+    };
+    const againstOne = served(1);
+    expect(served(20, 1)).toBeGreaterThan(0.9 * againstOne);
+    expect(served(20), "against 20 accounts").toBeLessThan(0.8 * againstOne);
+  },
+);
 
-it("sums the costs of an account, and its debt delays all its clients", () => {
+it("sums result costs per account, and throttles all clients of an account in debt", () => {
   const { queue, add, charge } = setUp();
   add(PARENT, 1);
   charge(RESULTS_FREE_COST, ADDED, SIBLING);
@@ -54,7 +57,7 @@ it("sums the costs of an account, and its debt delays all its clients", () => {
   expect(queue.take(LIMITS).map(({ request }) => request)).toEqual([other]);
 });
 
-it("admits the parent's only request while its added clients fill the account", () => {
+it("admits one request from the parent client while its added clients fill the account's queue", () => {
   const { queue, add, charge } = setUp();
   charge(1e7, ADDED);
   for (let sequence = 1; sequence <= 64; sequence++) add(ADDED, sequence);
@@ -64,7 +67,7 @@ it("admits the parent's only request while its added clients fill the account", 
   expect(room(PARENT)).toBe(false);
 });
 
-it("bars only the client that must sign", () => {
+it("blocks only the client that must sign its requests, not the other clients of its account", () => {
   const { queue, add } = setUp();
   add(ADDED, 1);
   const sibling = add(SIBLING, 1);

@@ -10,7 +10,7 @@ import {
 } from "../../../../protocol/base/limits.ts";
 import { Admission, lotOf, requestCost } from "../../../../server/consensus/queue/admission.ts";
 
-/** After so many instances of `us` each, in which this cost was served, with more waiting. */
+/** Admission control after `instances` instances under backlog, each of which took `us` and served `cost`. */
 function paced(cost: number, us: number, instances = 100, requests = 1_000): Admission {
   const admission = new Admission();
   for (let instance = 0; instance <= instances; instance++) {
@@ -21,21 +21,21 @@ function paced(cost: number, us: number, instances = 100, requests = 1_000): Adm
 
 const ALONE = { wanted: 1_000, lot: 0.5, cost: 0, count: 1, shed: 0, total: 0, clients: 1 };
 
-describe("admission (section 8)", () => {
-  it("what may wait is what is served in a bounded time at the pace of late", () => {
-    expect(new Admission().capacity, "nothing known yet").toBe(QUEUE_COST_START);
+describe("admission control (section 8)", () => {
+  it("sizes the queue to what recent throughput serves in a bounded time", () => {
+    expect(new Admission().capacity, "before any measurement").toBe(QUEUE_COST_START);
     expect(paced(1_000_000, 25_000).capacity).toBeCloseTo(40 * QUEUE_US_MIN, -3);
-    expect(paced(10, 50_000).capacity, "however slow").toBe(QUEUE_COST_MIN);
-    expect(paced(40_000_000, 2_000_000).capacity, "a long way between replicas").toBeCloseTo(20 * QUEUE_US_MAX, -3);
+    expect(paced(10, 50_000).capacity, "the minimum").toBe(QUEUE_COST_MIN);
+    expect(paced(40_000_000, 2_000_000).capacity, "distant replicas").toBeCloseTo(20 * QUEUE_US_MAX, -3);
     expect(paced(10_000_000, 200_000).capacity, "two instances' worth").toBeCloseTo(50 * 400_000, -5);
   });
 
-  it("a few large requests may wait, unless that takes too long", () => {
+  it("makes room for a few large requests, unless serving them would take too long", () => {
     expect(paced(1_000_000, 350_000, 100, 4).capacity).toBeCloseTo(8 * 250_000, -3);
     expect(paced(1_000_000, 800_000, 100, 4).capacity).toBeCloseTo(1_250_000, -3);
   });
 
-  it("each client may have its share of many large requests, as long as serving them takes at most a second", () => {
+  it("gives each client a share of many large requests, as long as serving them takes at most a second", () => {
     const admission = paced(1_000_000, 100_000, 100, 64);
     const large = 1_000_000 / 64;
     const most = (clients: number): number => {
@@ -51,7 +51,7 @@ describe("admission (section 8)", () => {
     expect(slow.admits({ ...ALONE, wanted: large, cost: 64 * large, total: 64 * large })).toBe(false);
   });
 
-  it("idleness is no pace", () => {
+  it("does not measure throughput while there is no backlog", () => {
     const admission = new Admission();
     for (let instance = 0; instance < 100; instance++) {
       admission.decided({ cost: 1_000_000, requests: 1_000, backlog: false, nowUs: instance * 10_000_000 });
@@ -59,7 +59,7 @@ describe("admission (section 8)", () => {
     expect(admission.capacity).toBe(QUEUE_COST_START);
   });
 
-  it("what may wait follows the pace of late, not the best there was", () => {
+  it("shrinks the queue when throughput drops, instead of keeping the peak value", () => {
     const admission = paced(1_000_000, 10_000, 20);
     const before = admission.capacity;
     for (let instance = 1; instance < 60; instance++) {
@@ -68,7 +68,7 @@ describe("admission (section 8)", () => {
     expect(admission.capacity).toBeLessThan(before / 5);
   });
 
-  it("a pace that was too good to last is corrected, by a long instance too", () => {
+  it("corrects an overestimated throughput even if instances are very long", () => {
     const admission = paced(10_000_000, 10_000, 1);
     const before = admission.capacity;
     for (let instance = 1; instance < 60; instance++) {
@@ -77,7 +77,7 @@ describe("admission (section 8)", () => {
     expect(admission.capacity).toBeLessThan(before / 100);
   });
 
-  it("a thousand sessions of one client are let in if each has one request, and they leave room for other clients", () => {
+  it("admits a thousand sessions of one client with one request each, and leaves room for other clients", () => {
     const admission = paced(1_000, 100_000, 100);
     const wanted = requestCost(230, 1);
     const pending = (lone: boolean) => {
@@ -94,7 +94,7 @@ describe("admission (section 8)", () => {
     expect(admission.admits({ ...newcomer, total: pending(true) * wanted })).toBe(true);
   });
 
-  it("a client is let in up to its share while others want more than there is; alone up to everything", () => {
+  it("limits a client to its share under contention, and gives it the whole queue otherwise", () => {
     const admission = paced(1_000_000, 50_000);
     const { capacity } = admission;
     const full = { ...ALONE, total: capacity, clients: 10 };
@@ -102,10 +102,10 @@ describe("admission (section 8)", () => {
     expect(admission.admits({ ...full, cost: capacity / 10 })).toBe(false);
     expect(admission.admits({ ...ALONE, cost: capacity - 1_000, total: capacity - 1_000 })).toBe(true);
     expect(admission.admits({ ...ALONE, cost: capacity, total: capacity })).toBe(false);
-    expect(admission.admits({ ...full, cost: capacity / 2, total: capacity / 2 }), "what nobody else wants").toBe(true);
+    expect(admission.admits({ ...full, cost: capacity / 2, total: capacity / 2 }), "unused capacity").toBe(true);
   });
 
-  it("a client with nothing pending is let in however large its request; but time stays bounded", () => {
+  it("admits a request of any size from a client with nothing pending, unless the queue is overcrowded", () => {
     const admission = paced(1_000_000, 50_000);
     const { capacity } = admission;
     expect(admission.admits({ ...ALONE, count: 0, wanted: 2 * capacity, total: capacity, clients: 10 })).toBe(true);
@@ -116,7 +116,7 @@ describe("admission (section 8)", () => {
     expect(admission.admits({ ...crowded, clients: 2 })).toBe(true);
   });
 
-  it("the most expensive request there is, is let in where little was served so far", () => {
+  it("admits one request of the maximum cost even when throughput is low", () => {
     const slow = paced(10_000, 100_000);
     const wanted = requestCost(REQUEST_BYTES_MAX, REQUEST_COMMANDS_MAX);
     expect(wanted).toBeGreaterThan(QUEUE_CROWDED_MAX * slow.capacity);
@@ -124,7 +124,7 @@ describe("admission (section 8)", () => {
     expect(slow.admits({ ...ALONE, count: 0, wanted, total: wanted, clients: 2 }), "one at a time").toBe(false);
   });
 
-  it("whoever fills its share is turned away by lot, more and more; below a quarter nobody is", () => {
+  it("sheds a growing random fraction of a client's requests at its share, and none below a quarter of it", () => {
     const admission = paced(1_000_000, 50_000);
     const { capacity } = admission;
     let shed = 0;
@@ -137,11 +137,13 @@ describe("admission (section 8)", () => {
     expect(admission.admits({ ...half, lot: shed - 0.01 })).toBe(false);
     expect(admission.admits({ ...half, lot: shed + 0.01 })).toBe(true);
     expect(admission.admits({ ...half, lot: 0, cost: capacity / 10 })).toBe(true);
-    expect(admission.shedNext({ cost: 0, shed, total: capacity, clients: 2 }), "and less again").toBeLessThan(shed);
+    expect(admission.shedNext({ cost: 0, shed, total: capacity, clients: 2 }), "shedding decreases again").toBeLessThan(
+      shed,
+    );
     expect(admission.shedNext({ cost: capacity / 2, shed, total: capacity / 2, clients: 10 })).toBeLessThan(shed);
   });
 
-  it("decisions that come in bursts make the pace no faster than it is", () => {
+  it("does not overestimate throughput when decisions arrive in bursts", () => {
     const even = paced(1_000_000, 50_000);
     const bursts = new Admission();
     let nowUs = 0;
@@ -153,19 +155,19 @@ describe("admission (section 8)", () => {
     expect(bursts.extra(2)).toBeLessThan(1.3 * even.extra(2));
   });
 
-  it("one client beyond others makes an instance longer by its share, or an eighth", () => {
+  it("lets a heavy client lengthen an instance by its fair share, or by at least an eighth", () => {
     const admission = paced(1_000_000, 50_000, 1_000);
     expect(admission.extra(2)).toBeCloseTo(500_000, -4);
     expect(admission.extra(20)).toBeCloseTo(125_000, -4);
   });
 
-  it("cost counts requests, commands and bytes", () => {
+  it("computes a request's cost from a base cost, its commands and its bytes", () => {
     expect(requestCost(0, 1)).toBeGreaterThan(0);
     expect(requestCost(0, 2)).toBeGreaterThan(requestCost(0, 1));
     expect(requestCost(1_000, 1)).toBeGreaterThan(requestCost(0, 1));
   });
 
-  it("lots are spread evenly, differ from round to round, and are the same everywhere", () => {
+  it("draws load-shedding numbers that are uniform, deterministic and independent between rounds", () => {
     const name = new Uint8Array(16);
     const lots: number[] = [];
     let below = 0;
@@ -179,7 +181,7 @@ describe("admission (section 8)", () => {
       expect(within).toBeGreaterThan(900);
       expect(within).toBeLessThan(1_100);
     }
-    expect(below, "another round is another chance").toBeLessThan(1_200);
+    expect(below, "rounds are independent").toBeLessThan(1_200);
     expect(below).toBeGreaterThan(600);
     expect(lotOf(name, 5)).toBe(lots.at(-1));
   });

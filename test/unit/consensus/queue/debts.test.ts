@@ -1,4 +1,4 @@
-/** Who waits for large results that it was served (protocol section 8, "Work and results"). */
+/** Throttling of clients that received large results (protocol section 8, "Work and results"). */
 
 import { describe, expect, it } from "vitest";
 import type { Digest } from "../../../../protocol/base/bytes.ts";
@@ -15,7 +15,7 @@ import type { ResultCosts } from "../../../../server/consensus/state/contract.ts
 import { clientOf, confirm, requestOf } from "./queue-model.ts";
 
 const [GREEDY, OTHER, THIRD] = [clientOf(0), clientOf(1), clientOf(2)];
-/** 100 ms of the pace. */
+/** The cost of 100 ms of work. */
 const COST = 100 * RESULTS_PACE;
 
 function batch(clients: readonly number[], costs: ResultCosts, timestampMs: number) {
@@ -24,20 +24,20 @@ function batch(clients: readonly number[], costs: ResultCosts, timestampMs: numb
 
 const greedy = (cost: number): ResultCosts => new Map([[GREEDY, cost]]);
 
-describe("debts for results", () => {
-  it("who is alone never waits", () => {
+describe("throttling of clients with large results", () => {
+  it("never delays the only active client", () => {
     const debts = new Debts();
     debts.executed(batch([0], greedy(COST), 10), 10_000);
     expect([debts.owes(GREEDY), debts.paidUs(GREEDY)]).toEqual([false, 10_000]);
   });
 
-  it("a pause holds even for the only client", () => {
+  it("applies an explicit pause even to the only active client", () => {
     const debts = new Debts();
     debts.executed({ ...batch([0], greedy(0), 10), pausesMs: greedy(50) }, 10_000);
     expect(debts.paidUs(GREEDY)).toBe(60_000);
   });
 
-  it("a debtor waits until all that were served lately would have had as much, and longer for more", () => {
+  it("delays a client in proportion to its result cost and the number of recently served clients", () => {
     const debts = new Debts();
     debts.executed(batch([0, 1, 2, 3, 4], NO_COSTS, 0), 7_000_000);
     debts.executed(batch([0], greedy(COST), 10), 7_010_000);
@@ -47,7 +47,7 @@ describe("debts for results", () => {
     expect([OTHER, THIRD].map((client) => debts.paidUs(client))).toEqual(Array(2).fill(Number.NEGATIVE_INFINITY));
   });
 
-  it("nobody waits for longer than the bound, and small results cost nothing", () => {
+  it("caps the delay, and charges nothing for small results", () => {
     const debts = new Debts();
     debts.executed(batch([0, 1], new Map([[OTHER, RESULTS_FREE_COST]]), 10), 0);
     expect(debts.none).toBe(true);
@@ -55,7 +55,7 @@ describe("debts for results", () => {
     expect(debts.paidUs(GREEDY)).toBe(5_000 + 1_000 * DEBT_MS_MAX);
   });
 
-  it("replicas that execute the same at other times let it wait for as long, however late one is", () => {
+  it("computes the same delay on replicas that execute the same batches at different times", () => {
     const [early, late] = [new Debts(), new Debts()];
     for (let instance = 0; instance < 20; instance++) {
       const executed = batch([0, 1], greedy(COST / 8), instance * 7);
@@ -66,7 +66,7 @@ describe("debts for results", () => {
     expect(late.paidUs(GREEDY) - (400_000 + last * 100)).toBe(early.paidUs(GREEDY) - last * 7_000);
   });
 
-  it("who is served now and then counts for less, who was not for long for nothing", () => {
+  it("weights other clients by how often they were served recently, and ignores inactive ones", () => {
     const waitMs = (others: readonly (readonly number[])[], eachMs = 1): number => {
       const debts = new Debts();
       let atMs = 0;
@@ -90,7 +90,7 @@ describe("debts for results", () => {
     expect(waitMs([[1], [2], [0]], LATE_MS / 4)).toBe(400);
   });
 
-  it("what is paid is forgotten", () => {
+  it("forgets a debt once its delay has passed", () => {
     const debts = new Debts();
     debts.executed(batch([0, 1], greedy(COST), 0), 0);
     for (const [atMs, none] of [
@@ -102,7 +102,7 @@ describe("debts for results", () => {
     }
   });
 
-  it("what was waited for is not waited for again, though batch time stands still", () => {
+  it("does not charge a served delay again while the batch timestamp stands still", () => {
     const debts = new Debts();
     for (let nowUs = 0; nowUs < 5_000_000; nowUs = debts.paidUs(GREEDY)) {
       debts.executed(batch([0, 1], greedy(COST), 10_000), nowUs);
@@ -110,7 +110,7 @@ describe("debts for results", () => {
     }
   });
 
-  it("large results are added up by client, of what was executed now", () => {
+  it("sums large results per client, counting only newly executed requests", () => {
     const EXECUTED = 7;
     const reply = (client: number, bytes: number | null, instance = EXECUTED) => ({
       request: requestOf(client, 1, 100),
@@ -128,25 +128,25 @@ describe("debts for results", () => {
   });
 });
 
-describe("the queue of a client that owes", () => {
+describe("the request queue with a throttled client", () => {
   const LIMITS = { requestsMax: 100, bytesMax: 1_000_000, overheadBytes: 4, timestampMs: 0 };
   const ENVELOPE = new Uint8Array(10);
   const paidUs = 1_000 * 400;
 
-  /** The greedy one owes until `paidUs`, and has one more request waiting; so has the other when told so. */
-  function indebted({ beside }: { beside: boolean }): RequestQueue {
+  /** GREEDY is throttled until `paidUs` and has one pending request. With `withOther`, OTHER has one too. */
+  function indebted({ withOther }: { withOther: boolean }): RequestQueue {
     const queue = new RequestQueue();
     queue.executed(batch([0, 1], greedy(COST), 0), 0);
     queue.add(requestOf(0, 5, 100), ENVELOPE, 0, 0);
-    if (beside) queue.add(requestOf(1, 5, 100), ENVELOPE, 0, 0);
+    if (withOther) queue.add(requestOf(1, 5, 100), ENVELOPE, 0, 0);
     return queue;
   }
 
   const clientsOf = (queue: RequestQueue, nowUs: number): Digest[] =>
     queue.take({ ...LIMITS, nowUs }).map(({ request }) => request.client);
 
-  it("is taken once it has paid, also when nothing else waits", () => {
-    const queue = indebted({ beside: false });
+  it("releases the client's request only after its delay, even if nothing else is pending", () => {
+    const queue = indebted({ withOther: false });
     expect(queue.readyUs(10)).toBe(paidUs);
     expect(clientsOf(queue, paidUs - 1)).toEqual([]);
     expect(queue.waiting).toBe(1);
@@ -154,23 +154,23 @@ describe("the queue of a client that owes", () => {
     expect(clientsOf(queue, paidUs)).toEqual([GREEDY]);
   });
 
-  it("holds up nobody else", () => {
-    const queue = indebted({ beside: true });
+  it("does not delay other clients", () => {
+    const queue = indebted({ withOther: true });
     expect(queue.readyUs(10)).toBe(10);
     expect(clientsOf(queue, 10)).toEqual([OTHER]);
     expect(clientsOf(queue, paidUs)).toEqual([GREEDY]);
   });
 
-  it("is nobody's fault: no leader is late before it has paid", () => {
-    const queue = indebted({ beside: false });
+  it("starts the leader's deadline for the client's request only after the delay", () => {
+    const queue = indebted({ withOther: false });
     expect(queue.oldestReadyUs).toBe(paidUs);
     confirm(queue, [requestOf(0, 5, 100)]);
     expect(queue.confirmed()).toMatchObject([{ sinceUs: paidUs }]);
     expect(queue.waitingSinceUs([requestOf(0, 5, 100)], { nowUs: paidUs, doubtUs: 1_000 })).toBe(paidUs);
   });
 
-  it("holds 64 at most while it owes", () => {
-    const queue = indebted({ beside: false });
+  it("admits at most 64 of the client's requests until its debt is paid", () => {
+    const queue = indebted({ withOther: false });
     const room = (client: Digest): boolean => queue.room({ client, bytes: 100, cost: 1_400, lot: 0.5 }, "client");
     for (let sequence = 6; sequence < 69; sequence++) {
       expect(room(GREEDY)).toBe(true);
@@ -182,23 +182,23 @@ describe("the queue of a client that owes", () => {
     expect(room(GREEDY), "paid").toBe(true);
   });
 
-  it("what it had waiting meanwhile is not due before that, also once the debt is forgotten and little is served", () => {
-    const queue = indebted({ beside: false });
+  it("keeps the postponed deadline of the client's request after later batches with small results", () => {
+    const queue = indebted({ withOther: false });
     queue.executed(batch([1], NO_COSTS, 300), 300_000);
     expect(queue.oldestReadyUs).toBe(paidUs);
     queue.executed(batch([0], greedy(RESULTS_FREE_COST), 400), 400_000);
     expect(queue.oldestReadyUs).toBe(paidUs);
   });
 
-  it("hides nobody else's request, however much of it waits", () => {
-    const queue = indebted({ beside: false });
+  it("starts another client's deadline on time, however large the throttled backlog is", () => {
+    const queue = indebted({ withOther: false });
     for (let sequence = 6; sequence < 4_000; sequence++) queue.add(requestOf(0, sequence, 100), ENVELOPE, 0, 0);
     queue.add(requestOf(1, 5, 100), ENVELOPE, 0, 1_000);
     expect(queue.oldestReadyUs).toBe(1_000);
   });
 
-  it("hides nobody behind what was decided since, however old its oldest request is", () => {
-    const queue = indebted({ beside: false });
+  it("keeps another client's deadline running behind an old throttled request and many decided ones", () => {
+    const queue = indebted({ withOther: false });
     for (let sequence = 100; sequence < 1_500; sequence++) {
       queue.add(requestOf(1, sequence, 100), ENVELOPE, 0, 1_000);
       queue.decided([requestOf(1, sequence, 100)], 2_000);
@@ -211,8 +211,8 @@ describe("the queue of a client that owes", () => {
     expect(queue.oldestReadyUs).toBeLessThan(11_000_000);
   });
 
-  it("when its oldest one was dropped, the next is due in its time", () => {
-    const queue = indebted({ beside: false });
+  it("restarts the deadline for the client's next request when its oldest one is dropped", () => {
+    const queue = indebted({ withOther: false });
     queue.add(requestOf(0, 6, 100), ENVELOPE, 0, 0);
     for (let atMs = 100; atMs < 200_000; atMs += 100) {
       if (atMs === 5_000) queue.dropSettled(1_000 * atMs, ({ sequence }) => sequence === 5, 256);
@@ -222,7 +222,7 @@ describe("the queue of a client that owes", () => {
     expect(queue.oldestReadyUs).toBe(5_000_000 + 60_000_000);
   });
 
-  it("others come to have what they lack, though it is the oldest at one replica only", () => {
+  it("forwards a starved request until all followers have it, even if each has a different oldest request", () => {
     const followers = [new RequestQueue(), new RequestQueue(), new RequestQueue()];
     const starved = [5, 6, 7];
     for (const [at, queue] of followers.entries()) {
@@ -248,8 +248,8 @@ describe("the queue of a client that owes", () => {
     expect(overdue).toBe(true);
   });
 
-  it("is served in its order: its oldest request is due though others of it are served instead, again and again", () => {
-    const queue = indebted({ beside: false });
+  it("makes the client's oldest request due after 60 s if the leader keeps serving its newer ones", () => {
+    const queue = indebted({ withOther: false });
     for (let atMs = 100; atMs < 90_000; atMs += 100) {
       queue.decided([requestOf(0, 1_000 + atMs, 100)], 1_000 * atMs);
       queue.executed(batch([0, 1], greedy(COST), atMs), 1_000 * atMs);
@@ -257,8 +257,8 @@ describe("the queue of a client that owes", () => {
     expect(queue.oldestReadyUs).toBe(60_000_000);
   });
 
-  it("and one behind others only when those are through: however long that takes, nobody is to blame", () => {
-    const queue = indebted({ beside: false });
+  it("starts a request's deadline only after the client's earlier requests are served", () => {
+    const queue = indebted({ withOther: false });
     for (let sequence = 6; sequence < 56; sequence++) queue.add(requestOf(0, sequence, 100), ENVELOPE, 0, 0);
     for (let sequence = 5; sequence < 55; sequence++) {
       const atUs = 1_000_000 * sequence;

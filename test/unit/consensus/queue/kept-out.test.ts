@@ -8,10 +8,10 @@ const BYTES = 16 * 1024;
 const NOW_US = 1_500_000;
 
 test.for([
-  { name: "the client is being served", served: 1, fill: 1, cautious: false },
-  { name: "only another client is being served", served: 2, fill: 1, cautious: true },
-  { name: "the client is being served, but leaves others no room", served: 1, fill: 3, cautious: true },
-])("old requests of one client fill the queue: $name", ({ served, fill, cautious }) => {
+  { name: "stays off while the client is being served", served: 1, fill: 1, cautious: false },
+  { name: "starts if only another client is being served", served: 2, fill: 1, cautious: true },
+  { name: "starts if the client is served but leaves others no room", served: 1, fill: 3, cautious: true },
+])("when one client's old requests fill the queue, cautious mode $name", ({ served, fill, cautious }) => {
   const queue = new RequestQueue();
   let sequence = 0;
   while (queue.pendingCost < fill * queue.capacity) queue.add(requestOf(1, ++sequence, BYTES), EMPTY, 0, 0);

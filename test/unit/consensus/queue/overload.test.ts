@@ -16,7 +16,7 @@ function run(clients: Load[], options: Partial<ModelOptions> = {}) {
 }
 
 describe("overload (section 8)", () => {
-  it("twice what saturates: goodput stays, what is let in is answered in time, and little is forwarded", () => {
+  it("at twice the saturation load, goodput holds, latency stays bounded and few requests are forwarded", () => {
     const saturated = run(each(8, { type: "closed", underWay: 32, bytes: 100 }));
     const peak = sum(saturated.served);
     const overloaded = run(each(8, { type: "open", perSecond: (2 * peak) / 8, bytes: 100 }));
@@ -28,7 +28,7 @@ describe("overload (section 8)", () => {
     expect(overloaded.forwarded).toBeLessThan(0.02 * 4 * sum(overloaded.served));
   });
 
-  it("the same while replicas are cautious: as much is served, little is forwarded, and no leader is late", () => {
+  it("at twice the saturation load in cautious mode, goodput holds and the leader misses no deadline", () => {
     const peak = sum(run(each(8, { type: "closed", underWay: 32, bytes: 100 })).served);
     const overload = each(8, { type: "open", perSecond: (2 * peak) / 8, bytes: 100 });
     const cautious = run(overload, { cautious: true });
@@ -36,7 +36,7 @@ describe("overload (section 8)", () => {
     expect(cautious.forwarded).toBeLessThan(0.02 * 4 * sum(cautious.served));
     expect(cautious.passedOver).toBe(false);
     const withoutOne = run(overload, { cautious: true, dead: 3 });
-    expect(sum(withoutOne.served), "each of the others must have what is taken").toBeGreaterThan(
+    expect(sum(withoutOne.served), "with one replica down, all others must have each request").toBeGreaterThan(
       0.9 * sum(cautious.served),
     );
   });
@@ -48,7 +48,7 @@ describe("overload (section 8)", () => {
   ];
   for (const [name, flood] of floods) {
     for (const underWay of [1, 8]) {
-      it(`ten clients with ${underWay} under way keep four fifths beside a flood of ${name}`, () => {
+      it(`ten clients with ${underWay} requests in flight each keep 80% of their throughput during a flood of ${name}`, () => {
         const polite = each(10, { type: "closed", underWay, bytes: 100 });
         const alone = run(polite).served;
         const beside = run([...polite, flood]).served;
@@ -56,12 +56,12 @@ describe("overload (section 8)", () => {
         polite.forEach((_, client) => {
           expect(beside[client]).toBeGreaterThan(0.7 * (alone[client] ?? 0));
         });
-        expect(beside.at(-1), "and the one that floods gets something").toBeGreaterThan(1);
+        expect(beside.at(-1), "the flooding client is not starved").toBeGreaterThan(1);
       });
     }
   }
 
-  it("a backlog of one client that others pass is nobody's fault", () => {
+  it("the leader misses no inclusion deadline when other clients overtake a flooding client's backlog", () => {
     const polite = each(30, { type: "closed", underWay: 8, bytes: 100 });
     const { passedOver } = run([...polite, { type: "open", perSecond: 8_000, bytes: 100 }], {
       requestTimeoutMs: 200,
@@ -69,7 +69,7 @@ describe("overload (section 8)", () => {
     expect(passedOver).toBe(false);
   });
 
-  it("nor is one of large results that wait for others", () => {
+  it("the leader misses no inclusion deadline when it throttles a client with large results", () => {
     for (const others of [0, 1, 5]) {
       const polite = each(others, { type: "closed", underWay: 1, bytes: 100 });
       const greedy: Load = { type: "closed", underWay: 64, bytes: 100, resultBytes: 1024 * 1024 };
@@ -83,7 +83,7 @@ describe("overload (section 8)", () => {
     expect(sum(served)).toBeGreaterThan(250);
   });
 
-  it("what reaches followers only is served all the same, and late ones wait for no more than T and a turn", () => {
+  it("requests that reach only the followers are forwarded and served", () => {
     const polite = each(4, { type: "closed", underWay: 1, bytes: 100 });
     const reaches = (client: number): readonly number[] => (client === 0 ? [1, 2, 3] : [0, 1, 2, 3]);
     const { served, forwarded } = run(polite, { reaches, requestTimeoutMs: 100 });

@@ -1,7 +1,7 @@
 /**
- * The request queues of a cluster in virtual time, without consensus: requests arrive at every replica, a little apart; the leader
- * takes batches, each served in a fixed time and a time per cost; what is overdue is forwarded. For what a queue promises under
- * load: who is let in, how long it waits, who gets how much.
+ * The request queues of a cluster in virtual time, without consensus. Requests reach the replicas at slightly different
+ * times. The leader takes batches, each of which needs a fixed time plus a time per unit of cost. Overdue requests are
+ * forwarded. Used to test admission, latency and fairness under load.
  */
 
 import type { Digest } from "../../../../protocol/base/bytes.ts";
@@ -20,7 +20,7 @@ import { requestKey } from "../../../simulation/request-key.ts";
 
 const REPLICAS = 4;
 const WITNESSES = 3;
-/** What a HAVE takes. */
+/** The latency of a HAVE. */
 const MESSAGE_US = 1_000;
 const SPREAD_US = 2_000;
 const TIMERS_US = 50_000;
@@ -59,7 +59,7 @@ export function confirm(queue: RequestQueue, requests: readonly Request[], nowUs
   }
 }
 
-/** Requests of one client: at a rate, or so many under way. */
+/** One client's load: open loop at a fixed rate, or closed loop with a fixed number in flight. */
 export type Load = { readonly bytes: number; readonly resultBytes?: number } & (
   | { readonly type: "open"; readonly perSecond: number }
   | { readonly type: "closed"; readonly underWay: number }
@@ -68,15 +68,15 @@ export type Load = { readonly bytes: number; readonly resultBytes?: number } & (
 export interface ModelOptions {
   readonly clients: readonly Load[];
   readonly seconds: number;
-  /** What an instance takes: this, and for every unit of cost. */
+  /** An instance takes `instanceUs`, plus `usPerCost` for each unit of cost. */
   readonly instanceUs: number;
   readonly usPerCost: number;
   readonly requestTimeoutMs?: number;
   /** Which replicas a client's request reaches; by default all. */
   readonly reaches?: (client: number, sequence: number) => readonly number[];
-  /** Replicas take only what 2f others have, and say to each other what they have. */
+  /** Cautious mode: replicas exchange HAVEs, and only requests that 2f others have are proposed. */
   readonly cautious?: boolean;
-  /** Nothing reaches this replica, and it says nothing. */
+  /** This replica neither receives nor sends. */
   readonly dead?: number;
   /** The clients after this one are its added clients. */
   readonly parent?: number;
@@ -127,7 +127,7 @@ export class QueueModel {
   #pendingMax = 0;
   #forwarded = 0;
   #passedOver = false;
-  /** Who said that it has what is not here, by replica and request. */
+  /** By replica and request: the senders of HAVEs that arrived before the request. */
   readonly #heard = Array.from({ length: REPLICAS }, () => new Map<string, number[]>());
 
   constructor(options: ModelOptions) {
@@ -174,7 +174,7 @@ export class QueueModel {
     this.#offer(client, request, load.type === "closed" ? 1 : 0);
   }
 
-  /** To every replica; again after a pause if its client waits for it and it was not let in. */
+  /** Sends the request to the replicas. A closed-loop client retries with backoff until it is decided. */
   #offer(client: number, request: Request, attempt: number): void {
     const reached = this.#options.reaches?.(client, request.sequence) ?? this.#queues.keys();
     for (const replica of reached) {
@@ -196,7 +196,7 @@ export class QueueModel {
     });
   }
 
-  /** While cautious: this replica says to all others that it has a request, and counts those that said so before. */
+  /** In cautious mode: broadcasts a HAVE for the request, and counts the HAVEs that arrived before it. */
   #have(replica: number, request: Request): void {
     if (!this.#options.cautious) return;
     for (const from of this.#heard[replica]?.get(request.key) ?? []) {
@@ -286,7 +286,7 @@ export class QueueModel {
     );
   }
 
-  /** First timeouts: what is overdue goes to everybody, who takes it and says that it has it. */
+  /** Forwards overdue requests to all replicas, and checks the inclusion deadline. */
   #timers(): void {
     this.#at(this.#nowUs + TIMERS_US, () => this.#timers());
     const timeoutUs = this.#timeoutMs * 1_000;

@@ -33,7 +33,7 @@ function batchOf(...requests: Request[]): ExecutedBatch {
 }
 
 describe("request queue (section 4.1 and 8)", () => {
-  it("a copy that arrives between decision and execution is not taken: nothing would ever remove it", () => {
+  it("rejects a duplicate that arrives between decision and execution, since nothing would remove it", () => {
     const queue = new RequestQueue();
     const [first, second] = [request(1), request(2)];
     queue.decided([first], 0);
@@ -53,7 +53,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.add(first, ENVELOPE, 0, 3), "after execution the client table answers").toBe(true);
   });
 
-  it("drops every settled request that is confirmed, however many others precede it", () => {
+  it("drops every confirmed request that is already executed, however many others precede it", () => {
     const queue = new RequestQueue();
     const requests = Array.from({ length: 3_000 }, (_, at) => requestOf(at < 300 ? 1 : 2, at + 1, 10));
     for (const each of requests) queue.add(each, ENVELOPE, 0, 0);
@@ -62,7 +62,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect([queue.confirmed(), queue.pending]).toEqual([[], 300]);
   });
 
-  it("pending counts what is not decided, also behind an older request that is not", () => {
+  it("counts only undecided requests as pending, even if newer requests are decided first", () => {
     const queue = new RequestQueue();
     const requests = [1, 2, 3, 4].map((sequence) => request(sequence));
     for (const each of requests) queue.add(each, ENVELOPE, 0, 1);
@@ -72,7 +72,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.oldestReadyUs).toBe(1);
   });
 
-  it("what too few members have is not taken, blames nobody, and counts for no share", () => {
+  it("in cautious mode, a request that too few members have is not proposed and counts toward no deadline or share", () => {
     const queue = new RequestQueue();
     queue.demandMembers(3);
     const [lone, shared] = [requestOf(1, 1, 100), requestOf(2, 1, 100)];
@@ -91,7 +91,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.pendingBytes).toBe(lone.bytes.length + shared.bytes.length);
   });
 
-  it("what too few members have gives way to what is newer, and never to more than its room", () => {
+  it("in cautious mode, bounds the requests that too few members have by evicting the oldest", () => {
     const queue = new RequestQueue();
     queue.demandMembers(3);
     for (let client = 0; client <= UNSEEN_MAX; client++) queue.add(requestOf(client, 1, 100), ENVELOPE, 0, client);
@@ -103,7 +103,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.unseenToForward(1_000_000, 1_000_000)[0], "once").not.toBe(forwarded[0]);
   });
 
-  it("what too few members have hides nothing else that is late, and is forwarded once", () => {
+  it("in cautious mode, requests that too few members have do not hide another overdue request", () => {
     const queue = new RequestQueue();
     queue.demandMembers(3);
     for (let client = 1; client < UNSEEN_MAX; client++) queue.add(requestOf(client, 1, 100), ENVELOPE, 0, 1);
@@ -116,7 +116,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.find(shared.key)).toBeUndefined();
   });
 
-  it("a request that is larger than a batch should be travels alone, in its turn", () => {
+  it("puts a request that exceeds the batch size limit in a batch of its own", () => {
     const queue = new RequestQueue();
     const sizes = [100, 5_000, 100, 5_000, 100];
     sizes.forEach((bytes, client) => void queue.add(requestOf(client, 1, bytes), ENVELOPE, 0, 1));
@@ -141,7 +141,7 @@ describe("request queue (section 4.1 and 8)", () => {
   });
 });
 
-describe("rooms of the request queue (section 8)", () => {
+describe("request queue limits (section 8)", () => {
   const wanted = (client: number, bytes: number, lot = 0.5) => {
     return { client: clientOf(client), bytes, cost: requestCost(bytes, 1), lot };
   };
@@ -159,7 +159,7 @@ describe("rooms of the request queue (section 8)", () => {
     return count;
   };
 
-  it("little memory bounds the pending bytes, and leaves room for another client", () => {
+  it("low memory limits the pending bytes, but leaves room for another client", () => {
     const queue = new RequestQueue();
     expect(fill(queue, 1, 2, 100_000)).toBe(2);
     const room = (client: number, bytesMax: number) => queue.room({ ...wanted(client, 100_000), bytesMax }, "client");
@@ -171,7 +171,7 @@ describe("rooms of the request queue (section 8)", () => {
     ]);
   });
 
-  it("one client has bounds of its own, by count and by bytes; others have room still", () => {
+  it("one client is limited by count and by bytes, and other clients still have room", () => {
     const queue = new RequestQueue();
     expect(fill(queue, 1, 10_000, 10)).toBe(PENDING_PER_CLIENT_MAX);
     expect(queue.room(wanted(2, 10), "client")).toBe(true);
@@ -180,14 +180,14 @@ describe("rooms of the request queue (section 8)", () => {
     expect(large.room(wanted(2, 1_000_000), "client")).toBe(true);
   });
 
-  it("all clients together have a bound", () => {
+  it("the pending bytes of all clients together are limited", () => {
     const queue = new RequestQueue();
     for (let client = 1; client <= 1_000; client++) fill(queue, client, 64, 2_000_000);
     expect(queue.pendingBytes).toBeLessThanOrEqual(PENDING_BYTES_MAX);
     expect(queue.room(wanted(2_000, 2_000_000), "client")).toBe(false);
   });
 
-  it("what replicas forward and what must get through have rooms that clients cannot fill, and bounds too", () => {
+  it("forwarded and reserved requests have their own bounded quotas, which clients cannot fill", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 10_000, 10);
     expect(queue.room(wanted(1, 10), "client")).toBe(false);
@@ -202,7 +202,7 @@ describe("rooms of the request queue (section 8)", () => {
     expect(reserved.room(wanted(2, 10), "reserved")).toBe(true);
   });
 
-  it("while clients are turned away, what nobody asks for again is forgotten; else it is forwarded", () => {
+  it("overdue requests are forwarded, but under overload those that the client does not retry are dropped", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 10_000, 10);
     const [first, second] = [requestOf(1, 1, 10), requestOf(1, 2, 10)];
@@ -219,7 +219,7 @@ describe("rooms of the request queue (section 8)", () => {
     expect(forwarded.filter((client) => client === clientOf(2)).length).toBe(2);
   });
 
-  it("forwards an account's oldest request after T, and other small ones after 3 T, however slowly a backlog moves", () => {
+  it("forwards an account's oldest request after one timeout, and its other small ones after three", () => {
     const queue = new RequestQueue();
     for (const [at, bytes] of [10, 10, 10_000].entries()) queue.add(requestOf(1, at + 1, bytes), ENVELOPE, 0, 0);
     const forwardedAt = (nowUs: number): number[] => {
@@ -230,13 +230,13 @@ describe("rooms of the request queue (section 8)", () => {
     expect([999_999, 1_000_000, 2_999_999, 3_000_000].map(forwardedAt)).toEqual([[], [1], [], [2]]);
   });
 
-  it("forwards an account's oldest request even while clients are turned away", () => {
+  it("forwards an account's oldest request even while new requests are being rejected", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 10_000, 10);
     expect(queue.overdue(10_000_000, 1_000_000, 256).map(({ request }) => request.sequence)).toEqual([1]);
   });
 
-  it("a batch holds no more of one client than half of the others want, and a little", () => {
+  it("a client with a large backlog gets only a small part of a batch that other clients share", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 1_000, 10);
     for (let client = 2; client <= 6; client++) fill(queue, client, 2, 10);
@@ -247,7 +247,7 @@ describe("rooms of the request queue (section 8)", () => {
     expect(ofFirst).toBeLessThan(10);
   });
 
-  it("alone a client gets the whole batch; and what is too large for a turn goes when nothing else does", () => {
+  it("a lone client gets the whole batch, and a request above its share is taken if nothing else is pending", () => {
     const queue = new RequestQueue();
     fill(queue, 1, 1_000, 10);
     expect(

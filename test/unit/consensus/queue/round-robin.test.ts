@@ -40,8 +40,8 @@ function served(lanes: List[], until: number): { costs: Record<string, number>; 
   return { costs, last };
 }
 
-describe("turns (section 8, deficit round robin)", () => {
-  it("many small ones and few large ones get the same cost, to within the largest one and a round", () => {
+describe("deficit round robin (section 8)", () => {
+  it("serves about the same cost from a lane of small items and a lane of large ones", () => {
     const small = new List("small", new Array(4_000).fill(ONE / 4));
     const large = new List("large", new Array(100).fill(ONE * 10 + 1));
     const { costs } = served([small, large], 400 * ONE);
@@ -50,18 +50,18 @@ describe("turns (section 8, deficit round robin)", () => {
     expect(costs.large).toBeGreaterThan(150 * ONE);
   });
 
-  it("everything is served when there is room, in turns", () => {
+  it("serves all items if there is room, and resets the credit of empty lanes", () => {
     const lanes = [new List("a", [ONE, ONE]), new List("b", [ONE + 1]), new List("c", [])];
     const { costs, last } = served(lanes, Number.POSITIVE_INFINITY);
     expect(costs).toEqual({ a: 2 * ONE, b: ONE + 1, c: 0 });
     expect(last).toEqual([]);
     expect(
       lanes.map(({ credit }) => credit),
-      "who wants nothing saves nothing up",
+      "an empty lane keeps no credit",
     ).toEqual([0, 0, 0]);
   });
 
-  it("asked for one at a time, all have their turn", () => {
+  it("serves all lanes equally when items are taken one at a time", () => {
     const lanes = new Map(["a", "b", "c"].map((name) => [name, new List(name, new Array(9).fill(ONE / 2))]));
     for (let time = 0; time < 9; time++) {
       let one = true;
@@ -82,7 +82,7 @@ describe("turns (section 8, deficit round robin)", () => {
     for (const { costs } of lanes.values()) expect(costs).toHaveLength(6);
   });
 
-  it("who had its turn in a round cut short goes last; who was cut off saves up no more than it needs", () => {
+  it("moves served lanes to the back after a partial round, and caps the credit of the interrupted lane", () => {
     const [a, b, c] = ["a", "b", "c"].map((name, at) => new List(name, [ONE - at, ONE - at, ONE - at])) as [
       List,
       List,

@@ -41,11 +41,11 @@ function reportOf(replica: number, record: Certificate | null): StopData {
 
 const NAMES = new Map(["a", "b", "c"].map((name) => [fastCrypto.sha256(utf8(name)), name]));
 
-function words(record: Certificate | null): string {
+function textOf(record: Certificate | null): string {
   return record ? `r${record.regency} i${record.instance} ${NAMES.get(record.digest)}` : "none";
 }
 
-/** What n-f members report, and what has to go on. */
+/** By cluster size: the records that n-f members report, and the one that must be selected. */
 const TABLES: Record<number, readonly (readonly [readonly string[], string])[]> = {
   4: [
     [["none", "none", "none"], "none"],
@@ -58,7 +58,7 @@ const TABLES: Record<number, readonly (readonly [readonly string[], string])[]> 
     // The highest instance wins over any regency below it.
     [["r5 i1 a", "r5 i1 a", "r0 i2 b"], "r0 i2 b"],
     [["r0 i2 b", "r9 i1 a", "none"], "r0 i2 b"],
-    // Instances are numbers, not words.
+    // Instances and regencies are compared as numbers, not as strings.
     [["r0 i10 a", "r0 i9 b", "r0 i9 b"], "r0 i10 a"],
     [["r10 i1 a", "r9 i1 b", "none"], "r10 i1 a"],
   ],
@@ -82,25 +82,25 @@ const TABLES: Record<number, readonly (readonly [readonly string[], string])[]> 
   ],
 };
 
-describe("section 5, selection: the record with the highest (instance, regency)", () => {
+describe("section 5: a leader change selects the accept record with the highest instance (i), then regency (r)", () => {
   for (const [n, rows] of Object.entries(TABLES)) {
     const view = coreView(Number(n));
     for (const [reports, expected] of rows) {
-      it(`n = ${n}: ${reports.join(" | ")} -> ${expected}`, () => {
+      it(`n = ${n}: from ${reports.join(" | ")} it selects ${expected}`, () => {
         expect(reports).toHaveLength(view.reachable);
         const stopData = reports.map((text, replica) => reportOf(replica, recordOf(text, view)));
-        expect(words(selected(stopData))).toBe(expected);
-        // Whoever reports what, and in whatever order.
+        expect(textOf(selected(stopData))).toBe(expected);
+        // The order of the reports does not matter.
         for (let shift = 1; shift < stopData.length; shift++) {
           const turned = [...stopData.slice(shift), ...stopData.slice(0, shift)];
-          expect(words(selected(turned))).toBe(expected);
-          expect(words(selected(turned.toReversed()))).toBe(expected);
+          expect(textOf(selected(turned))).toBe(expected);
+          expect(textOf(selected(turned.toReversed()))).toBe(expected);
         }
       });
     }
   }
 
-  it("accept records are ordered by instance, then regency; nothing is newer than itself", () => {
+  it("orders accept records strictly by instance, then by regency", () => {
     const order = [
       { instance: 1, regency: 0 },
       { instance: 1, regency: 7 },
@@ -150,17 +150,17 @@ function decidedSurvives(n: number, sizes: { holders: number; reports: number },
   return true;
 }
 
-describe("section 5: any n-f reports contain a decided value, whoever lies", () => {
+describe("section 5: a decided batch survives a leader change", () => {
   for (const n of [4, 5, 6, 7]) {
     const { quorum, reachable, f } = coreView(n);
-    it(`n = ${n}: ${quorum} accept records, ${f} of them of liars, ${reachable} reports: every choice of each`, () => {
+    it(`n = ${n}: with any ${quorum} accept records, any ${f} Byzantine members and any ${reachable} STOPDATAs`, () => {
       expect(decidedSurvives(n, { holders: quorum, reports: reachable }, "none")).toBe(true);
       expect(decidedSurvives(n, { holders: quorum, reports: reachable }, "r0 i1 c")).toBe(true);
     });
   }
 
   for (const n of [4, 7]) {
-    it(`n = ${n}: one accept record or one report less would not do`, () => {
+    it(`n = ${n}: but not with one accept record or one STOPDATA fewer`, () => {
       const { quorum, reachable } = coreView(n);
       expect(decidedSurvives(n, { holders: quorum - 1, reports: reachable }, "none")).toBe(false);
       expect(decidedSurvives(n, { holders: quorum, reports: reachable - 1 }, "none")).toBe(false);
@@ -168,14 +168,14 @@ describe("section 5: any n-f reports contain a decided value, whoever lies", () 
   }
 });
 
-describe("section 5: who gathers the reports of a regency", () => {
-  it("members take turns, in the order of the view", () => {
+describe("section 5: the member that collects a regency's STOPDATAs", () => {
+  it("rotates through the members in view order", () => {
     const view = coreView(4);
     expect([0, 1, 2, 3, 4, 5, 11].map((regency) => synchronizerOf(view, regency))).toEqual([0, 1, 2, 3, 0, 1, 3]);
   });
 });
 
-describe("section 5: which STOPDATAs may be believed", () => {
+describe("section 5: STOPDATA validation", () => {
   const view = coreView(4);
 
   function signedReport(replica: number, regency: number, record: Certificate | null): StopData {
@@ -194,29 +194,37 @@ describe("section 5: which STOPDATAs may be believed", () => {
   const stranger = { replica: 9, signature: signerOf(9)(writeStatement(view.cluster, accepted)) };
 
   const ROWS: readonly (readonly [string, boolean, Certificate | null])[] = [
-    ["none", true, null],
-    ["the certificate of an accept record", true, accepted],
-    ["more than Q voters", true, recordOf("r0 i1 a", view, 4)],
-    ["too few voters", false, { ...accepted, votes: votes.slice(1) }],
-    ["no voters", false, { ...accepted, votes: [] }],
-    ["a voter twice", false, { ...accepted, votes: [...votes.slice(1), votes[1] as (typeof votes)[number]] }],
-    ["a voter twice beside Q others", false, { ...accepted, votes: [...votes, votes[1] as (typeof votes)[number]] }],
-    ["a voter from elsewhere", false, { ...accepted, votes: [...votes.slice(1), stranger] }],
-    ["a borrowed certificate, of another instance", false, { ...accepted, instance: 2 }],
-    ["a borrowed certificate, of another batch", false, { ...accepted, digest: fastCrypto.sha256(utf8("b")) }],
-    ["a borrowed certificate, of another regency", false, { ...accepted, regency: 1 }],
-    ["a borrowed certificate, of another view", false, { ...accepted, view: 1 }],
-    ["a record of the very regency", false, recordOf("r2 i1 a")],
-    ["a record of a later regency", false, recordOf("r3 i1 a")],
+    ["no accept record", true, null],
+    ["a valid certificate", true, accepted],
+    ["a certificate with more voters than a quorum", true, recordOf("r0 i1 a", view, 4)],
+    ["a certificate with too few voters", false, { ...accepted, votes: votes.slice(1) }],
+    ["a certificate without voters", false, { ...accepted, votes: [] }],
+    [
+      "a certificate that needs a duplicate voter to reach a quorum",
+      false,
+      { ...accepted, votes: [...votes.slice(1), votes[1] as (typeof votes)[number]] },
+    ],
+    [
+      "a certificate with a quorum plus a duplicate voter",
+      false,
+      { ...accepted, votes: [...votes, votes[1] as (typeof votes)[number]] },
+    ],
+    ["a certificate with a non-member voter", false, { ...accepted, votes: [...votes.slice(1), stranger] }],
+    ["votes that were signed for another instance", false, { ...accepted, instance: 2 }],
+    ["votes that were signed for another batch", false, { ...accepted, digest: fastCrypto.sha256(utf8("b")) }],
+    ["votes that were signed for another regency", false, { ...accepted, regency: 1 }],
+    ["votes that were signed for another view", false, { ...accepted, view: 1 }],
+    ["an accept record from the regency that is being installed", false, recordOf("r2 i1 a")],
+    ["an accept record from a later regency", false, recordOf("r3 i1 a")],
   ];
 
   for (const [what, valid, record] of ROWS) {
-    it(`${what}: ${valid ? "valid" : "not valid"}`, () => {
+    it(`${valid ? "accepts" : "rejects"} a STOPDATA with ${what}`, () => {
       expect(isValid(2, signedReport(3, 2, record))).toBe(valid);
     });
   }
 
-  it("a report counts for its regency and its signer only, and as it was signed", () => {
+  it("rejects a STOPDATA whose regency, sender or record differs from what was signed, or from a non-member", () => {
     const report = signedReport(3, 2, accepted);
     expect(isValid(2, report)).toBe(true);
     expect(isValid(3, report)).toBe(false);
@@ -226,7 +234,7 @@ describe("section 5: which STOPDATAs may be believed", () => {
     expect(isValid(2, signedReport(9, 2, null))).toBe(false);
   });
 
-  it("a report signs all of its record", () => {
+  it("the signature covers every field of the accept record", () => {
     const [first, ...others] = votes;
     const place = { view: view.id, regency: 2, replica: 3 };
     const digest = fastCrypto.sha256(utf8("b"));
@@ -245,7 +253,7 @@ describe("section 5: which STOPDATAs may be believed", () => {
     expect(new Set(statements).size).toBe(records.length);
   });
 
-  it("what cannot be valid is left out and hides nothing; of one member the first that can be is taken", () => {
+  it("skips malformed STOPDATAs, and keeps the first well-formed one from each member", () => {
     const poison = signedReport(3, 2, { ...accepted, votes: [] });
     const good = [signedReport(0, 2, null), signedReport(3, 2, accepted), signedReport(1, 2, null)];
     const found = checkable(view, 2, [poison, ...good, signedReport(0, 2, accepted), signedReport(9, 2, null)]);

@@ -18,44 +18,68 @@ function isSlow(leaders: readonly (readonly number[])[]): boolean {
   return monitor.slow;
 }
 
-describe("section 5, performance attack: a leader that orders everything, but late", () => {
+describe("section 5: slow leader detection", () => {
   const slow = QUARTER_US + 1;
   const fast = 1_000;
   const ROWS: readonly (readonly [string, boolean, readonly (readonly number[])[]])[] = [
-    ["is not judged before eight proposals", false, [times(7, slow)]],
-    ["is slow when they took more than a quarter of T", true, [times(8, slow)]],
-    ["is not when they took just a quarter", false, [times(8, QUARTER_US)]],
+    ["a leader with only seven late proposals", false, [times(7, slow)]],
+    ["a leader with eight proposals later than a quarter of the timeout", true, [times(8, slow)]],
+    ["a leader whose proposals take exactly a quarter of the timeout", false, [times(8, QUARTER_US)]],
     [
-      "is judged by the median: three late ones prove nothing",
+      "a leader with three very late proposals out of eight",
       false,
       [[...times(3, fast), ...times(3, 9 * slow), ...times(2, fast)]],
     ],
-    ["nor do three quick ones excuse it", true, [[...times(3, slow), ...times(3, fast), ...times(2, slow)]]],
-    ["is judged by its last eight: it has become slow", true, [[...times(50, fast), ...times(8, slow)]]],
-    ["or quick", false, [[...times(50, slow), ...times(8, fast)]]],
-    ["starts anew", false, [times(8, slow), times(7, 5 * slow)]],
     [
-      "where nobody was faster than a quarter of T, four times that is slow",
+      "a leader with five late proposals out of eight",
+      true,
+      [[...times(3, slow), ...times(3, fast), ...times(2, slow)]],
+    ],
+    ["a formerly fast leader whose last eight proposals are late", true, [[...times(50, fast), ...times(8, slow)]]],
+    ["a formerly slow leader whose last eight proposals are fast", false, [[...times(50, slow), ...times(8, fast)]]],
+    [
+      "a new leader with only seven late proposals, after a slow predecessor",
+      false,
+      [times(8, slow), times(7, 5 * slow)],
+    ],
+    [
+      "a leader that takes exactly four times as long as its slow predecessor",
       false,
       [times(8, slow), times(8, 4 * slow)],
     ],
-    ["and more than four times", true, [times(8, slow), times(8, 4 * slow + 1)]],
     [
-      "the median of those before counts, not the last",
+      "a leader that takes more than four times as long as its slow predecessor",
+      true,
+      [times(8, slow), times(8, 4 * slow + 1)],
+    ],
+    [
+      "a leader above four times its predecessors' median, though not four times the last one",
       true,
       [times(8, slow), times(8, 3 * slow), times(8, 4 * slow + 1)],
     ],
-    ["one slow leader among quick ones lowers nothing", true, [times(8, fast), times(8, 3 * slow), times(8, slow)]],
     [
-      "several slow ones in a row are taken for a slow network or a client that tells leaders last",
+      "a late leader after one fast and one slow predecessor",
+      true,
+      [times(8, fast), times(8, 3 * slow), times(8, slow)],
+    ],
+    [
+      "a late leader after several equally late predecessors, as on a slow network,",
       false,
       [times(8, fast), times(8, 4 * slow), times(8, 4 * slow), times(8, 4 * slow)],
     ],
-    ["a leader that made too few proposals sets no measure", true, [times(7, 9 * slow), times(8, slow)]],
-    ["quick leaders before lower nobody's bound below a quarter", false, [times(8, fast), times(8, QUARTER_US)]],
+    [
+      "a late leader whose slower predecessor made too few proposals to count",
+      true,
+      [times(7, 9 * slow), times(8, slow)],
+    ],
+    [
+      "a leader that takes a quarter of the timeout after a fast predecessor",
+      false,
+      [times(8, fast), times(8, QUARTER_US)],
+    ],
   ];
   for (const [rule, expected, leaders] of ROWS) {
-    it(`${rule}: ${expected ? "slow" : "not slow"}`, () => {
+    it(`${rule} is ${expected ? "suspected" : "not suspected"}`, () => {
       expect(isSlow(leaders)).toBe(expected);
     });
   }

@@ -3,7 +3,7 @@ import { LeaderRecord } from "../../../../server/consensus/suspicion/leader-reco
 
 const T_MS = 1_000;
 const MS = 1_000;
-/** T/50: what an instance may always take. */
+/** T/50: an instance may always take this long. */
 const ALWAYS_US = 20 * MS;
 /** T/2. */
 const BUDGET_US = 500 * MS;
@@ -27,14 +27,14 @@ function lead(
 
 const of = (count: number, tookUs: number): number[] => Array.from({ length: count }, () => tookUs);
 
-describe("section 5, leaders in turn: a leader may not be late for longer than its budget in all", () => {
-  it("what an instance takes up to T/50 costs nothing, however often", () => {
+describe("section 5: a rotating leader's delay budget", () => {
+  it("is not charged for instances that take up to 2% of the request timeout", () => {
     const record = recordOf();
     lead(record, 0, of(10_000, ALWAYS_US));
     expect(record.isSlow(0)).toBe(false);
   });
 
-  it("a steady delay uses it up", () => {
+  it("is used up by a small, steady delay", () => {
     const record = recordOf();
     lead(record, 0, of(10, ALWAYS_US + BUDGET_US / 10));
     expect(record.isSlow(0)).toBe(false);
@@ -42,7 +42,7 @@ describe("section 5, leaders in turn: a leader may not be late for longer than i
     expect(record.isSlow(0)).toBe(true);
   });
 
-  it("so does every second instance just below the timeout: no median hides it", () => {
+  it("is used up by one long delay, or by delaying every second instance", () => {
     const record = recordOf();
     lead(record, 0, [1_900 * MS]);
     expect(record.isSlow(0)).toBe(true);
@@ -55,7 +55,7 @@ describe("section 5, leaders in turn: a leader may not be late for longer than i
     expect(instances).toBeLessThanOrEqual(18);
   });
 
-  it("quicker instances pay it back, and no credit is saved up", () => {
+  it("is refilled by faster instances, but never above its initial size", () => {
     const record = recordOf();
     lead(record, 0, of(1_000, 0));
     lead(record, 0, [BUDGET_US + ALWAYS_US]);
@@ -67,7 +67,7 @@ describe("section 5, leaders in turn: a leader may not be late for longer than i
     expect(record.isSlow(0)).toBe(true);
   });
 
-  it("where the others take longer, four times their median is allowed", () => {
+  it("allows four times the other leaders' median if they are slow too", () => {
     const record = recordOf({ others: 30 * MS });
     lead(record, 0, of(1_000, 120 * MS));
     expect(record.isSlow(0)).toBe(false);
@@ -75,14 +75,14 @@ describe("section 5, leaders in turn: a leader may not be late for longer than i
     expect(record.isSlow(0)).toBe(true);
   });
 
-  it("one slow leader among the others, or its own pace, raises nothing", () => {
+  it("is not raised by a single other slow leader or by the leader's own history", () => {
     const record = recordOf();
     lead(record, 1, of(8, 30 * MS));
     lead(record, 0, of(40, 40 * MS));
     expect(record.isSlow(0)).toBe(true);
   });
 
-  it("as long as nobody else has led eight instances, an instance may take T/10", () => {
+  it("allows 10% of the request timeout per instance until another leader has led eight instances", () => {
     const record = recordOf({ others: null });
     for (const other of [1, 2, 3]) lead(record, other, of(7, 400 * MS));
     lead(record, 0, of(1_000, 100 * MS));
@@ -91,7 +91,7 @@ describe("section 5, leaders in turn: a leader may not be late for longer than i
     expect(record.isSlow(0)).toBe(true);
   });
 
-  it("large batches may take what their content does", () => {
+  it("allows extra time in proportion to the batch size", () => {
     const record = recordOf();
     lead(record, 0, of(100, 300 * MS), { requests: 500, bytes: 3_000_000 });
     expect(record.isSlow(0)).toBe(true);
@@ -100,7 +100,7 @@ describe("section 5, leaders in turn: a leader may not be late for longer than i
     expect(fair.isSlow(0)).toBe(false);
   });
 
-  it("an instance none of whose requests waited here is not counted", () => {
+  it("is not charged for an instance whose requests were not pending on this replica", () => {
     const record = recordOf();
     lead(
       record,
@@ -110,15 +110,15 @@ describe("section 5, leaders in turn: a leader may not be late for longer than i
     expect(record.isSlow(0)).toBe(false);
   });
 
-  it("each has its own budget", () => {
+  it("is tracked separately for each leader", () => {
     const record = recordOf();
     lead(record, 0, [BUDGET_US + ALWAYS_US + 1]);
     expect([0, 1].map((leader) => record.isSlow(leader))).toEqual([true, false]);
   });
 });
 
-describe("section 5, leaders in turn: probation", () => {
-  it("is for the last f that failed", () => {
+describe("section 5: probation of rotating leaders", () => {
+  it("applies to the last f leaders that failed", () => {
     const record = recordOf({ f: 2 });
     expect(record.onProbation).toEqual([]);
     for (const leader of [3, 5, 3, 1]) record.failed(leader);
@@ -126,13 +126,13 @@ describe("section 5, leaders in turn: probation", () => {
     expect([1, 3, 5].map((leader) => record.isOnProbation(leader))).toEqual([true, true, false]);
   });
 
-  it("is for nobody where no fault is tolerated", () => {
+  it("applies to no leader if f = 0", () => {
     const record = recordOf({ f: 0 });
     record.failed(0);
     expect(record.onProbation).toEqual([]);
   });
 
-  it("leaves an eighth of the budget, and forgives what was late before", () => {
+  it("cuts the delay budget to an eighth, and clears earlier delays", () => {
     const record = recordOf();
     lead(record, 0, [BUDGET_US]);
     record.failed(0);
@@ -146,7 +146,7 @@ describe("section 5, leaders in turn: probation", () => {
     [1, 100],
     [250, 250],
   ])(
-    "with turns of %s instances ends after %s instances led, and begins anew with a failure",
+    "with turns of %s instances, ends after leading %s instances, and restarts after another failure",
     (rotation, instances) => {
       const record = recordOf({ rotation });
       record.failed(2);
@@ -162,14 +162,17 @@ describe("section 5, leaders in turn: probation", () => {
   );
 });
 
-it.each([30_000, 1_000_000])("batches of %d bytes may trickle only if they did under the other leaders", (bytes) => {
-  const isSlowAfter = (othersUsPerByte: number | null): boolean => {
-    const record = recordOf();
-    const send = (leader: number, transferUs: number, tookUs: number | null): void =>
-      record.led({ leader, startedUs: 0, requests: 1, bytes, transferUs }, tookUs);
-    if (othersUsPerByte !== null) send(1, bytes * othersUsPerByte, null);
-    for (let count = 0; count < 10; count++) send(0, 5 * bytes, 5 * bytes);
-    return record.isSlow(0);
-  };
-  expect([null, 2, 0.1].map(isSlowAfter)).toEqual([false, false, true]);
-});
+it.each([30_000, 1_000_000])(
+  "a leader may send batches of %d bytes slowly, unless other leaders have sent them much faster",
+  (bytes) => {
+    const isSlowAfter = (othersUsPerByte: number | null): boolean => {
+      const record = recordOf();
+      const send = (leader: number, transferUs: number, tookUs: number | null): void =>
+        record.led({ leader, startedUs: 0, requests: 1, bytes, transferUs }, tookUs);
+      if (othersUsPerByte !== null) send(1, bytes * othersUsPerByte, null);
+      for (let count = 0; count < 10; count++) send(0, 5 * bytes, 5 * bytes);
+      return record.isSlow(0);
+    };
+    expect([null, 2, 0.1].map(isSlowAfter)).toEqual([false, false, true]);
+  },
+);

@@ -1,4 +1,4 @@
-/** Whose fault it is that a request waits (protocol section 5, "Slow leader"). */
+/** When a waiting request counts against the leader (protocol section 5, "Slow leader"). */
 import { expect, it } from "vitest";
 import { CoreCluster, ENVELOPE } from "../../../simulation/core-cluster.ts";
 
@@ -27,19 +27,22 @@ it.each([
   { kept: [1, 2, 3], rotation: 0, executionUs: 100_000, slow: false },
   { kept: [1, 2, 3], rotation: 0, executionUs: 400_000, slow: false },
   { kept: [1, 2, 3], rotation: 1_000, executionUs: 400_000, slow: false },
-])("proposals reach $kept 400 ms late, turns of $rotation, execution $executionUs us: slow is $slow", (given) => {
-  const cluster = new CoreCluster({ n: 4, seed: 1, rotation: given.rotation });
-  cluster.executionUs = given.executionUs;
-  pass(cluster, 25);
-  for (let round = 0; round < 10 && cluster.installed.length === 0; round++) {
-    cluster.request();
-    pass(cluster, 400, given.kept);
+])(
+  "proposals reach replicas $kept 400 ms late (rotation $rotation, execution $executionUs us): leader suspected: $slow",
+  (given) => {
+    const cluster = new CoreCluster({ n: 4, seed: 1, rotation: given.rotation });
+    cluster.executionUs = given.executionUs;
     pass(cluster, 25);
-  }
-  expect(reasonsOf(cluster).includes("SLOW_LEADER")).toBe(given.slow);
-});
+    for (let round = 0; round < 10 && cluster.installed.length === 0; round++) {
+      cluster.request();
+      pass(cluster, 400, given.kept);
+      pass(cluster, 25);
+    }
+    expect(reasonsOf(cluster).includes("SLOW_LEADER")).toBe(given.slow);
+  },
+);
 
-it("requests that a client shows to one follower long before the others do not make the leader slow", () => {
+it("the leader is not suspected as slow if a client sends requests to one follower long before the others", () => {
   let shown = false;
   const cluster = new CoreCluster({ n: 4, seed: 1, authentic: () => shown });
   pass(cluster, 25);

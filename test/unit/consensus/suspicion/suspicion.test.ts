@@ -32,35 +32,60 @@ function verdictAfter(
   return suspicion.verdict({ ...IDLE, nowUs: START_US + ageUs, ...waiting });
 }
 
-describe("section 5, timer: when a leader has had its time", () => {
+describe("section 5: leader suspicion timeouts", () => {
   const ROWS: readonly (readonly [string, Partial<Waiting>, number, string])[] = [
-    ["a request that W replicas have is due for 2 T", { requestSinceUs: START_US }, 2 * T_US, "REQUEST_OVERDUE"],
-    ["a proposal is not decided for 2 T", { proposedSinceUs: START_US }, 2 * T_US, "PROPOSAL_OVERDUE"],
-    ["a batch that the service wants is due for 2 T", { wantedSinceUs: START_US }, 2 * T_US, "BATCH_OVERDUE"],
-    ["a regency has no SYNC for T", { synced: false }, T_US, "NO_SYNC"],
-    ["a request from before counts from when the regency began", { requestSinceUs: 0 }, 2 * T_US, "REQUEST_OVERDUE"],
-    ["a proposal likewise", { proposedSinceUs: 0 }, 2 * T_US, "PROPOSAL_OVERDUE"],
     [
-      "a request that came later counts from then",
+      "a request that f+1 replicas have stays pending for two timeouts",
+      { requestSinceUs: START_US },
+      2 * T_US,
+      "REQUEST_OVERDUE",
+    ],
+    ["a proposal stays undecided for two timeouts", { proposedSinceUs: START_US }, 2 * T_US, "PROPOSAL_OVERDUE"],
+    ["a batch that the service requested is two timeouts late", { wantedSinceUs: START_US }, 2 * T_US, "BATCH_OVERDUE"],
+    ["a new regency has no SYNC after one timeout", { synced: false }, T_US, "NO_SYNC"],
+    [
+      "an older request stays pending for two timeouts into the regency",
+      { requestSinceUs: 0 },
+      2 * T_US,
+      "REQUEST_OVERDUE",
+    ],
+    [
+      "an older proposal stays undecided for two timeouts into the regency",
+      { proposedSinceUs: 0 },
+      2 * T_US,
+      "PROPOSAL_OVERDUE",
+    ],
+    [
+      "a request that arrived during the regency is two timeouts old",
       { requestSinceUs: START_US + 70_000 },
       2 * T_US + 70_000,
       "REQUEST_OVERDUE",
     ],
-    ["without its SYNC a leader owes nothing else", { synced: false, requestSinceUs: 0 }, T_US, "NO_SYNC"],
-    ["it is judged when it leads itself, too", { leading: true, requestSinceUs: 0 }, 2 * T_US, "REQUEST_OVERDUE"],
+    [
+      "the SYNC is one timeout late, even with an older request pending",
+      { synced: false, requestSinceUs: 0 },
+      T_US,
+      "NO_SYNC",
+    ],
+    [
+      "a request stays pending for two timeouts on the leader itself",
+      { leading: true, requestSinceUs: 0 },
+      2 * T_US,
+      "REQUEST_OVERDUE",
+    ],
   ];
   for (const [rule, waiting, dueUs, verdict] of ROWS) {
-    it(`${rule}: ${verdict}, and not before`, () => {
+    it(`reports ${verdict} exactly when ${rule}`, () => {
       expect(verdictAfter(dueUs - 1, waiting)).toBeNull();
       expect(verdictAfter(dueUs, waiting)).toBe(verdict);
     });
   }
 
-  it("nobody waits: no leader is blamed, however long", () => {
+  it("never suspects the leader while nothing is pending", () => {
     expect(verdictAfter(1_000 * T_US, {})).toBeNull();
   });
 
-  it("after a start ages count from the first look, not from time zero", () => {
+  it("measures waiting times from the first check after startup, not from time zero", () => {
     const suspicion = new Suspicion(TIMES, null);
     const waiting = { ...IDLE, requestSinceUs: 0 };
     expect(suspicion.verdict({ ...waiting, nowUs: START_US })).toBeNull();
@@ -79,14 +104,14 @@ describe("section 5, timer: when a leader has had its time", () => {
     expect(verdictAfter(0, { passedOver: true })).toBe("REQUEST_OVERDUE");
   });
 
-  it("who abstains is owed instances: none for 2 T, and another leader is asked for", () => {
+  it("an abstaining replica suspects the leader after two timeouts without a decision", () => {
     expect(verdictAfter(2 * T_US - 1, { abstaining: true })).toBeNull();
     expect(verdictAfter(2 * T_US, { abstaining: true })).toBe("BATCH_OVERDUE");
     const decided = (suspicion: Suspicion): void => suspicion.decided(START_US + 1, null);
     expect(verdictAfter(2 * T_US, { abstaining: true }, decided)).toBeNull();
   });
 
-  it("T grows with regencies that decide nothing and falls back with decisions", () => {
+  it("the timeout doubles after a regency without a decision, and shrinks after a decision", () => {
     const suspicion = new Suspicion(TIMES, null);
     suspicion.regencyInstalled(START_US, null);
     suspicion.regencyInstalled(START_US, null);
@@ -98,7 +123,7 @@ describe("section 5, timer: when a leader has had its time", () => {
     expect(suspicion.timeoutUs).toBe(T_US);
   });
 
-  describe("a leader that was not heard of for 4 T, when T has doubled twice", () => {
+  describe("with a silent leader after the timeout has doubled twice", () => {
     /** The leader was heard at `START_US` last, the regency is installed 4 T later. */
     function silentLeader(): Suspicion {
       const suspicion = new Suspicion(TIMES, null);
@@ -116,7 +141,7 @@ describe("section 5, timer: when a leader has had its time", () => {
       [{ synced: false }, 5 * T_US, "NO_SYNC"],
       [{ abstaining: true }, 6 * T_US, "BATCH_OVERDUE"],
     ];
-    it.each(CASES)("%j is waited for as at first: %i us, %s", (waiting, ageUs, verdict) => {
+    it.each(CASES)("uses the base timeout for %j: after %i us, reports %s", (waiting, ageUs, verdict) => {
       const judged = (suspicion: Suspicion, atUs: number): string | null =>
         suspicion.verdict({ ...IDLE, ...waiting, nowUs: START_US + atUs });
       expect(judged(silentLeader(), ageUs - 1)).toBeNull();
@@ -130,14 +155,14 @@ describe("section 5, timer: when a leader has had its time", () => {
       expect(notTheOther.verdict({ ...IDLE, ...other, nowUs: START_US + ageUs })).toBeNull();
     });
 
-    it("requests are forwarded as at first, so that it can be blamed", () => {
+    it("forwards requests after the base timeout, so that the leader can be suspected in time", () => {
       const suspicion = silentLeader();
       expect(suspicion.forwardAfterUs(0, START_US + 4 * T_US - 1)).toBe(4 * T_US);
       expect(suspicion.forwardAfterUs(0, START_US + 4 * T_US)).toBe(T_US);
     });
   });
 
-  it("a leader that lets requests wait is slow, but does not suspect itself; another leader starts anew", () => {
+  it("followers suspect a slow leader, the leader does not suspect itself, and its successor starts afresh", () => {
     const late = (suspicion: Suspicion): void => {
       for (let count = 0; count < 8; count++) suspicion.proposedAfter(T_US / 2);
     };
@@ -151,7 +176,7 @@ describe("section 5, timer: when a leader has had its time", () => {
   });
 });
 
-describe("section 5, leaders in turn: each answers for its own turn", () => {
+describe("section 5: suspicion timeouts with rotating leaders", () => {
   const PATIENT = { requestSinceUs: START_US };
   const LED: LedInstance = { leader: 0, startedUs: null, requests: 1, bytes: 100 };
 
@@ -166,7 +191,7 @@ describe("section 5, leaders in turn: each answers for its own turn", () => {
     return suspicion.verdict({ ...IDLE, nowUs: START_US + ageUs, ...waiting });
   }
 
-  it("what waited before its turn counts from when that began; the SYNC of a regency does not", () => {
+  it("measures a request's wait from the start of the turn, but the wait for the SYNC from the regency's start", () => {
     const suspicion = inTurn();
     suspicion.handedOver(START_US + T_US);
     expect(judge(suspicion, 3 * T_US - 1, PATIENT)).toBeNull();
@@ -174,7 +199,7 @@ describe("section 5, leaders in turn: each answers for its own turn", () => {
     expect(judge(suspicion, T_US, { synced: false })).toBe("NO_SYNC");
   });
 
-  it("who failed last has a sixteenth of the patience, and a quarter for its SYNC", () => {
+  it("a leader on probation gets 1/16 of the usual time for requests and proposals, and 1/4 for its SYNC", () => {
     const suspicion = inTurn();
     suspicion.decided(START_US, null);
     suspicion.regencyInstalled(START_US, 2);
@@ -191,7 +216,7 @@ describe("section 5, leaders in turn: each answers for its own turn", () => {
     }
   });
 
-  it("T that has doubled doubles the patience on probation, too: a slow network puts nobody out for good", () => {
+  it("timeout backoff also applies on probation, so a slow network does not exclude a leader permanently", () => {
     const suspicion = inTurn();
     suspicion.regencyInstalled(START_US, 2);
     expect(suspicion.timeoutUs).toBe(2 * T_US);
@@ -201,7 +226,7 @@ describe("section 5, leaders in turn: each answers for its own turn", () => {
     expect(judge(suspicion, T_US / 2, { ...PATIENT, acting: 2 })).toBe("REQUEST_OVERDUE");
   });
 
-  it("an instance counts from when its leader's turn began, and a leader over its budget is slow", () => {
+  it("times an instance from the start of the leader's turn, and suspects a leader over its delay budget", () => {
     const suspicion = inTurn();
     suspicion.handedOver(START_US + T_US);
     suspicion.decided(START_US + T_US + 1_000, { ...LED, startedUs: START_US });
@@ -212,13 +237,13 @@ describe("section 5, leaders in turn: each answers for its own turn", () => {
     expect(judge(suspicion, 2 * T_US, { leading: true })).toBeNull();
   });
 
-  it("requests are forwarded after T/4, and otherwise after T", () => {
+  it("forwards requests after a quarter of the timeout, compared with a full timeout for a stable leader", () => {
     expect(inTurn().forwardAfterUs(0, START_US)).toBe(T_US / 4);
     expect(new Suspicion(TIMES, null).forwardAfterUs(0, START_US)).toBe(T_US);
   });
 });
 
-it("only a leader that is still heard gets the time for a large proposal", () => {
+it("a leader gets extra time for a large proposal only while its messages keep arriving", () => {
   const allowance = {
     transfer: { fromUs: START_US, untilUs: START_US + 8 * T_US },
     diskUs: 0,
