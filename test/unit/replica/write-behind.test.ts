@@ -167,7 +167,7 @@ describe("a snapshot request (`cut`) to the write-behind buffer", () => {
     expect(world.snapshots).toEqual([]);
   });
 
-  it("is the only way to flush early: an ordinary write waits for the write interval", () => {
+  it("is not involved in an ordinary write, which waits for the write interval", () => {
     const world = new World();
     world.execute();
     world.behind.write();
