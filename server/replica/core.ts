@@ -1,6 +1,13 @@
 /**
- * The core of a replica: it wires together consensus/ and catch-up, without I/O. Its only entry point is the
- * synchronous `step(input) -> effects` (protocol section 4), which the driver calls in real and simulated replicas.
+ * The core of a replica: it wires together consensus/ and catch-up, without I/O (protocol section 4). The driver calls the synchronous
+ * `step(input) -> effects` in real and simulated replicas. Every message, vote and decision comes from a step.
+ *
+ * Two things bypass `step`, and neither can cause a vote:
+ * - The intake uses `queue` directly, so that refusing a request costs no step. Besides reading it, it marks the queue as crowded (`room`) and
+ *   a request as resent (`askedAgain`), and drops a flood's waiting requests (`forget`).
+ * - The getters report the core's state to the driver.
+ *
+ * During a step, the core queries the driver through the functions that state/context.ts lists.
  */
 
 import { assert, assertNever, type Rejection, reject } from "../../protocol/base/errors.ts";

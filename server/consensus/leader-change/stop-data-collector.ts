@@ -53,6 +53,7 @@ export function ownStopData(context: CoreContext, regency: Regency, ordering: Or
   const record = ordering.chain.newestAccepted;
   // An accept record of this regency means that the leader change is already complete.
   if (record && record.regency >= regency.number) return null;
+  assert(regency.journaled, "a STOPDATA follows the journal record of its regency");
   const statement = stopDataStatement(cluster, { view: view.id, regency: regency.number, replica: self }, record);
   return { replica: self, record, signature: signer(statement) };
 }
@@ -164,6 +165,7 @@ export class StopDataCollector {
     gathered.selectedAtUs ??= nowUs;
     const offered = selection ? this.#selectedBatch(selection, chosen) : this.#freeBatch();
     if (!offered) return null;
+    assert(this.#regency.journaled, "a SYNC follows the journal record of its regency");
     const regency = this.#regency.number;
     const { batch, envelopes } = offered;
     this.#ownSync = { type: "SYNC", view: view.id, regency, stopData: chosen, batch, envelopes };

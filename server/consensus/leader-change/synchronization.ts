@@ -12,7 +12,7 @@
  *    clean stop it sends none before the clean-stop record is erased.
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
-import { isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
+import { assert, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
 import { STOP_CLIENTS_MAX } from "../../../protocol/base/limits.ts";
 import { batchDigestOf } from "../../../protocol/ordering/batch.ts";
 import { type Message, type MessageOf, statusStatement } from "../../../protocol/ordering/messages.ts";
@@ -323,6 +323,7 @@ export class Synchronization implements Listener {
     if (sync.regency > number) this.#install(sync.regency);
     this.#verified = sync;
     const { selection } = sync;
+    assert(!selection || selection.regency < sync.regency, "a SYNC selects a record of an earlier regency");
     if (selection) {
       const { instance, digest } = selection;
       const batchDigest = batchDigestOf(this.#context.crypto, sync.batch);

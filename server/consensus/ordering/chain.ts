@@ -10,7 +10,7 @@
  *    not know is not decided at all.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
-import { isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
+import { assert, isRejection, type Rejection, reject } from "../../../protocol/base/errors.ts";
 import { levelUnknown, SINCE } from "../../../protocol/base/levels.ts";
 import type { Position } from "../../../protocol/base/position.ts";
 import { type BatchDigests, decodeBatch, elapsedMsOf } from "../../../protocol/ordering/batch.ts";
@@ -284,6 +284,7 @@ export class Chain {
     const { digest, batch } = candidate;
     const { instance, timestampMs, upgrade } = batch;
     const { levelNewest } = this.#context;
+    assert(!this.upgrading, "nothing is decided before a decided UPGRADE is executed");
     if (upgrade !== undefined && upgrade > levelNewest) {
       this.#context.emit({ type: "levelUnknown", error: levelUnknown(upgrade, levelNewest) });
       return;

@@ -353,6 +353,7 @@ export class Ordering implements Listener {
     envelopes: readonly Uint8Array[],
   ): Rejection | null {
     const { round } = this.#running;
+    assert(round.regency === this.#regency.number, "the running round belongs to the installed regency");
     const candidate = this.chain.candidateOf(batch);
     const invalid = isRejection(candidate)
       ? candidate
@@ -533,6 +534,7 @@ export class Ordering implements Listener {
       this.#context.emit({ type: "wake", atUs: dueUs });
       return;
     }
+    assert(this.chain.settled, "a proposal follows the journal record of the previous decision");
     const { batch, requests, envelopes } = this.freeBatch();
     const regency = this.#regency.number;
     const message: MessageOf<"PROPOSE"> = { type: "PROPOSE", view: view.id, regency, instance, batch, envelopes };
@@ -554,6 +556,7 @@ export class Ordering implements Listener {
     const { nowUs, level, view } = this.#context;
     const { agreedTime, elapsedTime, lastDecided } = this.chain;
     if (this.#queue.readyUs(nowUs) !== nowUs) return;
+    assert(this.#running.lastRecord?.durable, "an early proposal follows the leader's accept record");
     const instance = running.instance + 1;
     const timestampMs = Math.max(running.timestampMs, agreedTime.next());
     const elapsedMs = elapsedTime.next(elapsedMsOf(running, lastDecided.timestampMs));

@@ -28,6 +28,7 @@
  */
 
 import { EMPTY } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { certificateChecks, type SignatureCheck } from "../../../protocol/ordering/certificate.ts";
 import { type MessageOf, writeStatement } from "../../../protocol/ordering/messages.ts";
 import { memberOf, type ReplicaId } from "../../../protocol/ordering/view.ts";
@@ -302,6 +303,7 @@ export class VoteRecovery implements Listener {
   }
 
   #bound(testimonies: readonly Testimony[]): void {
+    assert(testimonies.length >= this.#context.view.rememberers, "the bounds of a lost journal need enough answers");
     const until = this.#certifiedBy(testimonies) + 1;
     const regency = this.#floorOf(testimonies);
     this.#journaling = true;

@@ -11,6 +11,7 @@
  *    does not know (section 9).
  */
 import { type Digest, EMPTY } from "../../../protocol/base/bytes.ts";
+import { assert } from "../../../protocol/base/errors.ts";
 import { writeStatement } from "../../../protocol/ordering/messages.ts";
 import { leaderOf } from "../../../protocol/ordering/view.ts";
 import type { CoreContext } from "../state/context.ts";
@@ -62,6 +63,8 @@ export class Voting {
     if (!proposal || round.ownWrite || !this.#permission.mayWrite(running)) return;
     const { digest, votable } = proposal.candidate;
     if (!votable || !this.#endorsed(proposal, round.writes.count(digest), running)) return;
+    this.#assertFollowsJournal(running);
+    assert(!this.#chain.upgrading, "no WRITE is sent before a decided UPGRADE is executed");
     const { self, signer, cluster } = this.#context;
     const { id: view } = this.#context.view;
     const { regency } = round;
@@ -70,6 +73,10 @@ export class Voting {
     this.#context.broadcast(round.ownWrite);
     this.#own.writeSent(round.ownWrite);
     round.writes.add({ sender: self, digest, signature, standing: "valid" });
+  }
+
+  #assertFollowsJournal({ instance }: RunningInstance): void {
+    assert(instance <= this.#chain.durableUpTo + 1, "a vote follows the journal record of the previous decision");
   }
 
   #followersOf({ round, instance }: RunningInstance, { candidate }: BatchProposal): number {
@@ -179,6 +186,11 @@ export class Voting {
   }
 
   #journal(running: RunningInstance, round: VotingRound, candidate: Candidate, certification: Certification): void {
+    const { mode, quorum } = this.#context.view;
+    this.#assertFollowsJournal(running);
+    assert(candidate.votable, "an invalid UPGRADE is not accepted");
+    assert(certification.votes.length === (mode === "bft" ? quorum : 0), "a certificate has a quorum of WRITEs");
+    assert(certification.verified || !running.lastRecord, "an unverified certificate replaces no record");
     const place = { view: this.#context.view.id, regency: round.regency };
     const lastRecord: LastRecord = { digest: candidate.digest, certification, certified: true, durable: false };
     running.lastRecord = lastRecord;

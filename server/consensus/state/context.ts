@@ -1,6 +1,10 @@
 /**
- * State shared by the parts of the core: identity, time, and the effects of the running step. An asynchronous effect has a
- * *ticket*; the input that answers it carries the same ticket and runs the continuation.
+ * What the parts of the core share:
+ * - the view, this replica's identity and options, and the time of the last input;
+ * - the effects of the running step. An asynchronous effect has a *ticket*; the input that answers it carries the same ticket and runs the
+ *   continuation;
+ * - the list of parts that receive events (`tell`), and measurements that several of them use (`arrivals`, `writes`, `clocks`);
+ * - synchronous queries of the driver, which are not inputs: `authenticate`, `settled`, `level`, `wakeMs`, `executedMs`, `viewAt` and `links`.
  */
 
 import type { Digest } from "../../../protocol/base/bytes.ts";
@@ -25,6 +29,7 @@ import type {
 } from "./contract.ts";
 import { JournalWrites } from "./journal-writes.ts";
 import type { Listener } from "./listener.ts";
+import { SentVotes } from "./sent-votes.ts";
 
 /** The only messages that a non-member may send. */
 const OBSERVERS_SAY: ReadonlySet<Message["type"]> = new Set(["FETCH_BATCH", "FETCH_HISTORY", "FETCH_OFFER", "BATCH"]);
@@ -87,6 +92,7 @@ export class CoreContext {
   wallMs = 0;
   /** 0 unless the other members show that this clock is wrong (clocks.ts). */
   clockCorrectionMs = 0;
+  readonly #sentVotes = new SentVotes();
   #effects: Effect[] = [];
   #nextTicket: Ticket = 1;
   #held: (() => void)[] | null = null;
@@ -162,6 +168,7 @@ export class CoreContext {
 
   broadcast(message: Message): void {
     if (this.#observes && !OBSERVERS_SAY.has(message.type)) return;
+    this.#sentVotes.check(message);
     this.#effects.push({ type: "broadcast", message });
   }
 

@@ -75,6 +75,8 @@ export class Milestones {
   executed(instance: number): readonly Request[] {
     const requests = this.#executing.get(instance);
     assert(requests, "executed: an instance that was not decided");
+    assert(instance === this.#executedUpTo + 1, "execution is in order");
+    assert(instance <= this.#durableUpTo, "a batch is executed only after it is in the journal");
     this.#executing.delete(instance);
     this.#executedUpTo = instance;
     return requests;

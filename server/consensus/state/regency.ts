@@ -51,6 +51,7 @@ export class Regency {
   }
 
   onDisk(number: number): void {
+    assert(number <= this.#number, "only an installed regency is journaled");
     this.#durable = Math.max(this.#durable, number);
   }
 
