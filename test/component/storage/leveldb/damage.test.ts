@@ -81,30 +81,27 @@ describe("a corrupt LevelDB table", () => {
 /** Reading it fails with EIO, as from a bad sector. */
 const UNREADABLE = "/proc/self/mem";
 
-describe.skipIf(process.platform !== "a file that cannot be read (EIO)")(
-  "a file whose place on the disk cannot be read (EIO)",
-  () => {
-    it.each([
-      ["a table of the journal", "journal", /\.ldb$/],
-      ["the journal's write-ahead log", "journal", /\.log$/],
-      ["a table of the state", "state", /\.ldb$/],
-      ["the state's write-ahead log", "state", /\.log$/],
-      ["the state's MANIFEST", "state", /^MANIFEST/],
-      ["the state's CURRENT file", "state", /^CURRENT$/],
-    ] as const)("quarantines and recreates the store if the file is %s", async (_, store, kind) => {
-      await fill(directory, { perSession: 3, sessions: 2, bytes: 100 });
-      const [file = ""] = await filesOf(store, kind);
-      await rm(join(directory, file));
-      await symlink(UNREADABLE, join(directory, file));
-      const storage = await open();
-      expect(storage.repairs).toMatchObject([{ store, setAside: `aside/${store}-1` }]);
-      expect(storage.repairs[0]?.reason).toContain("cannot be read");
-      await storage.close();
-    });
-  },
-);
+describe.skipIf(process.platform !== "linux")("a file that cannot be read (EIO)", () => {
+  it.each([
+    ["a table of the journal", "journal", /\.ldb$/],
+    ["the journal's write-ahead log", "journal", /\.log$/],
+    ["a table of the state", "state", /\.ldb$/],
+    ["the state's write-ahead log", "state", /\.log$/],
+    ["the state's MANIFEST", "state", /^MANIFEST/],
+    ["the state's CURRENT file", "state", /^CURRENT$/],
+  ] as const)("quarantines and recreates the store if the file is %s", async (_, store, kind) => {
+    await fill(directory, { perSession: 3, sessions: 2, bytes: 100 });
+    const [file = ""] = await filesOf(store, kind);
+    await rm(join(directory, file));
+    await symlink(UNREADABLE, join(directory, file));
+    const storage = await open();
+    expect(storage.repairs).toMatchObject([{ store, setAside: `aside/${store}-1` }]);
+    expect(storage.repairs[0]?.reason).toContain("cannot be read");
+    await storage.close();
+  });
+});
 
-describe.skipIf(process.platform === "an operating system error at startup")("an error of the system", () => {
+describe.skipIf(process.platform === "win32")("an operating system error at startup", () => {
   it("fails without quarantining anything when the file size limit is hit (EFBIG)", async () => {
     await fill(directory, { perSession: 30, sessions: 1, bytes: 20_000 });
     const child = fileURLToPath(new URL("../open-child.ts", import.meta.url));
