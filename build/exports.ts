@@ -60,13 +60,16 @@ export function find(path: string, name: string): Declared | undefined {
   return undefined;
 }
 
+/** Their members would hide the three that a `Service` needs. */
+const DESCRIBED_APART = ["ServiceHooks", "StoreExtension"];
+
 /** For an interface, also the inherited members. For a class, only the public ones that it adds. */
 export function membersOf(node: Declared): readonly Member[] {
   if (!ts.isInterfaceDeclaration(node) && !ts.isClassDeclaration(node)) return [];
   const bases = (node.heritageClauses ?? []).flatMap(({ types }) => [...types]);
   const inherited = bases.flatMap((type) => {
     const [, picks, name = "", keys = ""] = /^(?:(Pick|Omit)<)?(\w+)(.*)/s.exec(type.getText()) ?? [];
-    const base = find(node.getSourceFile().fileName, name);
+    const base = DESCRIBED_APART.includes(name) ? undefined : find(node.getSourceFile().fileName, name);
     const members = base ? membersOf(base) : [];
     return members.filter((each) => !picks || keys.includes(`"${nameOf(each)}"`) === (picks === "Pick"));
   });

@@ -46,9 +46,10 @@ export type {
   Resource,
   Service,
   ServiceFactory,
-  ServiceSpaceUse,
+  ServiceHooks,
   ServiceState,
 } from "./service/contract.ts";
 export { KvService, kvService } from "./service/kv-service.ts";
 export { type SnapshottedService, snapshotted } from "./service/snapshotted.ts";
 export type { ChangeListener, StoredChange, StoreHistory, Version } from "./service/store/contract.ts";
+export type { ServiceSpaceUse, StoreExtension } from "./service/store-extension.ts";

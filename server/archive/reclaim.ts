@@ -5,7 +5,7 @@
  */
 import { DISK_RESERVE_BYTES } from "../../protocol/base/limits.ts";
 import type { Storage } from "../../storage/base/contract.ts";
-import type { ServiceSpaceUse } from "../service/contract.ts";
+import type { ServiceSpaceUse } from "../service/store-extension.ts";
 import { fetchUsMax } from "./checkpoint-images.ts";
 import type { Checkpoints } from "./checkpoints.ts";
 import type { PaceClock } from "./pause.ts";

@@ -4,9 +4,9 @@
  * 6, "The state root").
  */
 import type { Digest } from "../../protocol/base/bytes.ts";
-import type { Retention } from "../../protocol/ordering/settings.ts";
 import type { KeyRange } from "../../protocol/store/key-ranges.ts";
 import type { MissingRight } from "../../protocol/store/refusal-text.ts";
+import type { StoreExtension } from "./store-extension.ts";
 
 /** The entries of the replicated state by their full names: the name space (one character), then the key. */
 export interface NamedEntries {
@@ -15,9 +15,6 @@ export interface NamedEntries {
   set(name: string, value: Uint8Array): void;
   delete(name: string): void;
 }
-
-import type { PartyClients, SharedStore } from "./party-contract.ts";
-import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
 
 /** The replicated state of one service: byte strings by latin1 keys, in a name space of its own. */
 export interface ServiceState {
@@ -60,15 +57,6 @@ export interface ExecutionContext {
   readonly replyFull: boolean;
   /** The size up to which the result of this command fits into the reply. */
   readonly replyBytesLeft?: number;
-}
-
-/** An estimate of the disk space that a service's state needs. No result depends on it. */
-export interface ServiceSpaceUse {
-  readonly storedBytes: number;
-  /** The part that remains when all history is deleted. */
-  readonly currentBytes: number;
-  /** Incremented by each compaction that a client requested. */
-  readonly compactions: number;
 }
 
 /** All keys that a command could read or write, whatever the state. */
@@ -120,47 +108,31 @@ export interface OrderedBatch {
 }
 
 /**
- * A replicated service. For each batch the library calls `beginBatch`, `execute` for each command in order, and
- * `endBatch`. Data that must survive a restart belongs in the `ServiceState`: the library stores, checkpoints, transfers and
- * compares these entries, and passes them to `load` at startup. BatchExecutable and Recoverable are the counterparts in
- * the Java library BFT-SMaRt.
+ * A replicated service. It needs only `load`, `execute` and `query`; `ServiceHooks` are optional, and `StoreExtension` is for the key-value
+ * service. Data that must survive a restart belongs in the `ServiceState`: the library stores, checkpoints, transfers and compares these
+ * entries, and passes them to `load` at startup. BatchExecutable and Recoverable are the counterparts in the Java library BFT-SMaRt.
  */
-export interface Service {
+export interface Service extends ServiceHooks, StoreExtension {
   /**
    * Receives every stored entry, in key order and before any other call, so that the service can rebuild its data in
    * memory.
    * @throws Malformed when the service never stored such an entry
    */
   load(key: string, value: Uint8Array): void;
-  /**
-   * Only for the key-value service: receives the entries of its other name spaces, in the order of their full names.
-   * @throws Malformed
-   */
-  loadNamed?(name: string, value: Uint8Array): void;
-  /** Only for the key-value service: called first, with the `level` function that the factory also receives. */
-  followLevel?(level: () => number): void;
-  /** @internal Only for the key-value service: called before any entry is loaded. Required for rules and joint writes. */
-  joinParties?(parties: PartyClients): SharedStore;
-  /** Only for the key-value service: called at most once, before the first batch. */
-  listen?(listener: ChangeListener): void;
-  /**
-   * Only for the key-value service: its saved index. When the index is restored at startup, not all entries are passed to `load` and `loadNamed`.
-   */
-  readonly savedIndex?: ServiceIndex | undefined;
-  /**
-   * Sets how much *history* (old changes) to keep. Called when administrators change it, and at each start after that.
-   */
-  retain?(retention: Retention): void;
-  /** Receives the whole batch before its first command, to look ahead or to do work once per batch. */
-  beginBatch?(batch: OrderedBatch): void;
   /** Executes one ordered command. It must never throw, even for invalid bytes: a refusal is a result. */
   execute(command: Uint8Array, context: ExecutionContext): Uint8Array;
+  /** Answers a command from the last executed state, or returns null if it is not a query. Must not change the state. */
+  query(command: Uint8Array): Uint8Array | null;
+}
+
+/** Optional members of a `Service`. For each batch the library calls `beginBatch`, `execute` for each command in order, and `endBatch`. */
+export interface ServiceHooks {
+  /** Receives the whole batch before its first command, to look ahead or to do work once per batch. */
+  beginBatch?(batch: OrderedBatch): void;
   /** Called after the last command of the batch. Changes that are only in memory must be written into the state now. */
   endBatch?(): void;
   /** Called within a batch, from level 7 on, when these clients were revoked. It may change the state. */
   onClientsRevoked?(clients: ReadonlySet<Digest>): void;
-  /** Answers a command from the last executed state, or returns null if it is not a query. Must not change the state. */
-  query(command: Uint8Array): Uint8Array | null;
   /**
    * The cost of the last `query`, in the unit of `REQUEST_COST` (protocol/base/limits.ts). The library meters accesses
    * to the state and the size of the result, so this is needed only for much work on data in memory.
@@ -179,8 +151,6 @@ export interface Service {
   grows?(command: Uint8Array, resource?: Resource): boolean;
   /** The service's approximate heap usage. The replica uses it to estimate heap growth between garbage collections. */
   readonly heldBytes?: number | undefined;
-  /** If provided, the replica frees disk space soon after the state shrinks, instead of after the next checkpoint. */
-  readonly space?: ServiceSpaceUse | undefined;
   /** Without these rules, only clients with all rights may use the service. */
   readonly accessRules?: AccessRules | undefined;
   /**
@@ -190,12 +160,6 @@ export interface Service {
   readonly wakeMs?: number | null | undefined;
   /** Sent with the result of an unordered request. The default is the number of the last executed instance. */
   readonly revision?: number | undefined;
-  /**
-   * The changes that clients may watch (docs/internals/store.md, "Watches"). If it exists, the library itself answers
-   * each unordered request whose only command is `watch` or `unwatch`. It is read for each such request, because it may
-   * appear at a later level.
-   */
-  readonly history?: StoreHistory | undefined;
 }
 
 /**

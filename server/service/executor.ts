@@ -30,7 +30,7 @@ import { Charges } from "./charges.ts";
 import type { Answer, BatchPlace } from "./client-records.ts";
 import { CLIENT_TABLE_LIMITS, ClientTable } from "./client-table.ts";
 import { CommandRunner, type Context } from "./command-runner.ts";
-import type { Resource, Service, ServiceSpaceUse } from "./contract.ts";
+import type { Resource, Service } from "./contract.ts";
 import type { ExecutorOptions } from "./executor-options.ts";
 import { Grants, mayDoAll, mayReadAll } from "./grants.ts";
 import { executeJointWrite, NO_JOINT_WRITES } from "./joint-writes.ts";
@@ -54,6 +54,7 @@ import {
 } from "./state.ts";
 import { type Administered, carryOut } from "./statement-effects.ts";
 import type { ChangeListener, ServiceIndex, StoreHistory } from "./store/contract.ts";
+import type { ServiceSpaceUse } from "./store-extension.ts";
 
 const MIB = 1024 * 1024;
 /** Once a batch's results reach this size, the service refuses large ones, because all are hashed in one turn of the event loop. */

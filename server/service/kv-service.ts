@@ -23,7 +23,6 @@ import type {
   Resource,
   Service,
   ServiceFactory,
-  ServiceSpaceUse,
   ServiceState,
 } from "./contract.ts";
 import type { PartyClients, SharedStore } from "./party-contract.ts";
@@ -38,6 +37,7 @@ import { PartyCommands } from "./store/party-commands.ts";
 import { PlainCommands } from "./store/plain-commands.ts";
 import { answered, refused } from "./store/refusal.ts";
 import { WorkMeter } from "./store/work.ts";
+import type { ServiceSpaceUse } from "./store-extension.ts";
 import { ValueCache } from "./value-cache.ts";
 
 /** Default size of the cache of encoded answers to `get`. */

@@ -20,8 +20,9 @@ import { Reader, Writer } from "../../../protocol/base/layout.ts";
 import { SINCE } from "../../../protocol/base/levels.ts";
 import { DEFAULT_RETENTION, type Retention } from "../../../protocol/ordering/settings.ts";
 import { STAMP_BYTES, STORE_WRITER } from "../../../protocol/store/stamp.ts";
-import type { NamedEntries, ServiceSpaceUse, ServiceState } from "../contract.ts";
+import type { NamedEntries, ServiceState } from "../contract.ts";
 import { numberName, SINCE_ENTRY } from "../state.ts";
+import type { ServiceSpaceUse } from "../store-extension.ts";
 import { Ages } from "./ages.ts";
 import type {
   ChangeListener,
