@@ -1,8 +1,12 @@
 /** The generated pages in docs/reference/ match the sources. */
+
 import { readFileSync } from "node:fs";
 import { join } from "node:path";
 import { expect, it } from "vitest";
+import { layout, u8, u32, u53 } from "../../../build/client-protocol/layouts.ts";
+import { PAGE, withBlocks } from "../../../build/client-protocol/page.ts";
 import { PAGES, reference } from "../../../build/reference.ts";
+import { encodeFetchLinks } from "../../../protocol/gateway/capabilities.ts";
 
 const root = join(import.meta.dirname, "../../..");
 
@@ -10,4 +14,14 @@ it.each(Object.entries(PAGES))("%s matches the output of `npm run docs`", (page,
   expect(readFileSync(join(root, page), "utf8"), "run `npm run docs`, and commit what it writes").toBe(
     reference(parts),
   );
+});
+
+it("the tables and test vectors of the client protocol match the encoders", () => {
+  const page = readFileSync(PAGE, "utf8");
+  expect(page, "run `npm run docs`, and commit what it writes").toBe(withBlocks(page));
+});
+
+it("a documented layout that differs from the encoded bytes fails the generation", () => {
+  expect(layout([u8(19), u32(7, "view id")], encodeFetchLinks(7))).toContain("| u32 | view id |");
+  expect(() => layout([u8(19), u53(7, "view id")], encodeFetchLinks(7))).toThrow(/but the code produces/);
 });
