@@ -85,10 +85,9 @@ describe("kv help", () => {
   test.each(verbs)("kv %s --help ends with examples", async (verb) => {
     const { code, out, err } = await kv([verb, "--help"]);
     expect({ code, err }).toEqual({ code: 0, err: "" });
-    const [, examples = ""] = out.split("\nExamples:\n");
-    const lines = examples.trimEnd().split("\n");
-    expect(lines.length).toBeGreaterThan(0);
-    for (const line of lines) expect(line).toMatch(/^ {2}\$ .*\bkv /);
+    const [, ...sections] = out.split("\nExamples:\n");
+    expect(sections).toHaveLength(1);
+    for (const line of sections.join().trimEnd().split("\n")) expect(line).toMatch(/^ {2}\$ .*\bkv /);
     expect(out).toContain("--timeout <duration>");
   });
 

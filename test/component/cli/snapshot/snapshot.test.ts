@@ -407,7 +407,9 @@ describe("a founding replica with a damaged copy of the snapshot", () => {
   }
 
   test("refuses to start if it has never run, because every founder must verify its own copy", async () => {
-    const message = /; copy another founder's data\/snapshot here, or remove it: the state is then fetched once /;
+    const message = expect.stringMatching(
+      /; copy another founder's data\/snapshot here, or remove it: the state is then fetched once /,
+    );
     await expect(found({})).rejects.toMatchObject({ code: "SNAPSHOT_INVALID", message });
   });
 
@@ -565,10 +567,13 @@ describe("kv snapshot save", () => {
       ...(sources[0] as SnapshotSource),
       chunk: async (at, index) => ({ type: "CHUNK", view: 0, regency: 0, ...at, index, chunk: utf8("wrong") }),
     };
-    sources[2] = truth.source(2, { checkpoint: 5, roots: [truth.rootBy(2, 5)] });
+    // An older checkpoint, so that replica 0 is tried first.
+    sources[2] = truth.source(2, { checkpoint: A - 1, roots: [truth.rootBy(2, A - 1)] });
     const { summary, troubles } = await save();
-    expect(summary.checkpoint).toBe(5);
-    expect(troubles.length).toBeLessThanOrEqual(1);
+    expect(troubles).toEqual([
+      expect.stringMatching(/^with replica 0 as the donor: chunk 1 of \d+ has the wrong digest$/),
+    ]);
+    expect(summary.checkpoint).toBe(A - 1);
   });
 
   test("asks for fresh roots if the offered ones do not suffice", async () => {
@@ -599,7 +604,7 @@ describe("kv snapshot save", () => {
     sources = sources.map((_, replica) => truth.source(replica, { checkpoint: 0, roots: [] }));
     await expect(save()).rejects.toMatchObject({
       code: "QUORUM_UNAVAILABLE",
-      message: /4 replicas responded, but no checkpoint is confirmed/,
+      message: expect.stringMatching(/4 replicas responded, but no checkpoint is confirmed/),
     });
     expect(readdirSync(folder.path)).toEqual(["client.key"]);
   });
@@ -610,7 +615,10 @@ describe("kv snapshot save", () => {
     sources = [0, 1, 2, 3].map((replica) =>
       counter.source(replica, { checkpoint: A, roots: [counter.rootBy(replica, A)] }),
     );
-    await expect(save()).rejects.toMatchObject({ code: "DECODE_FAILED", message: /runs a service other than/ });
+    await expect(save()).rejects.toMatchObject({
+      code: "DECODE_FAILED",
+      message: expect.stringMatching(/runs a service other than/),
+    });
     // One donor alone may lie.
     const [lie, ...others] = sources as [SnapshotSource, ...SnapshotSource[]];
     sources = [lie, ...others.map((_, at) => truth.source(at + 1, { checkpoint: 0, roots: [] }))];

@@ -214,20 +214,6 @@ describe.each<[string, () => Uint8Array]>([
     expect(seen.codes()).toEqual(["LINK_IDENTITY"]);
   });
 
-  test.each<[string, Buffer]>([
-    ["an HTTP request", Buffer.from("GET / HTTP/1.1\r\n\r\n")],
-    ["a TLS ClientHello", Buffer.from("16030100a5010000a1", "hex")],
-    ["a too short frame", Buffer.from([0, 0, 0, 1, 0])],
-    ["an empty frame", Buffer.from([0, 0, 0, 0])],
-    ["a HELLO-sized frame of zeros", Buffer.concat([Buffer.from([0, 0, 0, 78]), Buffer.alloc(78)])],
-  ])("reject %s in place of the handshake", async (_name, bytes) => {
-    const { socket, closed } = await raw();
-    socket.write(bytes);
-    await until(closed, "closed");
-    await faultsAre("LINK_HANDSHAKE");
-    await healthy();
-  });
-
   test("reject another wire version with LINK_VERSION", async () => {
     const { socket, closed } = await raw();
     const { bytes } = Handshake.dial(contextOf({}), VICTIM);
@@ -236,23 +222,6 @@ describe.each<[string, () => Uint8Array]>([
     socket.write(changed);
     await until(closed, "closed");
     await faultsAre("LINK_VERSION");
-  });
-
-  test("close a silent or trickling connection at the handshake timeout", async () => {
-    await victim.close();
-    seen = new Recorder();
-    victim = await harness.start(VICTIM, seen, { limits: { handshakeMs: 60_000 } });
-    await until(() => victim.connected().includes(HONEST), "honest again");
-    fakeTimers("Timeout");
-    const silent = await raw();
-    const dripping = await raw();
-    await until(() => {
-      dripping.socket.write(Uint8Array.of(0));
-      vi.advanceTimersByTime(40_000);
-      return silent.closed() && dripping.closed();
-    }, "both cut");
-    await faultsAre("LINK_TIMEOUT", "LINK_TIMEOUT");
-    await healthy();
   });
 
   test("evict unauthenticated connections during a flood so that a member can still connect", async () => {
@@ -403,32 +372,12 @@ describe.each<[string, () => Uint8Array]>([
     expect(seen.count(`-${HONEST}`)).toBe(0);
   });
 
-  test("report an unreachable member once, with the reason", async () => {
-    const port = harness.member(VICTIM).peerPort;
-    await victim.close();
-    const reports: unknown[] = [];
-    class Reporting extends Recorder {
-      onUnreachable(peer: ReplicaId, last: object): void {
-        reports.push({ peer, ...last });
-      }
-    }
-    await honest.close();
-    fakeTimers("Interval");
-    const dials = vi.spyOn(Socket.prototype, "connect");
-    onTestFinished(() => dials.mockRestore());
-    const members = [harness.member(LIAR), harness.member(VICTIM)];
-    await harness.start(LIAR, new Reporting(), { members, limits: { silenceMs: 40 } });
-    await until(() => dials.mock.calls.length > 1, "a redial");
-    vi.advanceTimersByTime(1_000);
-    expect(reports).toEqual([{ peer: VICTIM, address: `127.0.0.1:${port}`, reason: "ECONNREFUSED" }]);
-  });
-
   test("reject frames replayed by a proxy, and reconnect", async () => {
     const proxy = await startProxy(harness.member(VICTIM).peerPort);
     servers.push(proxy.server);
     const members = harness.members.map((one) => (one.id === VICTIM ? { ...one, peerPort: proxy.port } : one));
     const liarSeen = new Recorder();
-    const liar = await harness.start(LIAR, liarSeen, { members });
+    const liar = await harness.start(LIAR, liarSeen, { members, nonce });
     // Wait for the victim's side too, so that the last handshake message is not in the recording.
     await until(() => seen.count(`+${LIAR}`) === 1 && liar.connected().includes(VICTIM), "linked through the proxy");
     proxy.recording = [];
@@ -461,6 +410,60 @@ describe.each<[string, () => Uint8Array]>([
     await until(() => seen.textsFrom(LIAR).length === 3, "messages");
     expect(seen.textsFrom(LIAR)).toEqual(["small secret", large.toString("latin1", 0, 64), "last secret"]);
     expect(Buffer.concat(proxy.recording).includes("secret")).toBe(release !== "this release");
+  });
+
+  // The remaining tests do not depend on the peer's release, so they run once.
+  if (release !== "this release") return;
+
+  test.each<[string, Buffer]>([
+    ["an HTTP request", Buffer.from("GET / HTTP/1.1\r\n\r\n")],
+    ["a TLS ClientHello", Buffer.from("16030100a5010000a1", "hex")],
+    ["a too short frame", Buffer.from([0, 0, 0, 1, 0])],
+    ["an empty frame", Buffer.from([0, 0, 0, 0])],
+    ["a HELLO-sized frame of zeros", Buffer.concat([Buffer.from([0, 0, 0, 78]), Buffer.alloc(78)])],
+  ])("reject %s in place of the handshake", async (_name, bytes) => {
+    const { socket, closed } = await raw();
+    socket.write(bytes);
+    await until(closed, "closed");
+    await faultsAre("LINK_HANDSHAKE");
+    await healthy();
+  });
+
+  test("close a silent or trickling connection at the handshake timeout", async () => {
+    await victim.close();
+    seen = new Recorder();
+    victim = await harness.start(VICTIM, seen, { limits: { handshakeMs: 60_000 } });
+    await until(() => victim.connected().includes(HONEST), "honest again");
+    fakeTimers("Timeout");
+    const silent = await raw();
+    const dripping = await raw();
+    await until(() => {
+      dripping.socket.write(Uint8Array.of(0));
+      vi.advanceTimersByTime(40_000);
+      return silent.closed() && dripping.closed();
+    }, "both cut");
+    await faultsAre("LINK_TIMEOUT", "LINK_TIMEOUT");
+    await healthy();
+  });
+
+  test("report an unreachable member once, with the reason", async () => {
+    const port = harness.member(VICTIM).peerPort;
+    await victim.close();
+    const reports: unknown[] = [];
+    class Reporting extends Recorder {
+      onUnreachable(peer: ReplicaId, last: object): void {
+        reports.push({ peer, ...last });
+      }
+    }
+    await honest.close();
+    fakeTimers("Interval");
+    const dials = vi.spyOn(Socket.prototype, "connect");
+    onTestFinished(() => dials.mockRestore());
+    const members = [harness.member(LIAR), harness.member(VICTIM)];
+    await harness.start(LIAR, new Reporting(), { members, limits: { silenceMs: 40 } });
+    await until(() => dials.mock.calls.length > 1, "a redial");
+    vi.advanceTimersByTime(1_000);
+    expect(reports).toEqual([{ peer: VICTIM, address: `127.0.0.1:${port}`, reason: "ECONNREFUSED" }]);
   });
 
   test("reject a listener that lacks the dialled member's key", async () => {

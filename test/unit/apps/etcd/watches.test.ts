@@ -103,22 +103,25 @@ test("a watch that cannot be created is cancelled with etcd's reason", async () 
   stream.cancel();
 });
 
-test("a large revision is not fragmented for a watch without the fragment option", async () => {
+test("a large revision is fragmented only for a watch with the fragment option", async () => {
   const apiServer = await startApiServer();
+  // Three previous values exceed the 1.5 MiB of one response, and two do not.
+  for (const key of ["a", "b", "c"]) await put(apiServer, key, "x".repeat(700_000));
   const stream = apiServer.stream(WATCH);
-  await create(stream, ALL);
-  await create(stream, { ...ALL, fragment: true });
-  const value = base64("x".repeat(700_000));
-  const success = ["a", "b"].map((key) => ({ request_put: { key: base64(key), value } }));
-  await apiServer.call("etcdserverpb.KV/Txn", { success });
-  await put(apiServer, "c", "1");
+  await create(stream, { ...ALL, prev_kv: true });
+  await create(stream, { ...ALL, prev_kv: true, fragment: true });
+  await apiServer.call("etcdserverpb.KV/DeleteRange", ALL);
   await apiServer.clock.advance(200);
   const sizes = (id: number) =>
     stream.answers
       .filter(({ watch_id, events }) => watch_id === id && events.length > 0)
       .map(({ events, fragment }) => [events.length, fragment]);
-  expect(sizes(0).every(([, fragment]) => !fragment)).toBe(true);
-  expect(eventsOf(stream, 1).map((event) => event.slice(-2))).toEqual(["@1", "@1", "@2"]);
+  expect(sizes(0)).toEqual([[3, false]]);
+  expect(sizes(1)).toEqual([
+    [2, true],
+    [1, false],
+  ]);
+  for (const id of [0, 1]) expect(eventsOf(stream, id)).toEqual(["a@4", "b@4", "c@4"]);
   stream.cancel();
 });
 

@@ -97,11 +97,14 @@ describe("lease keep-alive", () => {
   };
 
   test("renews the lease until it is aborted", async () => {
-    const it = keep((renewal) => {
-      if (renewal === 3) it.asked.abort();
+    const asked = new AbortController();
+    const answer = vi.fn((renewal: number) => {
+      if (renewal === 3) asked.abort();
+      if (renewal > 3) throw new Error("renewed after the abort");
       return 9;
     });
-    await it.ended;
+    await keep(answer, asked).ended;
+    expect(answer).toHaveBeenCalledTimes(3);
   });
 
   test("fails as soon as a renewal returns LEASE_NOT_FOUND", async () => {

@@ -119,11 +119,18 @@ describe("kv init", () => {
     expect(clusterOf(nodeCrypto, file).view.faultModel).toBe(file.faultModel ?? "plain");
   });
 
-  test("gives two clusters different ids", async () => {
+  test("gives two clusters different ids, and no secret to more than one key file", async () => {
     for (const name of ["a", "b"]) await kv(["init", "--dir", folder.in(name), "--replicas", "1"]);
     const [a, b] = ["a", "b"].map((name) => readFileSync(folder.in(`${name}/cluster.json`), "utf8"));
     const ids = [a, b].map((text) => clusterOf(nodeCrypto, parseClusterFile(text ?? "", "")).id);
     expect(ids[0]).not.toBe(ids[1]);
+    const secrets = ["a", "b"].flatMap((name) =>
+      ["admin.key", "client.key", "replica-0/replica.key"].flatMap((file) => {
+        const { identity } = parseKeyFile(readFileSync(folder.in(`${name}/${file}`), "utf8"), file);
+        return [hex(identity.signSeed), hex(identity.boxSecret)];
+      }),
+    );
+    expect(new Set(secrets).size).toBe(12);
   });
 
   test("accepts fewer than four replicas, with a warning that no fault is tolerated", async () => {

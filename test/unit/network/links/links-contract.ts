@@ -117,13 +117,23 @@ export function linksContract(name: string, create: (ids: readonly ReplicaId[]) 
       expect(at(0).seen.messages).toEqual([{ from: 1, text: "back" }]);
     });
 
-    test("counts queued bytes, and delivers small and large messages in order after a flush", async () => {
+    test("counts queued messages, holds them until a flush, and then delivers small and large ones in order", async () => {
       const large = new Uint8Array(5 * 1024 * 1024).fill(120);
       for (const message of [text("first"), large, large, large, text("last")]) at(0).links.send(2, message);
+      // A message that left without a flush would arrive within this round trip.
+      for (const [from, to] of [
+        [2, 1],
+        [1, 2],
+      ] as const) {
+        at(from).links.send(to, text("probe"));
+        at(from).links.flush();
+        await harness.until(() => at(to).seen.textsFrom(from).length === 1, "the probe");
+      }
+      expect(at(2).seen.textsFrom(0)).toEqual([]);
       expect(at(0).links.queuedBytes(2)).toBeGreaterThanOrEqual(3 * large.length);
       at(0).links.flush();
-      await harness.until(() => at(2).seen.sizes.length === 5, "all five");
-      expect(at(2).seen.sizes).toEqual([5, large.length, large.length, large.length, 4]);
+      await harness.until(() => at(2).seen.textsFrom(0).length === 5, "all five");
+      expect(at(2).seen.sizes.slice(1)).toEqual([5, large.length, large.length, large.length, 4]);
       await harness.until(() => at(0).links.queuedBytes(2) === 0, "queue empty");
     });
 
