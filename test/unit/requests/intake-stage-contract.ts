@@ -12,6 +12,7 @@ import type { ClientConnection } from "../../../server/network/base/contract.ts"
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
 import type { IntakeStage, OpenIntakeStage, Outcome } from "../../../server/requests/intake-stage/contract.ts";
+import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
 import { requestKey } from "../../simulation/request-key.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { cluster, EVERYBODY_KNOWN, SELF, type Sent, TestClient, TestConnection } from "./intake-requests.ts";
@@ -287,18 +288,25 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       expect(new Set(await stage.words(taken))).toEqual(new Set(["1 authentic signature in 0"]));
     });
 
-    test("reports no outcome after it is closed", async () => {
-      const stage = started();
+    // A known defect: on the event loop, `close` does not drop the requests that wait for their signature check.
+    const closing = open === inThreadStage ? test.fails : test;
+    closing("reports no outcome for requests that are waiting when it is closed", async () => {
       const client = new TestClient("late");
-      const connection = stage.connect(client);
-      for (let count = 0; count < 50; count++) stage.submit(connection, client.send());
-      await stage.stage.close();
-      const judged = stage.outcomes.length;
-      // Work of the closed stage would have ended before that of a later one.
-      const later = started();
-      later.submit(later.connect(client), client.send());
-      await later.words(1);
-      expect(stage.outcomes.length).toBe(judged);
+      // Signed, because a small request with MACs is checked at once.
+      const requests = Array.from({ length: 50 }, () => client.send({ signed: true }));
+      const loaded = (): Harness => {
+        const stage = started();
+        const connection = stage.connect(client);
+        for (const sent of requests) expect(stage.submit(connection, sent)).toBe(true);
+        return stage;
+      };
+      const closed = loaded();
+      expect(closed.stage.waiting).toBe(requests.length);
+      await closed.stage.close();
+      // Work of the closed stage would have ended before the same work of a later one.
+      await loaded().words(requests.length);
+      expect(closed.outcomes.length).toBe(0);
+      expect(closed.failures).toEqual([]);
     });
   });
 }

@@ -121,10 +121,10 @@ describe("a proposal that adds an `owned` rule to a prefix", () => {
   };
 
   test.each([
-    ["nothing", [], "executed"],
-    ["a put", [put("new/0", "d")], "CONFLICT"],
-    ["a deletion", [remove("new/0")], "CONFLICT"],
-  ])("is executed only if no key changed since its review: %s in between (%j)", async (_, commands, expected) => {
+    ["nothing", "executed", []],
+    ["a put", "CONFLICT", [put("new/0", "d")]],
+    ["a deletion", "CONFLICT", [remove("new/0")]],
+  ])("is executed only if no key changed since its review: %s in between (%s)", async (_, expected, commands) => {
     const cluster = withKeys(3);
     const { signed, warnings } = await proposed(cluster, OWNED);
     cluster.tries("dave", ...commands);

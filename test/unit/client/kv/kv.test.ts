@@ -6,7 +6,7 @@ import { ConflictError } from "../../../../client/base/errors.ts";
 import type { Entry } from "../../../../client/base/kv-types.ts";
 import { utf8 as utf8Bytes } from "../../../../protocol/base/bytes.ts";
 import { EARLIER_LIMITS, KEY_BYTES_MAX, VALUE_BYTES_MAX } from "../../../../protocol/base/limits.ts";
-import { encodeResults } from "../../../../protocol/store/commands.ts";
+import { decodeResult, encodeResults } from "../../../../protocol/store/commands.ts";
 import { behaviours } from "../fake-replicas.ts";
 import { awaitResult, connected, errorOf } from "../fixture.ts";
 
@@ -95,10 +95,10 @@ describe("writes through the SDK", () => {
     expect(cluster.replica(0).received).toHaveLength(sent);
   });
 
-  test("invokeOrdered resolves with result bytes for a malformed command", async () => {
+  test("invokeOrdered resolves with the service's refusal and its code for a malformed command", async () => {
     const { clock, kv } = await connected();
     const result = await awaitResult(clock, kv.service.invokeOrdered(utf8Bytes("nonsense")));
-    expect(result).toBeInstanceOf(Uint8Array);
+    expect(decodeResult(result)).toMatchObject({ type: "refused", code: "INVALID_ARGUMENT" });
   });
 });
 

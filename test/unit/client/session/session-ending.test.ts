@@ -169,14 +169,17 @@ describe("an ordered request", () => {
     },
   );
 
-  test("is held back for up to 5 s after BUSY from all replicas, but not after BUSY from one", async () => {
+  test.each([
+    ["f+1", 2],
+    ["all", 4],
+  ])("is held back for up to 5 s after BUSY from %s replicas, but not after BUSY from f", async (_, busyReplicas) => {
     const { clock, cluster, kv } = await connected();
     const busy = (count: number) => {
       for (const replica of cluster.replicas) replica.behaviour = replica.id < count ? behaviours.says("BUSY") : null;
     };
     busy(1);
     await awaitResult(clock, kv.put("a", "1"));
-    busy(4);
+    busy(busyReplicas);
     const first = kv.put("a", "2", { timeoutMs: 60_000 });
     for (let round = 0; round < 40; round++) await clock.advance(500);
     const before = requestsOf(cluster).length;

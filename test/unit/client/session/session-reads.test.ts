@@ -30,25 +30,31 @@ describe("unordered reads", () => {
     expect(ordered(cluster)).toHaveLength(2);
   });
 
-  test("are retried unordered after BUSY from all replicas, and are not delayed by BUSY from one", async () => {
-    const { clock, cluster, kv } = await connected();
-    await awaitResult(clock, kv.put("a", "1"));
-    const busy = (count: number) => {
-      for (const replica of cluster.replicas) {
-        replica.behaviour = (honest, request) =>
-          request.kind === "unordered" && replica.id < count ? behaviours.says("BUSY")() : honest;
-      }
-    };
-    busy(1);
-    expect((await awaitResult(clock, kv.get("a")))?.value).toBe("1");
-    busy(4);
-    const get = kv.get("a", { timeoutMs: 60_000 });
-    for (let round = 0; round < 20; round++) await clock.advance(500);
-    expect(ordered(cluster), "busy replicas are not asked to order it").toHaveLength(1);
-    busy(0);
-    expect((await awaitResult(clock, get, 5_100))?.value).toBe("1");
-    expect(ordered(cluster)).toHaveLength(1);
-  });
+  test.each([
+    ["f+1", 2],
+    ["all", 4],
+  ])(
+    "are retried unordered after BUSY from %s replicas, and are not delayed by BUSY from f",
+    async (_, busyReplicas) => {
+      const { clock, cluster, kv } = await connected();
+      await awaitResult(clock, kv.put("a", "1"));
+      const busy = (count: number) => {
+        for (const replica of cluster.replicas) {
+          replica.behaviour = (honest, request) =>
+            request.kind === "unordered" && replica.id < count ? behaviours.says("BUSY")() : honest;
+        }
+      };
+      busy(1);
+      expect((await awaitResult(clock, kv.get("a")))?.value).toBe("1");
+      busy(busyReplicas);
+      const get = kv.get("a", { timeoutMs: 60_000 });
+      for (let round = 0; round < 20; round++) await clock.advance(500);
+      expect(ordered(cluster), "busy replicas are not asked to order it").toHaveLength(1);
+      busy(0);
+      expect((await awaitResult(clock, get, 5_100))?.value).toBe("1");
+      expect(ordered(cluster)).toHaveLength(1);
+    },
+  );
 
   test("fall back to an ordered read if no quorum replies within 100 ms", async () => {
     const { clock, cluster, kv } = await connected();

@@ -64,19 +64,19 @@ describe("detection of a replaced cluster", () => {
     expect(await errorOf(clock, blind, 2_000)).toMatchObject(older);
   });
 
-  test.each([OTHER_CLUSTER, REFUSING])(
-    "is not triggered by one lying replica plus a lagging one that rejects the client",
-    async (lie) => {
-      const { clock, cluster, store, next } = await waiting();
-      restart(cluster, [0], lie);
-      restart(cluster, [1], REFUSING);
-      await clock.advance(20_000);
-      cluster.replica(1).closeCode = null;
-      await clock.advance(6_000);
-      store.write({ a: "1" });
-      expect(await awaitResult(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
-    },
-  );
+  test.each([
+    ["claims another cluster", OTHER_CLUSTER],
+    ["rejects the client", REFUSING],
+  ])("is not triggered by one lying replica that %s, plus a lagging one that rejects the client", async (_, lie) => {
+    const { clock, cluster, store, next } = await waiting();
+    restart(cluster, [0], lie);
+    restart(cluster, [1], REFUSING);
+    await clock.advance(20_000);
+    cluster.replica(1).closeCode = null;
+    await clock.advance(6_000);
+    store.write({ a: "1" });
+    expect(await awaitResult(clock, next, 1_000)).toMatchObject({ value: { key: "a" } });
+  });
 });
 
 describe("a watch's onQuorum callback", () => {

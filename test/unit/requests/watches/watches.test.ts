@@ -463,6 +463,20 @@ describe("a replica serving watches", () => {
     expect(replica.receive(reader, watchOf({ ranges: ranges.slice(1) }))).toBe("taken");
     const long = { from: "k".repeat(4_000), to: null };
     const many = Array.from({ length: 300 }, () => long);
-    expect(replica.receive(new Reader(clientNamed("long keys")), watchOf({ ranges: many }))).toBe("taken");
+    const longKeys = new Reader(clientNamed("long keys"));
+    expect(replica.receive(longKeys, watchOf({ ranges: many }))).toBe("taken");
+    expect(longKeys.results, "long keys count as more ranges").toMatchObject([{ type: "refused", code: "REFUSED" }]);
+  });
+
+  test("limits the watched ranges of all clients together, and has room again when a connection closes", () => {
+    const ranges = Array.from({ length: WATCH_RANGES_MAX }, (_, index) => prefix(`${index}/`));
+    // A client must leave as many ranges free as it holds.
+    const fitting = Math.floor(WATCH_RANGES_TOTAL_MAX / WATCH_RANGES_MAX) - 1;
+    replica.watch(reader, { ranges });
+    for (let count = 1; count < fitting; count++) replica.watch(new Reader(clientNamed(`client ${count}`)), { ranges });
+    const late = new Reader(clientNamed("late"));
+    expect(replica.receive(late, watchOf({ ranges }))).toBe("BUSY");
+    replica.watches.closed(reader);
+    expect(replica.receive(late, watchOf({ ranges }))).toBe("taken");
   });
 });
