@@ -3,6 +3,7 @@
  * (decision 021). Its batch is executed on trial.
  */
 import { describe, expect, it } from "vitest";
+import type { TransferInput } from "../../../server/recovery/transfer-contract.ts";
 import { cluster, flipped, lying, type Setup } from "./cluster.ts";
 import { signedStatus } from "./history.ts";
 
@@ -70,14 +71,21 @@ describe("6: state transfer from stalled peers that are one instance apart", () 
 
   it("succeeds if the older peer decides the newer instance during the trial", () => {
     const { run, peers } = oneApart();
+    // A trial ends between two ticks, so its result is held back until the older peer has reported the instance.
+    let ticks = 0;
+    const held: TransferInput[] = [];
+    const input = run.input.bind(run);
+    run.input = (given) => void (given.type === "tried" ? held.push(given) : input(given));
     run.until(30, () => {
-      if (run.of("believed").length > 0) return;
-      // At the moment of the trial the older one learns of the instance.
       const [older] = peers;
-      if (older && run.of("try").length > 0) older.options.height = AT + 1;
+      const [tried] = held;
+      if (!older || !tried) return;
+      older.options.height = AT + 1;
+      if (++ticks === 10) input(tried);
     });
+    expect(held).toHaveLength(1);
     expect(run.right).toBe(true);
-    expect(run.accepted?.settledFrom).toBe(run.accepted?.place.instance === AT ? AT + 1 : 0);
+    expect(run.accepted).toMatchObject({ place: { instance: AT }, settledFrom: AT + 1 });
   });
 
   it("does not accept a forged state from the older peer, and drops no donor on a single mismatch", () => {

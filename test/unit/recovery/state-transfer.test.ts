@@ -163,12 +163,19 @@ describe("6: fetching the log during state transfer", () => {
     expect(run.sent("FETCH_HISTORY").some(({ to }) => to === run.donors[0])).toBe(true);
   });
 
-  it("completes although one peer sends only empty answers", () => {
-    const { run, peers } = cluster(1, [{}, { lie: lying("HISTORY", (m) => ({ ...m, batches: [], proof: null })) }, {}]);
-    run.until(20);
+  it("completes although one peer sends only empty answers, and never asks it for the same or an earlier instance again", () => {
+    // The others are silent at first, so that the peer with the empty answers is the only idle one.
+    let silent = true;
+    const late = { lie: lying("HISTORY", (m) => (silent ? null : m)) };
+    const empty = { lie: lying("HISTORY", (m) => ({ ...m, batches: [], proof: null })) };
+    const { run, peers } = cluster(1, [late, empty, late]);
+    run.until(5);
+    silent = false;
+    run.until(60);
     expect(run.right).toBe(true);
-    const froms = peers[0]?.asked.flatMap((message) => (message.type === "FETCH_HISTORY" ? [message.from] : [])) ?? [];
-    expect(froms).toEqual([...froms].sort((a, b) => a - b));
+    const froms = peers[1]?.asked.flatMap((message) => (message.type === "FETCH_HISTORY" ? [message.from] : [])) ?? [];
+    expect(froms).not.toEqual([]);
+    expect(froms).toEqual([...new Set(froms)].sort((a, b) => a - b));
   });
 
   it("switches from a silent peer to another one", () => {
@@ -228,6 +235,18 @@ describe("6: state transfer with Byzantine peers", () => {
     expect(run.right).toBe(true);
     expect(run.donors).toEqual([0, 1]);
     expect(run.blamed).toEqual([`0 ${code}`]);
+  });
+
+  it("keeps the verified chunks of a donor that sends a corrupt one, and fetches only the rest from the next donor", () => {
+    const lie = lying("CHUNK", (m) => (m.index < 2 ? m : { ...m, chunk: flipped(m.chunk) }));
+    const same = { checkpoints: [180] };
+    const { run, peers, history } = cluster(1, [{ ...same, lie }, same, same]);
+    run.until(20);
+    expect(run.right).toBe(true);
+    expect(run.donors).toEqual([0, 1]);
+    expect(run.blamed).toEqual(["0 CHUNK_DIGEST"]);
+    const fetched = peers[1]?.asked.flatMap((message) => (message.type === "FETCH_CHUNK" ? [message.index] : []));
+    expect(fetched).toEqual([...history.image(180).chunks.keys()].slice(2));
   });
 
   it("drops a donor whose forged state contradicts the roots of f+1 other peers", () => {

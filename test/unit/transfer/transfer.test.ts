@@ -186,6 +186,22 @@ describe("6: state transfer to an empty disk", () => {
     expect(run.said.some((text) => text.startsWith("stopped fetching from a peer 0"))).toBe(true);
   });
 
+  it("keeps the correct chunks of a forged checkpoint, and fetches only the others from the next donor", async () => {
+    const run = setUp([
+      { checkpoints: [60], extra: { kzz: "false" } },
+      { checkpoints: [60], roots: [90] },
+      usual[2] ?? {},
+    ]);
+    await outcome(run);
+    expectRight(run.storage, 119);
+    const forged = new Set(run.peers[0]?.image(60).chunks.map((chunk) => crypto.sha256(chunk)));
+    const { chunks } = history.image(60);
+    const differing = chunks.flatMap((chunk, index) => (forged.has(crypto.sha256(chunk)) ? [] : [index]));
+    expect(differing.length).toBeLessThan(chunks.length);
+    const fetched = run.peers[1]?.asked.flatMap((message) => (message.type === "FETCH_CHUNK" ? [message.index] : []));
+    expect(fetched).toEqual(differing);
+  });
+
   it("reports a donor whose checkpoint has malformed entries, and completes with another donor", async () => {
     const run = setUp([{ checkpoints: [60], extra: { c: "nonsense" } }, usual[1] ?? {}, usual[2] ?? {}]);
     const result = await outcome(run);

@@ -53,14 +53,16 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
   });
 
   test("9.3: no replica votes on the next instance before it has executed the UPGRADE", () => {
-    const said: { instance: number; type: Message["type"] }[] = [];
+    /** The replicas that proposed or voted for an instance after the UPGRADE's. */
+    const voters = new Set<number>();
     const cluster = clusterOf({
       mode,
       n,
-      tap: (_id, effect) => {
-        if (effect.type !== "broadcast") return;
+      tap: (id, effect) => {
+        if (effect.type !== "broadcast" && effect.type !== "send") return;
         const { message } = effect;
-        if (["PROPOSE", "WRITE", "ACCEPT"].includes(message.type) && "instance" in message) said.push(message);
+        if (["PROPOSE", "WRITE", "ACCEPT"].includes(message.type) && "instance" in message && message.instance > 1)
+          voters.add(id);
       },
     });
     const deliver = (): void => {
@@ -78,16 +80,15 @@ describe.each(MODES)("in $mode mode", ({ mode, n }) => {
     cluster.request();
     deliver();
     expect(cluster.heights()).toEqual(cluster.replicas.map(() => 1));
-    expect(said.filter(({ instance }) => instance > 1)).toEqual([]);
+    expect([...voters]).toEqual([]);
     // The leader executes first, so the followers receive a proposal that they must not validate yet.
     cluster.executeOne(replica(cluster, 0));
     deliver();
-    expect(said.filter(({ instance }) => instance > 1).every(({ type }) => type !== "ACCEPT" || mode === "cft")).toBe(
-      true,
-    );
+    expect([...voters]).toEqual([0]);
     expect(cluster.heights()).toEqual(cluster.replicas.map(() => 1));
     for (const each of cluster.replicas.slice(1)) cluster.executeOne(each);
     deliver();
+    expect(voters.size).toBe(n);
     expect(cluster.heights()).toEqual(cluster.replicas.map(() => 2));
   });
 

@@ -109,15 +109,20 @@ describe("normal operation (section 4)", () => {
     expect(cluster.suspicions).toContainEqual({ at: 3, reason: "HELD_UNPROVEN" });
   });
 
-  it("4.1: a request larger than the batch size limit is ordered without a leader change", () => {
+  it("4.1: a request larger than the batch size limit is ordered alone, without a leader change", () => {
     const cluster = new CoreCluster({ n: 4, seed: 5 });
     // Batches of the simulated cluster have 1,000,000 bytes at most.
-    const large = cluster.request({ text: "x".repeat(1_200_000) });
     const small = [cluster.request(), cluster.request()];
+    const large = cluster.request({ text: "x".repeat(1_200_000) });
+    small.push(cluster.request());
     cluster.settle(60);
     for (const { executedKeys } of cluster.replicas) {
-      expect([large, ...small].map(({ key }) => executedKeys.has(key))).toEqual([true, true, true]);
+      expect([large, ...small].map(({ key }) => executedKeys.has(key))).toEqual([true, true, true, true]);
     }
+    const batches = [...replica(cluster, 1).disk.instances.values()].map(({ batch }) =>
+      decodeBatch(fastCrypto, batch).requests.map(({ key }) => key),
+    );
+    expect(batches.filter((keys) => keys.includes(large.key))).toEqual([[large.key]]);
     expect([cluster.suspicions, cluster.installed]).toEqual([[], []]);
   });
 

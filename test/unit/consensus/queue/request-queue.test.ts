@@ -91,7 +91,7 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.pendingBytes).toBe(lone.bytes.length + shared.bytes.length);
   });
 
-  it("in cautious mode, bounds the requests that too few members have by evicting the oldest", () => {
+  it("in cautious mode, bounds the requests that too few members have by evicting the oldest, and forwards each once", () => {
     const queue = new RequestQueue();
     queue.demandMembers(3);
     for (let client = 0; client <= UNSEEN_MAX; client++) queue.add(requestOf(client, 1, 100), ENVELOPE, 0, client);
@@ -100,7 +100,14 @@ describe("request queue (section 4.1 and 8)", () => {
     expect(queue.find(requestOf(UNSEEN_MAX, 1, 100).key)).toBeDefined();
     const forwarded = queue.unseenToForward(1_000_000, 1_000_000);
     expect(forwarded[0]?.request.key, "the newest first").toBe(requestOf(UNSEEN_MAX, 1, 100).key);
-    expect(queue.unseenToForward(1_000_000, 1_000_000)[0], "once").not.toBe(forwarded[0]);
+    const keys = forwarded.map(({ request }) => request.key);
+    while (keys.length < UNSEEN_MAX) {
+      const more = queue.unseenToForward(1_000_000, 1_000_000);
+      expect(more).not.toEqual([]);
+      keys.push(...more.map(({ request }) => request.key));
+    }
+    expect(new Set(keys).size).toBe(UNSEEN_MAX);
+    expect(queue.unseenToForward(60_000_000, 60_000_000)).toEqual([]);
   });
 
   it("in cautious mode, requests that too few members have do not hide another overdue request", () => {
