@@ -350,15 +350,18 @@ describe("a LIMIT statement", () => {
     ]);
   });
 
-  test("evicts clients down to a lowered limit, and an evicted client can continue its session", () => {
+  test("evicts the least recently used clients down to a lowered limit, and an evicted client can continue its session", () => {
     const replica = new Replica({ clients: "open", maxClients: 9, store: level1() });
     const session = NOW * 1000;
     for (const [index, { id }] of [CAROL, DAVE, EVE].entries()) {
       replica.batch([request({ client: id, session })], NOW + index);
     }
+    replica.batch([request({ client: DAVE.id, session, sequence: 2 })], NOW + 3);
     expect(limit(replica, 1)).toBe("executed");
     replica.batch([], NOW + 9);
     expect([replica.executor.clients, replica.executor.maxClients]).toEqual([1, 1]);
+    const cached = [CAROL, DAVE, EVE].map(({ id }) => replica.executor.lookup(request({ client: id, session })));
+    expect(cached.map((reply) => reply?.status === "OK" && reply.result !== null)).toEqual([false, true, false]);
     expect(replica.one(request({ client: CAROL.id, session, sequence: 2 })).status).toBe("OK");
   });
 

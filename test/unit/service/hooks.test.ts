@@ -163,12 +163,13 @@ describe("a service with snapshots", () => {
     expect(() => bench.executor.query(request({ kind: "unordered", commands: [utf8("?")] }))).toThrow(damaged);
   });
 
-  test("stores identical entries for identical command histories", () => {
+  test("stores identical entries for identical command histories, with and without restarts in between", () => {
     const [one, other] = [new Bench({ service }), new Bench({ service })];
-    for (const bench of [one, other]) for (let at = 1; at <= 30; at++) run(bench, at, `>${"n".repeat(at * 97)}`);
-    one.write();
-    for (let at = 0; at < 3; at++) other.restart();
-    other.write();
+    for (let at = 1; at <= 30; at++) {
+      for (const bench of [one, other]) run(bench, at, `>${"n".repeat(at * 97)}`);
+      if (at % 7 === 0) other.restart();
+    }
+    for (const bench of [one, other]) bench.write();
     const digest = (bench: Bench) => nodeCrypto.sha256(utf8(dump(bench.store).join("\n")));
     expect(digest(one)).toBe(digest(other));
   });

@@ -19,9 +19,9 @@ function bench(options: BenchOptions = {}): Bench {
 const execute = ({ executor }: Bench, batch: Batch): OrderedReply[] =>
   executor.execute(batch, nodeCrypto.sha256(utf8(`history ${batch.instance}`)));
 
-function raise(at: Bench, level: number): string {
+function raise(at: Bench, level: number, number = NOW * 1000 + level): string {
   const instance = at.executor.applied.instance + 1;
-  const [reply] = execute(at, batchOf(instance, [upgrade(level)], true));
+  const [reply] = execute(at, batchOf(instance, [upgrade(level, { number })], true));
   const result = decodeAdministrationResult(reply?.result ?? EMPTY);
   return result.type === "refused" ? `${result.code}: ${result.message}` : result.type;
 }
@@ -80,6 +80,19 @@ describe("9.3: an UPGRADE", () => {
     // Numbers rise with the level here, so the earlier statement is overtaken.
     expect(raise(at, 1)).toBe("overtaken");
     expect(at.executor.level).toBe(0);
+  });
+
+  test("is refused if it repeats or lowers the level", () => {
+    const at = bench();
+    for (const level of [1, 2]) expect(raise(at, level)).toBe("executed");
+    for (const [index, level] of [2, 1].entries()) {
+      // A higher statement number, so that it is not overtaken.
+      expect(raise(at, level, NOW * 1000 + 10 + index)).toBe(
+        "REFUSED: level 2 is in force, and an UPGRADE raises it by one",
+      );
+    }
+    at.batch([]);
+    expect(at.executor.level).toBe(2);
   });
 
   test("to an unsupported level throws LEVEL_UNKNOWN and leaves the batch unapplied", () => {

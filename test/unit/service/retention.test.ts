@@ -1,12 +1,13 @@
 /** Administrators set how much history the store keeps (docs/internals/store.md, "History"). */
 import { expect, test } from "vitest";
-import { EMPTY } from "../../../protocol/base/bytes.ts";
+import { EMPTY, utf8 } from "../../../protocol/base/bytes.ts";
 import { HISTORY_LIMITS } from "../../../protocol/base/limits.ts";
+import { nodeCrypto } from "../../../protocol/crypto/node.ts";
 import { decodeAdministrationResult } from "../../../protocol/ordering/administration.ts";
 import { encodeRetention, type Retention } from "../../../protocol/ordering/settings.ts";
 import { LEVEL_2, LEVEL_4 } from "../../support/levels.ts";
 import { type Bench, only } from "./fixtures.ts";
-import { benchAt, NOW, statement } from "./upgrade-fixture.ts";
+import { batchOf, benchAt, NOW, statement, upgrade } from "./upgrade-fixture.ts";
 
 const LOWEST: Retention = {
   seconds: HISTORY_LIMITS.seconds.min,
@@ -31,11 +32,21 @@ test("from level 4 on, history retention limits below the minimum are refused", 
   expect(bench.store.get("mhistory")).toEqual(Uint8Array.from(encodeRetention(LOWEST)));
 });
 
-test("at level 2, history retention limits below the level 4 minimum are accepted and stored", () => {
+test("history retention limits below the minimum that were set at level 2 stay in force at level 4", () => {
   const bench = benchAt(LEVEL_2);
   const low = { seconds: 1, changes: 2, bytes: 3 };
   expect(order(bench, low, 10)).toEqual({ type: "executed" });
   expect(order(bench, low, 10)).toEqual({ type: "executed" });
+  for (let level = LEVEL_2 + 1; level <= LEVEL_4; level++) {
+    const batch = batchOf(
+      bench.executor.applied.instance + 1,
+      [upgrade(level, { number: NOW * 1000 + 10 + level })],
+      true,
+    );
+    bench.executor.execute(batch, nodeCrypto.sha256(utf8(`level ${level}`)));
+  }
+  expect([bench.executor.level, bench.executor.retention]).toEqual([LEVEL_4, low]);
   bench.restart();
+  expect([bench.executor.level, bench.executor.retention]).toEqual([LEVEL_4, low]);
   expect(bench.store.get("mhistory")).toEqual(Uint8Array.from(encodeRetention(low)));
 });

@@ -151,19 +151,22 @@ describe("the codec of replica messages", () => {
     );
   });
 
-  it("never throws on random bytes, whether decoded as a message, client frame or gateway frame", () => {
+  it.each<[string, (input: Uint8Array) => object, number]>([
+    ["message", decodeMessage, 5_000],
+    ["client frame", decodeClientFrame, 2_000],
+    ["gateway frame", decodeGatewayFrame, 2_000],
+  ])("returns a Rejection for random bytes that are no %s, and never throws", (_, decoder, runs) => {
+    let rejected = 0;
     fc.assert(
-      fc.property(bytes(300), (input) => void decodeMessage(input)),
-      { numRuns: searched(5_000) },
+      fc.property(bytes(300), (input) => {
+        const decoded = decoder(input);
+        if (isRejection(decoded)) rejected++;
+        else expect(decoded).toHaveProperty("type");
+      }),
+      { numRuns: searched(runs) },
     );
-    fc.assert(
-      fc.property(bytes(300), (input) => void decodeClientFrame(input)),
-      { numRuns: searched(2_000) },
-    );
-    fc.assert(
-      fc.property(bytes(300), (input) => void decodeGatewayFrame(input)),
-      { numRuns: searched(2_000) },
-    );
+    // A few are valid by chance, because some frames are little more than their tag.
+    expect(rejected).toBeGreaterThan(0.9 * searched(runs));
   });
 });
 

@@ -145,26 +145,19 @@ describe("member address validation", () => {
   });
 });
 
-it("the signed READY statement covers the cluster, view, member, instance and root", () => {
-  const claims = fc.record({ view: digest, member, instance: fc.maxSafeNat(), root: digest });
-  const cluster = latin1(new Uint8Array(32)) as Digest;
+it("the signed READY statement changes with the cluster, view, instance, root and each field of the member", () => {
+  const claims = fc.record({ cluster: digest, view: digest, member, instance: fc.maxSafeNat(), root: digest });
   fc.assert(
     fc.property(claims, claims, (one, other) => {
-      const same = plain(one) === plain(other) || JSON.stringify(plain(one)) === JSON.stringify(plain(other));
-      const statements = [readyStatement(cluster, one), readyStatement(cluster, other)].map(plain);
-      expect(statements[0] === statements[1]).toBe(same);
+      const statementOf = ({ cluster, ...claim }: typeof one) => plain(readyStatement(cluster, claim));
+      const withOneChange = [
+        ...Object.entries(other).map(([name, value]) => ({ ...one, [name]: value })),
+        ...Object.entries(other.member).map(([name, value]) => ({ ...one, member: { ...one.member, [name]: value } })),
+      ];
+      for (const changed of withOneChange) {
+        const same = JSON.stringify(plain(changed)) === JSON.stringify(plain(one));
+        expect(statementOf(changed) === statementOf(one)).toBe(same);
+      }
     }),
   );
-  const [one] = fc.sample(claims, 1) as [typeof claims extends fc.Arbitrary<infer T> ? T : never];
-  const statement = plain(readyStatement(cluster, one));
-  const others = [
-    { ...one, view: latin1(new Uint8Array(32).fill(1)) as Digest },
-    { ...one, instance: one.instance === 0 ? 1 : 0 },
-    { ...one, root: latin1(new Uint8Array(32).fill(2)) as Digest },
-    { ...one, member: { ...one.member, id: one.member.id ^ 1 } },
-    { ...one, member: { ...one.member, boxKey: new Uint8Array(32).fill(3) } },
-    { ...one, member: { ...one.member, host: `${one.member.host}x` } },
-  ];
-  for (const other of others) expect(plain(readyStatement(cluster, other))).not.toBe(statement);
-  expect(plain(readyStatement(latin1(new Uint8Array(32).fill(9)) as Digest, one))).not.toBe(statement);
 });

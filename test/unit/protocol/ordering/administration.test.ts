@@ -18,6 +18,8 @@ import {
 } from "../../../../protocol/ordering/administration.ts";
 import { decodeBatch, encodeBatch } from "../../../../protocol/ordering/batch.ts";
 import { decodeRequest, encodeRequest, type Request } from "../../../../protocol/ordering/request.ts";
+import { searched } from "../../../support/soak.ts";
+import { malformedOr, mutationsOf } from "../mutated-bytes.ts";
 
 const CLUSTER = nodeCrypto.sha256(utf8("a cluster"));
 const OTHER = nodeCrypto.sha256(utf8("another cluster"));
@@ -73,16 +75,18 @@ describe("the encoding of a signed administrator statement", () => {
     );
   });
 
-  test("throws Malformed for random bytes unless they re-encode to themselves", () => {
+  test("throws Malformed for random or mutated bytes unless they re-encode to themselves", () => {
+    const inputs = fc.oneof(fc.uint8Array({ maxLength: 400 }), mutationsOf(anySigned.map(encodeSignedStatement)));
+    const outcomes = new Set<string>();
     fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 400 }), (bytes) => {
-        try {
-          expect(hex(encodeSignedStatement(decodeSignedStatement(bytes)))).toBe(hex(bytes));
-        } catch (error) {
-          expect(error).toBeInstanceOf(Malformed);
-        }
+      fc.property(inputs, (bytes) => {
+        const decoded = malformedOr(() => decodeSignedStatement(bytes));
+        outcomes.add(decoded === "malformed" ? decoded : "decoded");
+        if (decoded !== "malformed") expect(hex(encodeSignedStatement(decoded))).toBe(hex(bytes));
       }),
+      { numRuns: searched(1_000) },
     );
+    expect(outcomes).toEqual(new Set(["decoded", "malformed"]));
   });
 
   test("keeps the order of statement types, which determines their type bytes", () => {

@@ -1,7 +1,6 @@
 import fc from "fast-check";
 import { describe, expect, it } from "vitest";
 import { latin1, utf8 } from "../../../../protocol/base/bytes.ts";
-import { Malformed } from "../../../../protocol/base/errors.ts";
 import {
   CHUNK_BYTES_MAX,
   CHUNK_BYTES_MIN,
@@ -22,6 +21,7 @@ import {
 } from "../../../../protocol/ordering/image.ts";
 import { searched } from "../../../support/soak.ts";
 import { CLUSTER, someEntries, viewOfSize } from "../../archive/fixture.ts";
+import { malformedOr, mutationsOf } from "../mutated-bytes.ts";
 
 const view = viewOfSize(4);
 const place = { instance: 9, digest: nodeCrypto.sha256(utf8("h(9)")), timestampMs: 17 };
@@ -40,16 +40,6 @@ function chunksOf(entries: Iterable<readonly [string, Uint8Array]>): Uint8Array[
 const summaries = (chunks: readonly Uint8Array[]): ChunkSummary[] =>
   chunks.map((chunk) => ({ digest: nodeCrypto.sha256(chunk), bytes: chunk.length }));
 
-/** Bytes from a peer must decode or throw Malformed; any other error fails the test. */
-function malformedOr<T>(decode: () => T): T | "malformed" {
-  try {
-    return decode();
-  } catch (error) {
-    if (error instanceof Malformed) return "malformed";
-    throw error;
-  }
-}
-
 const bytes = fc.uint8Array({ maxLength: 60 });
 const sortedEntries = fc
   .uniqueArray(fc.tuple(bytes.map(latin1), bytes), { selector: ([key]) => key, minLength: 1, maxLength: 30 })
@@ -67,14 +57,18 @@ describe("checkpoint chunks", () => {
     );
   });
 
-  it("are rejected as Malformed if made of random bytes, unless they re-encode to themselves", () => {
+  it("are rejected as Malformed if made of random or mutated bytes, unless they re-encode to themselves", () => {
+    const valid = sortedEntries.map((entries) => chunksOf(entries)[0] as Uint8Array);
+    const outcomes = new Set<string>();
     fc.assert(
-      fc.property(fc.uint8Array({ maxLength: 80 }), (input) => {
+      fc.property(fc.oneof(fc.uint8Array({ maxLength: 80 }), mutationsOf(valid)), (input) => {
         const entries = malformedOr(() => decodeChunk(input));
+        outcomes.add(entries === "malformed" ? entries : "decoded");
         if (entries !== "malformed") expect(chunksOf(entries)).toEqual([Uint8Array.from(input)]);
       }),
       { numRuns: searched(2_000) },
     );
+    expect(outcomes).toEqual(new Set(["decoded", "malformed"]));
   });
 
   it("never throw anything but Malformed when decoded after corruption or truncation", () => {

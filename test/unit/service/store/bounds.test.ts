@@ -131,7 +131,7 @@ describe("the work limit per batch", () => {
   test("allows scanning 1,000,000 keys, of which each client may use half of what remains", () => {
     const bench = new Bench(new ManyKeys(100_000));
     const sameBatch = true;
-    for (const [client, runs] of Object.entries({ alice: 5, bob: 2, carol: 1 })) {
+    for (const [client, runs] of Object.entries({ alice: 5, bob: 2, carol: 1, dave: 0 })) {
       for (let run = 0; run < runs; run++)
         expect(bench.execute(count("", null), { sameBatch, client })).toMatchObject({ count: 100_000 });
       expect(bench.execute(count("", null), { sameBatch, client })).toEqual(refusedAs("BUSY"));
@@ -176,6 +176,19 @@ describe("the work limit per batch", () => {
       expect(bench.execute(keep, { sameBatch: true })).toMatchObject({ type: "written" });
     expect(bench.execute(keep, { sameBatch: true })).toEqual(refusedAs("BUSY"));
     expect(bench.execute(keep)).toMatchObject({ type: "written", version: 4 });
+  });
+
+  test.each([
+    // A read is counted afterwards, so the last one exceeds the limit.
+    ["read about 64 MiB of values", txn([compare("000000", "value", "=", "x")], []), [33, 16, 8, 4, 2, 1, 1, 0]],
+    ["rewrite less than 4 MiB of existing values", set("000000", null), [2, 1, 0]],
+  ])("lets all clients together %s", (_, command, runsByClient) => {
+    const bench = filled(1, { valueBytes: MIB });
+    for (const [index, runs] of runsByClient.entries()) {
+      const execute = () => bench.execute(command, { sameBatch: true, client: `client ${index}` });
+      for (let run = 0; run < runs; run++) expect(execute().type).not.toBe("refused");
+      expect(execute()).toEqual(refusedAs("BUSY"));
+    }
   });
 
   test("lets one client delete two ranges of 10,000 keys, but not a third", () => {
