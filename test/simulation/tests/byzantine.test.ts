@@ -4,7 +4,7 @@ import { encodeLeader } from "../../../protocol/gateway/capabilities.ts";
 import { encodeCollectedReply, encodeReply } from "../../../protocol/gateway/client-frames.ts";
 import { encodeBatch } from "../../../protocol/ordering/batch.ts";
 import { certificateChecks } from "../../../protocol/ordering/certificate.ts";
-import { encodeMessage, type Message, type StopData } from "../../../protocol/ordering/messages.ts";
+import { decodeMessage, encodeMessage, type Message, type StopData } from "../../../protocol/ordering/messages.ts";
 import { encodeEnvelope, encodeRequest } from "../../../protocol/ordering/request.ts";
 import { attackerOf, TACTICS, type TacticName } from "../byzantine/attacker.ts";
 import { Guild } from "../byzantine/guild.ts";
@@ -79,7 +79,7 @@ function sentBy(attacker: Attacker, message: Message): Outgoing[] {
 }
 
 describe("the simulator's message mutator", () => {
-  it("produces many different encodable variants of a message, and leaves the original unchanged", () => {
+  it("produces many different decodable variants of a message, and leaves the original unchanged", () => {
     const certificate = { ...place, digest, votes: [0, 1, 2].map((replica) => ({ replica, signature })) };
     const data: StopData = { replica: 1, record: certificate, signature };
     const messages: Message[] = [
@@ -102,7 +102,10 @@ describe("the simulator's message mutator", () => {
       const results = new Set<string>();
       for (let round = 0; round < 200; round++) {
         const lie = mutated(message, random);
-        if (lie) results.add(Buffer.from(encodeMessage(lie)).toString("hex"));
+        if (!lie) continue;
+        const bytes = encodeMessage(lie);
+        expect(decodeMessage(bytes)).toMatchObject({ type: message.type });
+        results.add(Buffer.from(bytes).toString("hex"));
       }
       results.delete(before);
       expect(results.size).toBeGreaterThan(10);

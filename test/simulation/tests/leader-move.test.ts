@@ -65,12 +65,14 @@ test.each([
 test("a leader that executes a MOVE does not start the leader change on its own, and each replica sends one STOP", () =>
   simulate({}, async (world, admin) => {
     const stops: number[] = [];
+    const wantedAtMove: (number | undefined)[] = [];
     world.effectWatchers.push(({ self }, effect) => {
       if (effect.type === "broadcast" && effect.message.type === "STOP") stops.push(self);
       if (self !== 0 || effect.type !== "move") return;
-      expect(machineOf(world, 0).replica?.core.state.wantedRegency).toBe(0);
+      wantedAtMove.push(machineOf(world, 0).replica?.core.state.wantedRegency);
     });
     await admin.moveLeader(3);
+    expect(wantedAtMove).toEqual([0]);
     expect(stops.sort()).toEqual([0, 1, 2, 3]);
   }));
 

@@ -24,15 +24,18 @@ describe("simulator seeds", () => {
     expect(plans.filter(({ upgradeUs }) => upgradeUs !== null).length).toBeGreaterThan(20);
   });
 
-  it(`1 to ${FIXED_SEEDS} pass all checks`, { timeout: SEARCH_MS_MAX }, async () => {
+  it(`1 to ${FIXED_SEEDS} pass all checks, and give different traces`, { timeout: SEARCH_MS_MAX }, async () => {
     const totals = new Totals();
     const happened = new Set<string>();
+    const digests = new Set<string>();
     for (let seed = 1; seed <= FIXED_SEEDS; seed++) {
       const report = await runSeed({ seed });
       expect(explained(report), `seed ${seed}`).toBe("clean");
       totals.add(report);
+      digests.add(report.digest);
       for (const name of Object.keys(report.counts)) happened.add(name);
     }
+    expect(digests.size).toBe(FIXED_SEEDS);
     if (SOAK) expect(RECURRING.filter((kind) => !happened.has(`fault: ${kind}`))).toEqual([]);
     expect(happened).toContain(`seeds by level: ${LEVEL_NEWEST} from the start`);
     expect(totals.lines(1).join("\n")).toMatch(/[1-9]\d* instances decided, [1-9]\d* regency changes/);
@@ -44,19 +47,15 @@ describe("simulator seeds", () => {
     expect(report.counts).toHaveProperty(["seeds by bandwidth: saturated, without faults"]);
   });
 
-  it("are deterministic: the same seed gives the same trace, and different seeds give different traces", async () => {
-    const digests = new Set<string>();
-    const seeds = variants([3], [11, 17]);
-    for (const seed of seeds) {
+  it("are deterministic: the same seed gives the same trace", async () => {
+    for (const seed of variants([3], [11, 17])) {
       const lines: string[][] = [[], []];
       const reports = [];
       for (const seen of lines) reports.push(await runSeed({ seed, listener: (line) => seen.push(line) }));
       const [first, second] = reports;
       expect(lines[1]).toEqual(lines[0]);
       expect(second).toEqual(first);
-      digests.add(first?.digest ?? "");
     }
-    expect(digests.size).toBe(seeds.length);
   });
 
   it("pass all checks with long and uneven network delays", async () => {

@@ -326,15 +326,23 @@ describe("7: membership changes under load", () => {
     const at = worldOf();
     at.world.start();
     await at.world.run({ untilUs: 2_000_000 });
-    for (let round = 0; round < 5; round++) {
-      const before = at.administrator.view.id;
-      at.administrator.order({ type: "setAddress", id: 1, address: addressAt(`round ${round}`) });
-      await at.world.run({ untilUs: at.world.nowUs + 1_000 + round * 1_500 });
-      for (const machine of at.world.machines) machine.crash({ keep: "none", linger: false });
-      for (const machine of at.world.machines) machine.start();
+    const { world, administrator } = at;
+    const installed = (id: number): number =>
+      world.machines.filter(({ replica }) => replica?.core.state.view === id).length;
+    // Each power loss comes when the change is decided, but not yet installed everywhere.
+    for (const early of [0, 1, 2, 3]) {
+      const next = administrator.view.id + 1;
+      administrator.order({ type: "setAddress", id: 1, address: addressAt(`round-${early}`) });
+      await world.run({
+        untilUs: world.nowUs + 3 * SECOND_US,
+        done: () => administrator.view.id === next && installed(next) >= early,
+      });
+      expect([administrator.view.id, installed(next)]).toEqual([next, early]);
+      for (const machine of world.machines) machine.crash({ keep: "none", linger: false });
+      for (const machine of world.machines) machine.start();
       await progresses(at, 60);
-      const views = new Set(at.world.machines.map(({ replica }) => replica?.core.state.view));
-      expect([before, before + 1]).toContain(Math.max(...[...views].map((view) => view ?? 0)));
+      await world.run({ untilUs: world.nowUs + 20 * SECOND_US, done: () => installed(next) === 4 });
+      expect(installed(next)).toBe(4);
     }
   });
 

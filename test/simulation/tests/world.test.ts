@@ -104,19 +104,29 @@ describe("simulated twins", () => {
 });
 
 describe("a simulated replica", () => {
-  it("restarts after a crash that drops unsynced writes, and catches up", async () => {
-    const world = worldOf();
-    world.start();
-    await world.run({ untilUs: 3 * SECOND_US });
-    const machine = world.machines[2];
-    const before = machine?.replica?.core.lastDecided ?? 0;
-    machine?.crash({ keep: "none", linger: false });
-    expect(machine?.state).toBe("down");
-    machine?.start();
+  it("loses its unsynced writes in a crash, keeps the synced ones, and catches up after a restart", async () => {
+    /** The same run up to a crash during a write. */
+    const crashed = async (keep: "none" | "all") => {
+      const world = worldOf();
+      const machine = world.machines[2] as Machine;
+      const records = (): number => machine.disk.records("journal") + machine.disk.records("state");
+      world.start();
+      await world.run({ untilUs: 3 * SECOND_US, done: () => world.decided >= 3 && machine.disk.pendingWrites > 0 });
+      const synced = records();
+      machine.crash({ keep, linger: false });
+      return { world, machine, synced, kept: records() };
+    };
+    const { world, machine, synced, kept } = await crashed("none");
+    expect(machine.state).toBe("down");
+    expect(synced).toBeGreaterThan(0);
+    expect(kept).toBe(synced);
+    expect((await crashed("all")).kept).toBeGreaterThan(kept);
+    const missed = world.decided + 1;
+    await world.run({ untilUs: 4 * SECOND_US, done: () => world.decided >= missed });
+    machine.start();
     await world.run({ untilUs: 6 * SECOND_US });
-    expect(machine?.state).toBe("up");
-    expect(before).toBeGreaterThan(0);
-    expect(machine?.replica?.core.lastDecided).toBeGreaterThanOrEqual(before);
+    expect(machine.state).toBe("up");
+    expect(machine.replica?.core.lastDecided).toBeGreaterThanOrEqual(missed);
   });
 
   it("whose fetched state is not confirmed yet serves no reads and takes no checkpoint until it is, also after a restart", async () => {
