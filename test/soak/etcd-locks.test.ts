@@ -14,7 +14,7 @@ const TEST_MS_MAX = 400_000;
 
 test(
   "a lock taken through kv etcd stays exclusive while replicas are killed and one replica lies",
-  async () => {
+  async ({ skip }) => {
     const cluster = await TestCluster.start({ replicas: 7, liar: { replica: 5, program: LIAR } });
     const apiServer = await startApiServer(cluster);
     const etcd = connectEtcd3(apiServer);
@@ -57,14 +57,16 @@ test(
     }
     going = false;
     await others;
-    expect(second?.stdout ?? "").toBe("");
 
     await lock.release();
     await (await etcd.lock("reports").ttl(TTL_SECONDS).acquire()).release();
-    expect(first?.stdout ?? "locked\n").toBe("locked\n");
+
+    // Last, so that the lock of etcd3 is also checked without etcdctl.
+    if (first === null || second === null) return skip(ETCDCTL_MISSING ?? "");
+    expect([first.stdout, second.stdout]).toEqual(["locked\n", ""]);
     writeFileSync(end, "");
-    await second?.line((line) => line === "locked", 60_000);
-    expect(first?.stdout ?? "locked\ndone\n").toBe("locked\ndone\n");
+    await second.line((line) => line === "locked", 60_000);
+    expect(first.stdout).toBe("locked\ndone\n");
   },
   TEST_MS_MAX,
 );

@@ -59,7 +59,7 @@ async function receiptInBrowser(cluster: TestCluster, key: string): Promise<stri
 test(
   "receipts from the command line, the SDK and a browser verify across leader and membership changes",
   TIMEOUT,
-  async () => {
+  async ({ skip }) => {
     const cluster = await TestCluster.start({ clients: "listed" });
     const { file, kv, verify, proven } = outsiderOf(cluster);
     const sdk = await cluster.connect({ timeoutMs: 60_000 });
@@ -69,10 +69,7 @@ test(
     const large = "v".repeat(1_500_000);
     for (const key of ["large/1", "large/2"]) await sdk.put(key, large);
     writeFileSync(file("large"), (await sdk.receipt({ prefix: "large/" })).text);
-    writeFileSync(
-      file("browser"),
-      CHROMIUM_MISSING ? readFileSync(file("put")) : await receiptInBrowser(cluster, "deeds/oak"),
-    );
+    if (CHROMIUM_MISSING === null) writeFileSync(file("browser"), await receiptInBrowser(cluster, "deeds/oak"));
 
     const key = JSON.parse((await cluster.kv(["client-key", file("bob.key"), "-o", "json"])).stdout);
     expect(await kv(["client", "grant", "--keys", key.keys, "--read", "deeds/"])).toMatchObject({ code: 0 });
@@ -103,7 +100,7 @@ test(
     expect(await kv(["receipt", "deeds/elm", "--revision", "1", "--file", file("old")])).toMatchObject({ code: 0 });
     expect(await kv(["delete", "deeds/oak", "--receipt", file("delete")])).toMatchObject({ code: 0 });
     writeFileSync(file("absent"), (await kv(["receipt", "deeds/oak"])).stdout);
-    expect(await verify("put", "txn", "large", "browser", "old", "delete", "absent")).toMatchObject({ code: 0 });
+    expect(await verify("put", "txn", "large", "old", "delete", "absent")).toMatchObject({ code: 0 });
     const writer = sdk.clientId;
     expect(proven("put")).toMatchObject({ view: 0, revision: 1n, entries: [{ value: "alice", writer }] });
     expect(proven("old")).toMatchObject({ view: 1, timeMs: proven("put").timeMs, entries: proven("put").entries });
@@ -114,6 +111,11 @@ test(
     expect(proven("large").entries.map((entry) => entry.type === "put" && entry.value === large)).toEqual([true, true]);
     expect(proven("delete").entries).toMatchObject([{ type: "delete", key: "deeds/oak", writer }]);
     expect([proven("absent").get("deeds/oak"), proven("absent").signers.includes(leader)]).toEqual([null, false]);
+
+    // Last, so that everything else is also checked without a browser.
+    skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
+    expect(await verify("browser", "txn")).toMatchObject({ code: 0 });
+    expect(proven("browser")).toMatchObject({ view: 0, entries: [{ key: "deeds/oak", value: "bob" }] });
   },
 );
 
