@@ -27,6 +27,7 @@ export class InThreadStage implements IntakeStage {
   readonly #order: ConnectionOrder;
   readonly #signed = new FairTasks<Signed>();
   #verifying = 0;
+  #closed = false;
 
   /** Stages that handle the same connections must share one `order`, to keep each connection's outcomes in order. */
   constructor(options: StageOptions, order: ConnectionOrder) {
@@ -72,6 +73,7 @@ export class InThreadStage implements IntakeStage {
         this.#options.verifier([check], ([valid]) =>
           this.#options.guard(() => {
             this.#verifying--;
+            if (this.#closed) return;
             this.#order.settle(place, { ...judged, proof: valid ? "authentic" : "forged" });
             this.#verify();
           }),
@@ -88,6 +90,7 @@ export class InThreadStage implements IntakeStage {
   }
 
   close(): Promise<void> {
+    this.#closed = true;
     return Promise.resolve();
   }
 }

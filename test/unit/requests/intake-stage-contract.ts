@@ -12,7 +12,6 @@ import type { ClientConnection } from "../../../server/network/base/contract.ts"
 import { threadPoolVerifier } from "../../../server/ports/verifier.ts";
 import { Authenticity } from "../../../server/requests/authenticity.ts";
 import type { IntakeStage, OpenIntakeStage, Outcome } from "../../../server/requests/intake-stage/contract.ts";
-import { inThreadStage } from "../../../server/requests/intake-stage/in-thread.ts";
 import { requestKey } from "../../simulation/request-key.ts";
 import { identityOf } from "../archive/fixture.ts";
 import { cluster, EVERYBODY_KNOWN, SELF, type Sent, TestClient, TestConnection } from "./intake-requests.ts";
@@ -288,9 +287,7 @@ export function intakeStageContract(name: string, open: OpenIntakeStage, signedP
       expect(new Set(await stage.words(taken))).toEqual(new Set(["1 authentic signature in 0"]));
     });
 
-    // A known defect: on the event loop, `close` does not drop the requests that wait for their signature check.
-    const closing = open === inThreadStage ? test.fails : test;
-    closing("reports no outcome for requests that are waiting when it is closed", async () => {
+    test("reports no outcome for requests that are waiting when it is closed", async () => {
       const client = new TestClient("late");
       // Signed, because a small request with MACs is checked at once.
       const requests = Array.from({ length: 50 }, () => client.send({ signed: true }));
