@@ -4,6 +4,8 @@
  * Invariants
  * 1. At most one SYNC is sent in a regency, and only with n-f valid STOPDATAs and the batch that they select.
  * 2. None is sent if another one may have been sent before a restart (`Permission.maySync`).
+ * 3. None is sent once votes show that the regency has had a SYNC, which a lost journal hides. This replica may have proposed since, and a
+ *    second SYNC could select another batch for that instance.
  */
 import type { Digest } from "../../../protocol/base/bytes.ts";
 import { assert, type Rejection, reject } from "../../../protocol/base/errors.ts";
@@ -157,6 +159,7 @@ export class StopDataCollector {
     const { view, self, nowUs } = this.#context;
     const gathered = this.#gathered;
     if (!gathered || this.#ownSync || !this.#ordering.permission.maySync) return null;
+    if (this.#regency.isSynced) return null;
     this.#bringOwn(gathered);
     const usable = [...gathered.stopData.values()].filter((data) => !gathered.excluded.has(data.replica));
     if (usable.length < view.reachable) return null;

@@ -21,6 +21,15 @@ export const BUGS: readonly Mutation[] = [
     replace: "round.regency >= 0",
   },
   {
+    name: "second-sync-after-lost-journal",
+    breaks: "safety",
+    rule: "4, lost journal: no SYNC in a regency that already has a certificate or a decision",
+    foundBy: "test/unit/consensus/leader-change/second-sync.test.ts",
+    file: "server/consensus/leader-change/stop-data-collector.ts",
+    find: "if (this.#regency.isSynced) return null;",
+    replace: "",
+  },
+  {
     name: "none-as-zero",
     breaks: "safety",
     rule: '5: "none" is a value of its own: an accept record of regency 0 is one',
