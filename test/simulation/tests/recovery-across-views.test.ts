@@ -1,0 +1,76 @@
+/** A replica that loses data after a view change must not contradict its votes in the new view (protocol sections 4 and 7). */
+import { describe, expect, it } from "vitest";
+import type { Forgotten } from "../../../server/consensus/state/restart.ts";
+import type { JournalRecord, Storage } from "../../../storage/base/contract.ts";
+import { Administrator, addressAt } from "../administration.ts";
+import type { Machine } from "../machine.ts";
+import { FaultFreeWorld, SECOND_US } from "../service/fault-free-world.ts";
+
+const SELF = 3;
+
+async function runUntil(world: FaultFreeWorld, done: () => boolean): Promise<void> {
+  await world.run({ untilUs: world.nowUs + 20 * SECOND_US, done });
+  expect(done(), world.machines.map((machine) => world.standing(machine)).join("; ")).toBe(true);
+}
+
+/** An idle cluster in view 1, in which nothing is decided yet. `end` is the last instance of view 0. */
+async function afterViewChange() {
+  const world = new FaultFreeWorld({});
+  await world.play(5, () => world.scheduler.sleep(SECOND_US));
+  new Administrator(world).order({ type: "setAddress", id: 1, address: addressAt("elsewhere") });
+  const votes = ({ replica }: Machine): boolean => replica?.core.state.view === 1 && replica.core.state.heard;
+  await runUntil(world, () => world.machines.every(votes));
+  return { world, machine: world.machines[SELF] as Machine, end: world.decided };
+}
+
+async function crashAfterJournaling(world: FaultFreeWorld, machine: Machine, record: JournalRecord): Promise<void> {
+  let written = false;
+  void (machine.storage as Storage).journal.append([record]).then(() => {
+    written = true;
+  });
+  await runUntil(world, () => written);
+  machine.crash({ keep: "all", linger: false });
+}
+
+/** Starts the replica and runs until it is in view 1. Returns what it had forgotten on entering each view. */
+async function restart(world: FaultFreeWorld, machine: Machine): Promise<Map<number, Forgotten | null>> {
+  const entered = new Map<number, Forgotten | null>();
+  machine.start();
+  await runUntil(world, () => {
+    const core = machine.replica?.core;
+    if (core && !entered.has(core.state.view)) entered.set(core.state.view, core.forgotten);
+    return entered.has(1);
+  });
+  return entered;
+}
+
+describe("7: after a view change, a replica", () => {
+  it("that lost its disk replays the old view, and still treats its votes as lost in the new one", async () => {
+    const { world, machine } = await afterViewChange();
+    machine.crash({ keep: "all", linger: false });
+    machine.disk.lose();
+    const entered = await restart(world, machine);
+    expect([...entered.keys()]).toEqual([0, 1]);
+    expect(entered.get(1)).toEqual({ until: null, regency: 0 });
+  });
+
+  it("that restarts with an abstention bound from the old view discards the bound", async () => {
+    const { world, machine, end } = await afterViewChange();
+    await crashAfterJournaling(world, machine, { type: "forgotten", until: end + 1, regency: 0 });
+    expect([...(await restart(world, machine))]).toEqual([[1, { until: null, regency: 0 }]]);
+  });
+
+  it("that lost its state store does not run in the old view until it has the view link that its journal implies", async () => {
+    const { world, machine } = await afterViewChange();
+    await crashAfterJournaling(world, machine, { type: "regency", view: 1, regency: 1 });
+    machine.disk.loseState();
+    const others = world.machines.filter((other) => other !== machine);
+    for (const other of others) other.pause();
+    machine.start();
+    await world.run({ untilUs: world.nowUs + 3 * SECOND_US });
+    expect(machine.host?.views.chain.newest.id, "the view link was lost with the state").toBe(0);
+    expect(machine.replica?.core.state.view).toBeUndefined();
+    for (const other of others) other.resume();
+    await runUntil(world, () => machine.replica?.core.state.view === 1);
+  });
+});
