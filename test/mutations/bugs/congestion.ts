@@ -83,4 +83,22 @@ export const BUGS: readonly Mutation[] = [
     find: "const UNDECIDED_MAX = 2",
     replace: "const UNDECIDED_MAX = 1",
   },
+  {
+    name: "lossy-proposals-depose",
+    breaks: "availability",
+    rule: "5: a proposal that keeps arriving gets up to 16 times its transfer time at the minimum rate",
+    foundBy: "test/unit/consensus/ordering/slow-batches.test.ts",
+    file: "server/consensus/state/allowance.ts",
+    find: "const CONGESTED_TIMES = 16",
+    replace: "const CONGESTED_TIMES = 8",
+  },
+  {
+    name: "fetch-retry-ignores-distance",
+    breaks: "availability",
+    rule: "5: the retry interval of a batch fetch allows for the round-trip time",
+    foundBy: "test/unit/consensus/ordering/slow-batches.test.ts",
+    file: "server/consensus/state/allowance.ts",
+    find: " + distanceAllowanceUs(context) / 2",
+    replace: "",
+  },
 ];

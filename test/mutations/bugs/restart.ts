@@ -179,4 +179,13 @@ export const BUGS: readonly Mutation[] = [
     find: "undefined && next.instance <= this.#durableUpTo",
     replace: "undefined",
   },
+  {
+    name: "batch-read-blocks-the-log",
+    breaks: "availability",
+    rule: "4.7: a replica's log request is served while a batch is being read for it",
+    foundBy: "test/unit/archive/concurrent-fetches.test.ts",
+    file: "server/archive/log-server.ts",
+    find: "this.#serve(this.#serving.batch,",
+    replace: "this.#serve(this.#serving.history,",
+  },
 ];
