@@ -69,6 +69,8 @@ export class Network {
   distanceUs: (from: Endpoint, to: Endpoint) => number = () => 0;
   /** The fraction of packets that every path loses and TCP sends again (tcp-loss.ts). Healing does not change it. */
   lossRate = 0;
+  /** How many writes a lost packet has delayed. */
+  lossPauses = 0;
   /** The rate of each connection on a path. Healing does not change it. */
   pathMbit: (from: Endpoint, to: Endpoint) => number = () => Number.POSITIVE_INFINITY;
   /** Called when a path opened. */
@@ -150,7 +152,9 @@ export class Network {
   lossPauseUs(from: Endpoint, to: Endpoint, bytes: number): number {
     if (this.lossRate === 0) return 0;
     const path = { lossRate: this.lossRate, roundTripUs: this.roundTripUs(from, to) };
-    return lossPauseUs(path, bytes, this.scheduler.random);
+    const pauseUs = lossPauseUs(path, bytes, this.scheduler.random);
+    if (pauseUs > 0) this.lossPauses++;
+    return pauseUs;
   }
 
   roundTripUs(from: Endpoint, to: Endpoint): number {

@@ -39,7 +39,7 @@ class Results {
   /** With one faulty member. */
   #longest: { readonly us: number; readonly plan: Plan } | null = null;
 
-  add(plan: Plan, { failure, longestUs }: Verdict): void {
+  add(plan: Plan, { failure, longestUs }: Pick<Verdict, "failure" | "longestUs">): void {
     this.runs++;
     if (failure) {
       this.#failures++;
@@ -91,8 +91,7 @@ export async function runProgress(args: readonly string[]): Promise<number> {
         results.add(plan, verdict);
         if (!verdict.failure) population.add(plan, verdict.harm);
       },
-      died: (plan, text) =>
-        results.add(plan, { failure: { exit: 127, text }, harm: 0, longestUs: 0, leaderChanges: 0 }),
+      died: (plan, text) => results.add(plan, { failure: { exit: 127, text }, longestUs: 0 }),
     });
   console.log(`seeds ${from} to ${from + seeds - 1} in ${modes.join(" and ")}, in ${processes} processes`);
   const progress = setInterval(() => console.log(results.line), PROGRESS_MS);

@@ -11,6 +11,7 @@ import { REQUEST_BYTES_MAX } from "../../../protocol/base/limits.ts";
 import { clientIdOf } from "../../../protocol/crypto/identity.ts";
 import { linkBytesPerSMin } from "../../../protocol/ordering/progress.ts";
 import { longestWaitUs, SMALL_BYTES } from "../../../server/consensus/deadlines/timing.ts";
+import type { Effect } from "../../../server/consensus/state/contract.ts";
 import { Violation } from "../contract.ts";
 import { identityOf } from "../crypto.ts";
 import { type Failure, failureOf } from "../failures.ts";
@@ -20,12 +21,27 @@ import { includes, Liar } from "./liar.ts";
 import { type FaultyPlan, faultsOf, type HealthyPlan, type Plan } from "./plan.ts";
 import type { Load } from "./policy.ts";
 
+/** What occurred in a run, so that a test can assert that its plan had the intended effect. */
+export interface Occurred {
+  /** Completed puts of the plan's load. */
+  readonly loadPuts: number;
+  readonly lossPauses: number;
+  readonly alteredMessages: number;
+  readonly ignoredRequests: number;
+  /** Of the batches that were decided before any leader change: how many were empty, and the size of the largest. */
+  readonly emptyBatches: number;
+  readonly batchBytesMax: number;
+  /** FETCH_BATCH and FETCH_HISTORY messages of correct replicas. */
+  readonly fetches: number;
+}
+
 export interface Verdict {
   readonly failure: Failure | null;
   /** How close the run came to failing. The search mutates the plans with the highest. */
   readonly harm: number;
   readonly longestUs: number;
   readonly leaderChanges: number;
+  readonly occurred: Occurred;
 }
 
 const T_US = RELEASE_CONSENSUS.requestTimeoutMs * 1_000;
@@ -54,6 +70,9 @@ class Run {
   harm = 0;
   /** The load goes on while this is true. */
   #loaded = true;
+  #liars: readonly Liar[] = [];
+  readonly #counts = { loadPuts: 0, batchBytesMax: 0, fetches: 0 };
+  readonly #emptyInstances = new Set<number>();
 
   constructor({ seed, mode, n, rotation }: Plan, listener?: (line: string) => void) {
     this.world = new FaultFreeWorld({
@@ -64,6 +83,27 @@ class Run {
       rotation,
       ...(listener && { listener }),
     });
+    this.world.effectWatchers.push(({ trusted }, effect) => trusted && this.#count(effect));
+  }
+
+  #count(effect: Effect): void {
+    const counts = this.#counts;
+    if (effect.type === "send" && ["FETCH_BATCH", "FETCH_HISTORY"].includes(effect.message.type)) counts.fetches++;
+    if (effect.type !== "decide" || this.world.highestRegency > 0) return;
+    const { instance, batch } = effect.decision;
+    if (batch.requests.length === 0) this.#emptyInstances.add(instance);
+    const bytes = batch.requests.reduce((sum, request) => sum + request.bytes.length, 0);
+    counts.batchBytesMax = Math.max(counts.batchBytesMax, bytes);
+  }
+
+  get occurred(): Occurred {
+    return {
+      lossPauses: this.world.network.lossPauses,
+      alteredMessages: this.#liars.reduce((sum, liar) => sum + liar.alteredMessages, 0),
+      ignoredRequests: this.#liars.reduce((sum, liar) => sum + liar.ignoredRequests, 0),
+      emptyBatches: this.#emptyInstances.size,
+      ...this.#counts,
+    };
   }
 
   #connect(name: string, endpoint: number, signed = false): Promise<Kv<string>> {
@@ -91,6 +131,7 @@ class Run {
       const kv = await connecting;
       do {
         await kv.put(key, value);
+        this.#counts.loadPuts++;
         await this.world.scheduler.sleep(pauseMs * 1_000);
       } while (this.#loaded && left-- > 0);
     };
@@ -118,13 +159,13 @@ class Run {
     const transferUsMax = (REQUEST_BYTES_MAX * SECOND_US) / linkBytesPerSMin(RELEASE_CONSENSUS, cluster.view);
     const limitUs = longestWaitUs(faulty.length, { timeoutUs: T_US, transferUsMax });
     const victim = { client: clientIdOf(world.crypto, identityOf("correct")), endpoint: world.endpointOf(CORRECT) };
-    const liars = faulty.map((id) => new Liar(world, id, policy));
+    this.#liars = faulty.map((id) => new Liar(world, id, policy));
     network.distanceUs = () => rttMs * 500;
     return world.play(300, async () => {
       const crowd = load ? this.#crowd(load) : [];
       const kv = await this.#connect("correct", CORRECT);
       await Promise.all([kv.put("k", "v"), ...crowd]);
-      for (const liar of liars) liar.begin(victim);
+      for (const liar of this.#liars) liar.begin(victim);
       if (pace)
         network.pathMbit = (from, to) => (faulty.includes(from) && includes(pace.peers, to) ? pace.mbit : Infinity);
       // The liar's own clients have no guarantee.
@@ -240,5 +281,6 @@ export async function judge(plan: Plan, listener?: (line: string) => void): Prom
   const run = new Run(plan, listener);
   const played = plan.type === "faulty" ? run.faulty(plan) : run.healthy(plan);
   const failure = await played.then(() => null, failureOf);
-  return { failure, harm: run.harm, longestUs: run.longestUs, leaderChanges: run.world.highestRegency };
+  const { harm, longestUs, occurred, world } = run;
+  return { failure, harm, longestUs, leaderChanges: world.highestRegency, occurred };
 }

@@ -23,6 +23,9 @@ function matches({ peers, group }: Rule, { to, message }: Outgoing): boolean {
 }
 
 export class Liar implements Attacker {
+  /** How many messages a rule has dropped, delayed or replaced. */
+  alteredMessages = 0;
+  ignoredRequests = 0;
   readonly #world: FaultFreeWorld;
   readonly #machine: Machine;
   readonly #policy: Policy;
@@ -53,6 +56,7 @@ export class Liar implements Attacker {
     const add = queue.add.bind(queue);
     queue.add = (request, ...rest) => {
       const ignored = request.client === client && (ignores === "all" || request.sequence % 3 === 0);
+      if (ignored) this.ignoredRequests++;
       return !ignored && add(request, ...rest);
     };
   }
@@ -64,6 +68,7 @@ export class Liar implements Attacker {
     if (!this.#old.has(message.type)) this.#old.set(message.type, structuredClone(message));
     const rule = this.#begun ? this.#policy.rules.find((each) => matches(each, outgoing)) : undefined;
     if (!rule || !this.#world.scheduler.random.chance(rule.share)) return [outgoing];
+    this.alteredMessages++;
     const delayed = { to, message, delayUs: rule.delayMs * 1_000 };
     if (rule.action === "delay") return [delayed];
     if (rule.action === "repeat") return [outgoing, delayed];

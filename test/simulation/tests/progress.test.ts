@@ -1,7 +1,7 @@
 /** The search for progress (test/simulation/progress/): a few seeds, and the plans with which it has found bugs. */
 import { describe, expect, it } from "vitest";
 import { SEARCH_MS_MAX, SEED, searched } from "../../support/soak.ts";
-import { judge } from "../progress/judge.ts";
+import { judge, type Occurred } from "../progress/judge.ts";
 import { drawPlan, type FaultyPlan, type HealthyPlan } from "../progress/plan.ts";
 import type { Policy } from "../progress/policy.ts";
 
@@ -16,6 +16,11 @@ function faultyLeader(policy: Partial<Policy>): FaultyPlan {
   return { type: "faulty", ...FOUR, rttMs: 10, faulty: [0], policy: whole, ...calls };
 }
 
+function expectAtLeast(occurred: Occurred, least: Partial<Occurred>): void {
+  for (const [name, count] of Object.entries(least))
+    expect(occurred[name as keyof Occurred], `${name} in ${JSON.stringify(occurred)}`).toBeGreaterThanOrEqual(count);
+}
+
 it.each(["bft", "cft"] as const)(
   "random load and fault plans meet the liveness checks in mode %s",
   async (mode) => {
@@ -28,7 +33,7 @@ it.each(["bft", "cft"] as const)(
 );
 
 describe("a leader that ignores a small put is replaced within the maximum wait", () => {
-  it.each<[string, Partial<Policy>, number]>([
+  it.each<[string, Partial<Policy>, number, Partial<Occurred>]>([
     [
       "while it sends its own large puts at the minimum rate",
       {
@@ -36,12 +41,19 @@ describe("a leader that ignores a small put is replaced within the maximum wait"
         load: { clients: 4, callers: 1, valueBytes: 1_400_000, pauseMs: 100, signed: true },
       },
       12,
+      { batchBytesMax: 1_400_000 },
     ],
-    ["while it decides an empty batch just before each deadline", { emptyEveryMs: 1_500, answers: "none" }, 6],
-  ])("%s", async (_, policy, leastS) => {
-    const { failure, leaderChanges, longestUs } = await judge(faultyLeader({ ignores: "all", ...policy }));
+    [
+      "while it decides an empty batch just before each deadline",
+      { emptyEveryMs: 1_500, answers: "none" },
+      6,
+      { emptyBatches: 4 },
+    ],
+  ])("%s", async (_, policy, leastS, least) => {
+    const { failure, leaderChanges, longestUs, occurred } = await judge(faultyLeader({ ignores: "all", ...policy }));
     expect({ failure, leaderChanges }).toEqual({ failure: null, leaderChanges: 1 });
     expect(longestUs / 1e6, "the leader did use its excuses").toBeGreaterThan(leastS);
+    expectAtLeast(occurred, { ignoredRequests: 1, ...least });
   });
 });
 
@@ -49,7 +61,9 @@ it("a follower keeps up in crash mode although the leader sends it no batches", 
   const rules = [{ peers: 0b100, group: "batches", action: "drop", delayMs: 0, share: 1 } as const];
   const load = { ...SMALL_PUTS, clients: 9, pauseMs: 100, signed: true };
   const plan = faultyLeader({ rules, load, answers: "unreachable" });
-  expect((await judge({ ...plan, mode: "cft", n: 3, rttMs: 2 })).failure).toBeNull();
+  const { failure, occurred } = await judge({ ...plan, mode: "cft", n: 3, rttMs: 2 });
+  expect(failure).toBeNull();
+  expectAtLeast(occurred, { loadPuts: 100, alteredMessages: 100, fetches: 10 });
 });
 
 describe("a correct leader is not replaced", () => {
@@ -57,7 +71,7 @@ describe("a correct leader is not replaced", () => {
     ["in crash mode at 300 ms round-trip time", { mode: "cft", n: 3, links: { rttMs: 300, lossRate: 0, mbit: null } }],
     ["at 400 ms round-trip time with 2% packet loss", { links: { rttMs: 400, lossRate: 0.02, mbit: 20 } }],
     [
-      "when lost packets pause its large proposals",
+      "with 2% packet loss at 300 ms round-trip time and 16 concurrent large puts",
       {
         seed: 658,
         links: { rttMs: 300, lossRate: 0.02, mbit: 5 },
@@ -65,7 +79,7 @@ describe("a correct leader is not replaced", () => {
       },
     ],
     [
-      "when a fetched batch takes longer to arrive than the retry interval",
+      "with 2% packet loss at 400 ms round-trip time and 10 concurrent large puts",
       {
         seed: 1021,
         links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
@@ -73,7 +87,7 @@ describe("a correct leader is not replaced", () => {
       },
     ],
     [
-      "when packet loss slows a proposal to a third of the average rate",
+      "with 2% packet loss at 400 ms round-trip time and 30 concurrent large puts",
       {
         seed: 2_141_959_654,
         links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
@@ -81,8 +95,14 @@ describe("a correct leader is not replaced", () => {
       },
     ],
     ["in its first turn as a rotating leader at 400 ms round-trip time", { rotation: 1_000 }],
-  ])("%s", async (_, plan) => {
-    const links = { rttMs: 400, lossRate: 0, mbit: null };
-    expect((await judge({ type: "healthy", ...FOUR, links, load: SMALL_PUTS, ...plan })).failure).toBeNull();
+  ])("%s", async (_, changes) => {
+    const distant = { rttMs: 400, lossRate: 0, mbit: null };
+    const plan: HealthyPlan = { type: "healthy", ...FOUR, links: distant, load: SMALL_PUTS, ...changes };
+    const { links, load } = plan;
+    const { failure, leaderChanges, longestUs, occurred } = await judge(plan);
+    expect({ failure, leaderChanges }).toEqual({ failure: null, leaderChanges: 0 });
+    expect(longestUs / 1_000, "a put takes several round trips").toBeGreaterThan(1.5 * links.rttMs);
+    expectAtLeast(occurred, { loadPuts: load.clients * load.callers, batchBytesMax: load.valueBytes });
+    if (links.lossRate > 0) expectAtLeast(occurred, { lossPauses: 5 });
   });
 });
