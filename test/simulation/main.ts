@@ -23,7 +23,7 @@ const USAGE = `npm run sim -- [options]
   --rules        every seed has parties with rules, quotas, added clients and joint writes
   --seed S       one seed alone
   --trace        what happens in it, line by line
-  --odd          that seed with odd settings, as test/simulation/tests/kept-seeds.test.ts keeps it
+  --odd          that seed with odd settings, as drawOddPlan draws them
   --core ...     cores alone, without driver, disk and SDK: several times faster
   --twins ...    every scenario in which one replica runs twice
   --guided ...   the search for schedules close to trouble

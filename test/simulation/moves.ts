@@ -12,7 +12,6 @@ import type { Machine } from "./machine.ts";
 import { type Random, seeded } from "./random.ts";
 import type { World } from "./world.ts";
 
-/** Chosen so that no kept seed draws moves, and so changes its meaning. */
 const SALT = 0x119d9;
 const SHARE = 0.25;
 const VALID_MS = 60_000;

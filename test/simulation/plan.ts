@@ -19,7 +19,7 @@ import { type Random, seeded } from "./random.ts";
 import { RELEASE_CONSENSUS, RELEASE_PERIODS } from "./release.ts";
 import { drawShortages, type ShortagesPlan } from "./shortages.ts";
 
-/** One more in this list would change what every kept seed stands for. */
+/** One more in this list would change every plan of `drawOddPlan`, on which tests rely. */
 const OF_ODD_PLANS = [
   "split",
   "one-way",
@@ -125,15 +125,12 @@ export interface Plan {
 const SECOND_US = 1_000_000;
 const FAULT_MODEL_SALT = 0x5eed;
 const VIEWS_SALT = 0x71e35;
-/** Chosen so that no seed that is kept as a test draws this feature, and so changes its meaning. */
 const STRANGERS_SALT = 0x13bd;
 const LEVELS_SALT = 0x1f03e;
-/** The same. */
 const STORE_SALT = 0x57235;
 const SMALL_BATCHES_SALT = 0x113b;
 /** Most requests are larger than such a batch. */
 const SMALL_BATCH_BYTES = 256;
-/** The same. */
 const CROWDED_SALT = 0xc218;
 const CLOCKS_SALT = 0xdef0;
 
@@ -231,7 +228,7 @@ function asReleased(plan: Plan, random: Random): Plan {
   };
 }
 
-/** Settings that no release has, old levels, and upgrades under faults. Seeds that are kept as tests rely on what it draws. */
+/** Settings that no release has, old levels, and upgrades under faults. Tests with fixed seeds rely on what it draws. */
 export function drawOddPlan(seed: number): Plan {
   const plan = drawFaults(seeded(seed));
   // From generators of their own, so that the other draws of a seed stay the same.
