@@ -11,10 +11,10 @@ export interface MacKey {
 }
 
 /**
- * XORs the data with the next bytes of a secret stream, so both ends must pass the same bytes in the same order. It does not authenticate.
- * The result goes to `out` from index `at` on, which may be where `data` is.
+ * XORs the data with the next bytes of a secret stream, so both ends must pass the same bytes in the same order. It
+ * does not authenticate.
  */
-export type KeyStream = (data: Uint8Array, out: Uint8Array, at: number) => void;
+export type KeyStream = (data: Uint8Array) => Uint8Array;
 
 /** The AES-256-GCM parameters. Never reuse a key and nonce pair. */
 export interface SealedWith {

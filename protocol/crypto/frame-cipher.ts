@@ -101,9 +101,8 @@ export class FrameCipher {
     writeU32(sealed, MAC_BYTES + 4, this.#sent);
     if (gcm && start.length + (rest?.length ?? 0) >= this.#gcmBytesMin)
       return this.#sealWithGcm(gcm, sealed, start, rest);
-    if (stream) stream(start, sealed, SEAL_BYTES);
-    else sealed.set(start, SEAL_BYTES);
-    const last = rest && stream ? streamed(stream, rest) : rest;
+    sealed.set(stream ? stream(start) : start, SEAL_BYTES);
+    const last = rest && stream ? stream(rest) : rest;
     const mac = this.#crypto.mac(key, sealed.subarray(MAC_BYTES), last ?? undefined);
     for (let index = 0; index < MAC_BYTES; index++) sealed[index] = mac.charCodeAt(index);
     return last ? [last] : NO_PARTS;
@@ -145,14 +144,8 @@ export class FrameCipher {
     for (let index = 0; index < MAC_BYTES; index++) difference |= mac.charCodeAt(index) ^ (sealed[index] as number);
     if (difference !== 0) return null;
     const payload = sealed.subarray(SEAL_BYTES);
-    return stream ? streamed(stream, payload) : payload;
+    return stream ? stream(payload) : payload;
   }
-}
-
-export function streamed(stream: KeyStream, data: Uint8Array): Uint8Array {
-  const out = allocate(data.length);
-  stream(data, out, 0);
-  return out;
 }
 
 export function payloadOf(opened: Uint8Array | FrameFault): Uint8Array | null {

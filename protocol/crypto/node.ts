@@ -127,29 +127,29 @@ function decrypt(cipher: DecipherGCM, encrypted: Uint8Array, overwrite: boolean)
   return data;
 }
 
-const ZEROS = new Uint8Array(2_048);
+const ZEROS = new Uint8Array(1_024);
 
 /** Computes the key stream of several short frames at once, because a call of the cipher costs far more than its bytes. */
 function keyStream(key: Uint8Array): KeyStream {
   const cipher = createCipheriv("aes-256-ctr", key, new Uint8Array(16));
   let stream: Uint8Array = EMPTY;
   let used = 0;
-  return (data, out, outAt) => {
+  return (data) => {
+    const out = Buffer.allocUnsafe(data.length);
     for (let at = 0; at < data.length; ) {
       if (used === stream.length) {
         if (data.length - at >= ZEROS.length) {
-          out.set(cipher.update(data.subarray(at)), outAt + at);
-          return;
+          out.set(cipher.update(data.subarray(at)), at);
+          break;
         }
         stream = cipher.update(ZEROS);
         used = 0;
       }
-      const from = stream;
-      const shift = used - at;
-      const end = Math.min(data.length, from.length - shift);
-      for (; at < end; at++) out[outAt + at] = (data[at] as number) ^ (from[at + shift] as number);
+      const [from, shift, end] = [stream, used - at, Math.min(data.length, at + stream.length - used)];
+      for (; at < end; at++) out[at] = (data[at] as number) ^ (from[at + shift] as number);
       used = end + shift;
     }
+    return out;
   };
 }
 

@@ -19,13 +19,14 @@ const BLOCK_BYTES = 16;
 function keyStream(key: Uint8Array): KeyStream {
   let block = 0;
   let used = 0;
-  return (data, out, at) => {
+  return (data) => {
     const from = new Writer(BLOCK_BYTES).u53(0).u53(block).view();
     const padded = new Uint8Array(used + data.length);
     padded.set(data, used);
-    out.set(ctr(inThisRealm(key), Uint8Array.from(from)).encrypt(padded).subarray(used), at);
+    const result = ctr(inThisRealm(key), Uint8Array.from(from)).encrypt(padded).subarray(used);
     block += Math.floor(padded.length / BLOCK_BYTES);
     used = padded.length % BLOCK_BYTES;
+    return result;
   };
 }
 

@@ -2,10 +2,8 @@
  * Stand-ins for the keyed primitives of cryptography, built on a checksum of 64 bits. Another key or another byte gives another result,
  * and that is all: simulated liars do not try to break them.
  */
-
 import { allocate, concat, type Digest, EMPTY, latin1Slice, sameBytes } from "../../protocol/base/bytes.ts";
 import type { Crypto, KeyStream, SealedWith } from "../../protocol/crypto/contract.ts";
-import { streamed } from "../../protocol/crypto/frame-cipher.ts";
 
 const TAG_BYTES = 16;
 const MAC_BYTES = 32;
@@ -53,13 +51,15 @@ export function mixed<T extends Uint8Array>(into: T, a: Uint8Array, b: Uint8Arra
 
 function keyStream(key: Uint8Array, nonce: Uint8Array = EMPTY): KeyStream {
   let state = mixed(macBytes, key, nonce).readInt32LE(0);
-  return (data, out, outAt) => {
+  return (data) => {
+    const result = allocate(data.length);
     let next = state;
     for (let at = 0; at < data.length; at++) {
       next = (next + 0x9e3779b9) | 0;
-      out[outAt + at] = (data[at] as number) ^ (next >>> 24);
+      result[at] = (data[at] as number) ^ (next >>> 24);
     }
     state = next;
+    return result;
   };
 }
 
@@ -68,8 +68,7 @@ function tagOf({ key, nonce, covers }: SealedWith, encrypted: Uint8Array): Uint8
 }
 
 const sealParts: Crypto["sealParts"] = (used, data) => {
-  const stream = keyStream(used.key, used.nonce);
-  const parts = data.map((part) => streamed(stream, part));
+  const parts = data.map(keyStream(used.key, used.nonce));
   return { parts, tag: tagOf(used, Buffer.concat(parts)) };
 };
 
@@ -86,6 +85,6 @@ export const STAND_INS: Pick<Crypto, "macKey" | "mac" | "hkdf" | "keyStream" | "
   unseal(used, sealed, apart) {
     const encrypted = apart ? sealed : sealed.subarray(0, -TAG_BYTES);
     const intact = sameBytes(apart ?? sealed.subarray(-TAG_BYTES), tagOf(used, encrypted));
-    return intact ? streamed(keyStream(used.key, used.nonce), encrypted) : null;
+    return intact ? keyStream(used.key, used.nonce)(encrypted) : null;
   },
 };

@@ -1,12 +1,10 @@
 /** The handshakes of protocol/crypto/noise.ts (protocol section 2, "Encryption"). */
-
 import { existsSync, readFileSync } from "node:fs";
 import { fileURLToPath } from "node:url";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concat, EMPTY, fromHex, hex, sameBytes, utf8 } from "../../../../protocol/base/bytes.ts";
 import type { Crypto } from "../../../../protocol/crypto/contract.ts";
-import { streamed } from "../../../../protocol/crypto/frame-cipher.ts";
 import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import {
@@ -177,9 +175,8 @@ test("the Node.js and portable implementations produce the same key stream for a
     fc.property(fc.array(length, { minLength: 40, maxLength: 80 }), (lengths) => {
       const key = new Uint8Array(32).fill(5);
       const pieces = lengths.map((bytes) => nodeCrypto.random(bytes));
-      const stream = nodeCrypto.keyStream(key);
-      const encrypted = Buffer.concat(pieces.map((piece) => streamed(stream, piece)));
-      expect(encrypted.equals(streamed(portableCrypto.keyStream(key), concat(pieces)))).toBe(true);
+      const encrypted = Buffer.concat(pieces.map(nodeCrypto.keyStream(key)));
+      expect(encrypted.equals(portableCrypto.keyStream(key)(concat(pieces)))).toBe(true);
     }),
     { numRuns: 30 },
   );
