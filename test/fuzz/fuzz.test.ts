@@ -9,7 +9,7 @@ const seeds = (count: number): number[] => Array.from({ length: count }, (_, at)
 
 test("executors neither throw nor diverge on fuzzed boundary-value inputs", () => {
   let executed = 0;
-  for (const seed of seeds(searched(30, 16))) {
+  for (const seed of seeds(searched(30))) {
     try {
       executed += fuzzExecutors(seed);
     } catch (cause) {

@@ -2,6 +2,7 @@
  * Builds old releases from git history, or unpacks their packages if these are next to the repository. The cache is outside
  * the repository, so that a release cannot load today's dependencies.
  */
+
 import { execFile, spawnSync } from "node:child_process";
 import { existsSync, mkdirSync, mkdtempSync, readFileSync, renameSync, rmSync, writeFileSync } from "node:fs";
 import { homedir } from "node:os";
@@ -10,6 +11,7 @@ import { setTimeout } from "node:timers/promises";
 import { fileURLToPath, pathToFileURL } from "node:url";
 import { promisify } from "node:util";
 import { isRunning } from "./programs.ts";
+import { type PublicData, publicData } from "./public-data.ts";
 
 const ROOT = fileURLToPath(new URL("../..", import.meta.url));
 const CACHE = process.env.QUORATE_TEST_RELEASES ?? join(homedir(), ".cache/quorate/releases");
@@ -17,7 +19,7 @@ const NPM_FLAGS = ["--ignore-scripts", "--prefer-offline", "--no-audit", "--no-f
 const LOCK_WAIT_MS_MAX = 600_000;
 
 /** Optional: the released packages, and samples of their data. */
-export const SAMPLES: string = join(ROOT, "../shared/data/released");
+export const SAMPLES: PublicData = publicData("released");
 
 /** Oldest first. */
 export const RELEASES = ["3b6550c", "ec15e44a", "b39d6f0e", "c5c64f63"] as const;
@@ -36,7 +38,7 @@ export interface ReleasedPrograms {
   readonly sdk: URL;
 }
 
-const packageOf = (release: Release): string => join(SAMPLES, `quorate-${VERSIONS[release]}-${release}.tgz`);
+const packageOf = (release: Release): string => join(SAMPLES.path, `quorate-${VERSIONS[release]}-${release}.tgz`);
 const isCached = (release: Release): boolean => existsSync(join(CACHE, release));
 const isInHistory = (release: Release): boolean =>
   spawnSync("git", ["cat-file", "-e", `${release}^{commit}`], { cwd: ROOT }).status === 0;

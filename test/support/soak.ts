@@ -14,5 +14,10 @@ export function variants<const Gate, const Soak>(gate: readonly Gate[], soak: re
   return SOAK ? [...gate, ...soak] : [...gate];
 }
 
+/** The rows of a table whose rows exercise the same code. The gate runs every `step`-th, beginning with the first. */
+export function sampled<Row>(step: number, rows: readonly Row[]): Row[] {
+  return rows.filter((_, index) => SOAK || index % step === 0);
+}
+
 /** For a test that runs a whole search, also on a slow or busy machine. */
 export const SEARCH_MS_MAX = 1_800_000;

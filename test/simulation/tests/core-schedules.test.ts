@@ -4,7 +4,7 @@ import { SEARCH_MS_MAX, SOAK, searched } from "../../support/soak.ts";
 import { runCoreSchedule } from "../core-schedules.ts";
 import { scheduleName, scheduleOf } from "../schedule-random.ts";
 
-const FIXED = searched(300, 30);
+const FIXED = searched(300, 20);
 
 /** Runs a schedule. A failure names the command that replays it. */
 function run(seed: number): ReturnType<typeof runCoreSchedule> {

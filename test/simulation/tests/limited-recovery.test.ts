@@ -1,13 +1,17 @@
 /** Recovery uses a slow link fully, and fetches each byte once (protocol section 6, "Slow links"). */
+
 import { expect, test } from "vitest";
+import { sampled, variants } from "../../support/soak.ts";
 import { type LimitedRecovery, limitedRecovery } from "../service/limited-recovery.ts";
 import { rateUnderLoss } from "../tcp-loss.ts";
 
-test.each<[string, LimitedRecovery]>([
-  ["by checkpoint, with large values", { mbit: 4, valueBytes: 1_400_000, megabytes: 8 }],
-  ["by the log", { keepsDisk: true }],
-  ["in crash mode", { mode: "cft", replicas: 3, megabytes: 5 }],
-])("a replica recovers at the speed of its link: %s", async (_, options) => {
+test.each(
+  sampled<[string, LimitedRecovery]>(3, [
+    ["by checkpoint, with large values", { mbit: 4, valueBytes: 1_400_000, megabytes: 8 }],
+    ["by the log", { keepsDisk: true }],
+    ["in crash mode", { mode: "cft", replicas: 3, megabytes: 5 }],
+  ]),
+)("a replica recovers at the speed of its link: %s", async (_, options) => {
   const { seconds, linkSeconds, amplification, leaderChanges, estimateErrors } = await limitedRecovery(options);
   expect(seconds).toBeLessThan(1.1 * linkSeconds + 3);
   expect(amplification).toBeLessThan(1.1);
@@ -15,7 +19,7 @@ test.each<[string, LimitedRecovery]>([
   expect(Math.abs(estimateErrors[estimateErrors.length >> 1] ?? Number.NaN)).toBeLessThan(3);
 });
 
-test.each([false, true])(
+test.each(variants([true], [false]))(
   "concurrent writes slow a recovery only by their share of the link's bandwidth (disk kept: %s)",
   async (keepsDisk) => {
     const outcome = await limitedRecovery({
@@ -30,7 +34,7 @@ test.each([false, true])(
   },
 );
 
-test.each([false, true])(
+test.each(variants([false], [true]))(
   "recovery with 2 percent packet loss at 300 ms nearly matches the throughput of one TCP connection (disk kept: %s)",
   async (keepsDisk) => {
     const path = { lossRate: 0.02, roundTripUs: 300_000 };
@@ -40,12 +44,14 @@ test.each([false, true])(
   },
 );
 
-test.each<[string, LimitedRecovery, number]>([
-  ["by checkpoint", { megabytes: 3 }, 1.5],
-  ["by the log", { keepsDisk: true }, 1.5],
-  // Large batches that follow many small ones are requested from two members.
-  ["by an old checkpoint and its log, in crash mode", { mode: "cft", replicas: 3 }, 2.5],
-])("a replica recovers over a link with a tenth of the minimum supported bandwidth: %s", async (_, options, times) => {
+test.each(
+  sampled<[string, LimitedRecovery, number]>(3, [
+    ["by the log", { keepsDisk: true }, 1.5],
+    ["by checkpoint", { megabytes: 3 }, 1.5],
+    // Large batches that follow many small ones are requested from two members.
+    ["by an old checkpoint and its log, in crash mode", { mode: "cft", replicas: 3 }, 2.5],
+  ]),
+)("a replica recovers over a link with a tenth of the minimum supported bandwidth: %s", async (_, options, times) => {
   const siteMbit = { [(options.replicas ?? 4) - 1]: 0.4 };
   const { seconds, linkSeconds } = await limitedRecovery({ mbit: 100, siteMbit, megabytes: 2, ...options });
   expect(seconds).toBeLessThan(times * linkSeconds);

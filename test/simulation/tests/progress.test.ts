@@ -1,6 +1,6 @@
 /** The search for progress (test/simulation/progress/): a few seeds, and the plans with which it has found bugs. */
 import { describe, expect, it } from "vitest";
-import { SEARCH_MS_MAX, SEED, searched } from "../../support/soak.ts";
+import { SEARCH_MS_MAX, SEED, searched, variants } from "../../support/soak.ts";
 import { judge, type Occurred } from "../progress/judge.ts";
 import { drawPlan, type FaultyPlan, type HealthyPlan } from "../progress/plan.ts";
 import type { Policy } from "../progress/policy.ts";
@@ -67,35 +67,45 @@ it("a follower keeps up in crash mode although the leader sends it no batches", 
 });
 
 describe("a correct leader is not replaced", () => {
-  it.each<[string, Partial<HealthyPlan>]>([
-    ["in crash mode at 300 ms round-trip time", { mode: "cft", n: 3, links: { rttMs: 300, lossRate: 0, mbit: null } }],
-    ["at 400 ms round-trip time with 2% packet loss", { links: { rttMs: 400, lossRate: 0.02, mbit: 20 } }],
-    [
-      "with 2% packet loss at 300 ms round-trip time and 16 concurrent large puts",
-      {
-        seed: 658,
-        links: { rttMs: 300, lossRate: 0.02, mbit: 5 },
-        load: { ...SMALL_PUTS, callers: 4, valueBytes: 167_200, pauseMs: 0 },
-      },
-    ],
-    [
-      "with 2% packet loss at 400 ms round-trip time and 10 concurrent large puts",
-      {
-        seed: 1021,
-        links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
-        load: { ...SMALL_PUTS, clients: 10, valueBytes: 125_400 },
-      },
-    ],
-    [
-      "with 2% packet loss at 400 ms round-trip time and 30 concurrent large puts",
-      {
-        seed: 2_141_959_654,
-        links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
-        load: { ...SMALL_PUTS, clients: 30, valueBytes: 125_400, pauseMs: 0 },
-      },
-    ],
-    ["in its first turn as a rotating leader at 400 ms round-trip time", { rotation: 1_000 }],
-  ])("%s", async (_, changes) => {
+  type Row = [string, Partial<HealthyPlan>];
+  it.each(
+    variants<Row, Row>(
+      [
+        [
+          "in crash mode at 300 ms round-trip time",
+          { mode: "cft", n: 3, links: { rttMs: 300, lossRate: 0, mbit: null } },
+        ],
+        ["at 400 ms round-trip time with 2% packet loss", { links: { rttMs: 400, lossRate: 0.02, mbit: 20 } }],
+        ["in its first turn as a rotating leader at 400 ms round-trip time", { rotation: 1_000 }],
+      ],
+      [
+        [
+          "with 2% packet loss at 300 ms round-trip time and 16 concurrent large puts",
+          {
+            seed: 658,
+            links: { rttMs: 300, lossRate: 0.02, mbit: 5 },
+            load: { ...SMALL_PUTS, callers: 4, valueBytes: 167_200, pauseMs: 0 },
+          },
+        ],
+        [
+          "with 2% packet loss at 400 ms round-trip time and 10 concurrent large puts",
+          {
+            seed: 1021,
+            links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
+            load: { ...SMALL_PUTS, clients: 10, valueBytes: 125_400 },
+          },
+        ],
+        [
+          "with 2% packet loss at 400 ms round-trip time and 30 concurrent large puts",
+          {
+            seed: 2_141_959_654,
+            links: { rttMs: 400, lossRate: 0.02, mbit: 5 },
+            load: { ...SMALL_PUTS, clients: 30, valueBytes: 125_400, pauseMs: 0 },
+          },
+        ],
+      ],
+    ),
+  )("%s", async (_, changes) => {
     const distant = { rttMs: 400, lossRate: 0, mbit: null };
     const plan: HealthyPlan = { type: "healthy", ...FOUR, links: distant, load: SMALL_PUTS, ...changes };
     const { links, load } = plan;

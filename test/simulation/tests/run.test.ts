@@ -8,7 +8,7 @@ import { RELEASE_CONSENSUS } from "../release.ts";
 import { type Report, runSeed } from "../run.ts";
 import { replayOf, Totals } from "../totals.ts";
 
-const FIXED_SEEDS = searched(100, 6);
+const FIXED_SEEDS = searched(100, 3);
 
 function explained(report: Report): string {
   return report.failure ? `${report.failure.message}; ${replayOf(report)}` : "clean";

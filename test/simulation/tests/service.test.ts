@@ -1,5 +1,7 @@
 /** The throughput shares that docs/concepts/guarantees.md promises, with each kind of faulty member and disruptive client. */
+
 import { expect, it } from "vitest";
+import { sampled } from "../../support/soak.ts";
 import { MEMBER_FAULTS, type MemberFault } from "../service/faulty-members.ts";
 import { judgeService, type ServicePlan, SHARES, serviceWorld } from "../service/judge.ts";
 import { ODD_CLIENTS, type OddClientKind } from "../service/odd-clients.ts";
@@ -14,14 +16,14 @@ function share(faults: Partial<ServicePlan>): Promise<number> {
   return judgeService(serviceWorld(plan), plan);
 }
 
-it.each(Object.keys(MEMBER_FAULTS) as MemberFault[])(
+it.each(sampled(4, Object.keys(MEMBER_FAULTS) as MemberFault[]))(
   "clients keep most of their write throughput with a faulty follower (%s)",
   async (fault) => {
     expect(await share({ followers: [fault] })).toBeGreaterThan(SHARES.one);
   },
 );
 
-it.each(Object.keys(ODD_CLIENTS) as OddClientKind[])(
+it.each(sampled(4, Object.keys(ODD_CLIENTS) as OddClientKind[]))(
   "other clients keep most of their write throughput with a disruptive client (%s)",
   async (client) => {
     expect(await share({ client })).toBeGreaterThan(SHARES.one);
@@ -34,19 +36,18 @@ it("with rotating leaders, other clients keep 70% of their write throughput if o
 
 const DISTANT = { delayUs: 25_000, slowness: [2, 1, 0.5, 2] };
 
-it.each<Partial<ServicePlan>>([
-  { client: "shows a backlog to the leader" },
-  { client: "shows a backlog to all" },
-  { client: "shows a large request to the leader" },
-  { client: "shows a backlog to the leader and a follower", delayUs: 10_000 },
-  { client: "lists, ordered", rotation: 1_000, delayUs: 10_000 },
-  { followers: ["replays"], delayUs: 10_000 },
-])(
-  "clients keep most of their write throughput on a wide-area network with unequal replicas and %j",
-  async (faults) => {
-    expect(await share({ ...DISTANT, ...faults })).toBeGreaterThan(SHARES.one);
-  },
-);
+it.each(
+  sampled<Partial<ServicePlan>>(5, [
+    { client: "shows a backlog to the leader" },
+    { client: "shows a backlog to all" },
+    { client: "shows a large request to the leader" },
+    { client: "shows a backlog to the leader and a follower", delayUs: 10_000 },
+    { client: "lists, ordered", rotation: 1_000, delayUs: 10_000 },
+    { followers: ["replays"], delayUs: 10_000 },
+  ]),
+)("clients keep most of their write throughput on a wide-area network with unequal replicas and %j", async (faults) => {
+  expect(await share({ ...DISTANT, ...faults })).toBeGreaterThan(SHARES.one);
+});
 
 it("clients keep 70% of their write throughput after a silent leader is replaced", async () => {
   expect(await share({ leader: "silent" })).toBeGreaterThan(SHARES.one);

@@ -5,8 +5,8 @@ import { Violation } from "../contract.ts";
 import { ATTACKS } from "../targeted/all.ts";
 import { Stage } from "../targeted/stage.ts";
 
-/** Enough seeds to cover every variant of every attack. */
-const SEEDS = searched(42);
+/** In the soak, enough seeds to cover every variant of every attack. */
+const SEEDS = searched(42, 6);
 
 describe("targeted attacks on the protocol", () => {
   for (const [name, attack] of Object.entries(ATTACKS)) {

@@ -36,7 +36,7 @@ export async function storedCluster(release: Release, mode: Mode): Promise<TestC
     );
   await eventually(lock, { what: "another test run that uses the stored cluster", timeoutMs: 100_000, everyMs: 500 });
   const folder = temporaryFolder();
-  execFileSync("tar", ["-xzpf", join(SAMPLES, `${release}-${mode}.tgz`), "-C", folder]);
+  execFileSync("tar", ["-xzpf", join(SAMPLES.path, `${release}-${mode}.tgz`), "-C", folder]);
   renameSync(join(folder, mode), join(folder, "cluster"));
   return TestCluster.over(folder);
 }

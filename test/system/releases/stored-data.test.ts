@@ -1,6 +1,5 @@
 /** The samples that were stored when each release was made. They are optional, and not in the repository. */
 
-import { existsSync } from "node:fs";
 import { test } from "vitest";
 import { SAMPLES } from "../../support/released-cache.ts";
 import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
@@ -10,8 +9,8 @@ import { checkOldData } from "./old-data-checks.ts";
 
 const CASES = RELEASES.flatMap((release) => variants(["bft"], ["cft"]).map((mode) => ({ release, mode })));
 
-test.skipIf(MISSING || !existsSync(SAMPLES)).for(CASES)(
-  `the stored $mode data directories of release $release open with all data intact${SKIPPED}`,
+test.skipIf(MISSING || SAMPLES.missing).for(CASES)(
+  `the stored $mode data directories of release $release open with all data intact${SKIPPED}${SAMPLES.skipped}`,
   { timeout: 600_000 },
   async ({ release, mode }) => checkOldData(await storedCluster(release, mode), release),
 );

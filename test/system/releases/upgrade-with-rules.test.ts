@@ -1,5 +1,3 @@
-/** The stored cluster of c5c64f63 keeps its owners and rights through a rolling upgrade to level 8. */
-import { existsSync } from "node:fs";
 import { join } from "node:path";
 import { expect, onTestFinished, test } from "vitest";
 import { connect, connectGovernance, op } from "../../../client/index.ts";
@@ -12,8 +10,8 @@ import { MISSING, SKIPPED } from "../../support/released-package.ts";
 import { variants } from "../../support/soak.ts";
 import { storedCluster } from "./old-data.ts";
 
-test.skipIf(MISSING || !existsSync(SAMPLES)).for(variants(["bft"], ["cft"]))(
-  `%s: owners and rights survive an upgrade to level 8, and a party over its new history limit can still delete${SKIPPED}`,
+test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
+  `%s: owners and rights survive an upgrade to level 8, and a party over its new history limit can still delete${SKIPPED}${SAMPLES.skipped}`,
   { timeout: 600_000 },
   async (mode) => {
     const cluster = await storedCluster("c5c64f63", mode);

@@ -1,5 +1,3 @@
-/** Data that each old release writes during the test. */
-import { existsSync } from "node:fs";
 import { test } from "vitest";
 import { SAMPLES } from "../../support/released-cache.ts";
 import { MISSING, RELEASES, SKIPPED } from "../../support/released-package.ts";
@@ -8,7 +6,7 @@ import { writtenCluster } from "./old-data.ts";
 import { checkOldData } from "./old-data-checks.ts";
 
 /** Where stored-data.test.ts covers every release, one is enough for the gate. */
-const WRITERS = SOAK || !existsSync(SAMPLES) ? RELEASES : RELEASES.slice(0, 1);
+const WRITERS = SOAK || SAMPLES.missing ? RELEASES : RELEASES.slice(0, 1);
 const CASES = WRITERS.flatMap((release) => variants(["cft"], ["bft"]).map((mode) => ({ release, mode })));
 
 test.skipIf(MISSING).for(CASES)(

@@ -1,23 +1,23 @@
 /** The linearizability checker must give the same verdicts as Porcupine on its public test histories. */
-import { existsSync, readdirSync, readFileSync } from "node:fs";
+
+import { readdirSync, readFileSync } from "node:fs";
 import { join } from "node:path";
 import { describe, expect, test } from "vitest";
 import { checkLinearizability } from "../../simulation/checkers/linearizability.ts";
+import { publicData } from "../../support/public-data.ts";
 import { appendModel, parseAppendLog, parseRegisterLog, registerModel } from "./public-histories.ts";
 
-const folder = join(import.meta.dirname, "../../../../shared/data/histories");
-const present = existsSync(folder);
-if (!present) console.warn(`public histories are not checked: ${folder} does not exist`);
+const { path: folder, missing, skipped } = publicData("histories");
 
 /** The numbers of the linearizable register logs; all others are not. */
 const LINEARIZABLE = new Set([
   2, 5, 7, 18, 25, 31, 38, 45, 48, 49, 51, 53, 56, 67, 75, 76, 80, 87, 92, 98, 100, 101, 102,
 ]);
 
-const files = present ? readdirSync(folder).sort() : [];
+const files = missing ? [] : readdirSync(folder).sort();
 const read = (file: string): string => readFileSync(join(folder, file), "utf8");
 
-describe.skipIf(!present)("linearizability checker on public histories", () => {
+describe.skipIf(missing)(`linearizability checker on public histories${skipped}`, () => {
   test("gives Porcupine's verdicts on Jepsen's etcd register logs", () => {
     const verdicts: [string, string][] = [];
     const expected: [string, string][] = [];

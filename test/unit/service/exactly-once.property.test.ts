@@ -178,7 +178,7 @@ test.each(LEVELS)(
           expect([bench.executor.revision, bench.executor.clients]).toEqual([model.revision, model.clients.length]);
         }
       }),
-      { numRuns: 300 },
+      { numRuns: searched(300, 120) },
     );
     // Checks that the random streams reached every outcome.
     const rules =

@@ -1,4 +1,5 @@
 /** The client port with a certificate: the gateway contract over TLS, and ws: and wss: on one port. */
+
 import { mkdtempSync, rmSync } from "node:fs";
 import { connect, type Socket } from "node:net";
 import { tmpdir } from "node:os";
@@ -11,6 +12,7 @@ import { newIdentity } from "../../../../protocol/crypto/identity.ts";
 import { nodeCrypto } from "../../../../protocol/crypto/node.ts";
 import type { Pem } from "../../../../server/network/gateway/certificate.ts";
 import { openGateway } from "../../../../server/network/gateway/gateway.ts";
+import { SOAK } from "../../../support/soak.ts";
 import { madeCertificate } from "../certificates.ts";
 import { until } from "../links/tcp-harness.ts";
 import { gatewayContract } from "./gateway-contract.ts";
@@ -20,7 +22,7 @@ const [first, second] = [madeCertificate(folder, "first"), madeCertificate(folde
 rmSync(folder, { recursive: true });
 
 gatewayContract("ws", { certificate: first });
-gatewayContract("ws", { certificate: first, threaded: true });
+if (SOAK) gatewayContract("ws", { certificate: first, threaded: true });
 
 async function opened(pemOf: () => Pem | null, handshakeMs = 10_000): Promise<number> {
   const gateway = await openGateway({

@@ -1,5 +1,6 @@
 import { describe, test } from "vitest";
 import { whyNoUws } from "../../../../server/network/gateway/uws.ts";
+import { SOAK } from "../../../support/soak.ts";
 import { gatewayContract } from "./gateway-contract.ts";
 
 const noUws = await whyNoUws();
@@ -9,4 +10,4 @@ if (noUws === null) {
 } else
   describe.skip(`gateway: uws, which does not run here: ${noUws}`, () => test("passes the contract", () => undefined));
 gatewayContract("ws");
-gatewayContract("ws", { encrypted: false });
+if (SOAK) gatewayContract("ws", { encrypted: false });

@@ -1,6 +1,5 @@
 /** The handshakes of protocol/crypto/noise.ts (protocol section 2, "Encryption"). */
-import { existsSync, readFileSync } from "node:fs";
-import { fileURLToPath } from "node:url";
+import { readFileSync } from "node:fs";
 import fc from "fast-check";
 import { describe, expect, test } from "vitest";
 import { concat, EMPTY, fromHex, hex, sameBytes, utf8 } from "../../../../protocol/base/bytes.ts";
@@ -15,9 +14,9 @@ import {
   noiseNonce,
 } from "../../../../protocol/crypto/noise.ts";
 import { portableCrypto } from "../../../../protocol/crypto/portable.ts";
+import { publicData } from "../../../support/public-data.ts";
 
-const VECTORS = fileURLToPath(new URL("../../../../../shared/data/noise/vectors.json", import.meta.url));
-const MISSING = existsSync(VECTORS) ? "" : ` (skipped: ${VECTORS} is not there)`;
+const VECTORS = publicData("noise/vectors.json");
 
 /** Patterns that Quorate does not use. They cover more paths through the same code. */
 const NN: NoisePattern = {
@@ -42,7 +41,7 @@ interface Vector {
 }
 
 function vectorOf(name: string): Vector {
-  const { vectors } = JSON.parse(readFileSync(VECTORS, "utf8")) as { vectors: Vector[] };
+  const { vectors } = JSON.parse(readFileSync(VECTORS.path, "utf8")) as { vectors: Vector[] };
   const found = vectors.find((vector) => vector.protocol_name === `Noise_${name}_25519_AESGCM_SHA256`);
   if (!found) throw new Error(`no vector of ${name}`);
   return found;
@@ -57,8 +56,8 @@ describe.each<[string, Crypto]>([
     return { boxSecret, boxKey: crypto.boxKeyOf(boxSecret) };
   };
 
-  test.skipIf(MISSING !== "").each([NOISE_KK, NOISE_NK, NN, KN])(
-    `matches the published test vector for $name${MISSING}`,
+  test.skipIf(VECTORS.missing).each([NOISE_KK, NOISE_NK, NN, KN])(
+    `matches the published test vector for $name${VECTORS.skipped}`,
     (pattern) => {
       const vector = vectorOf(pattern.name);
       const prologue = fromHex(vector.init_prologue);

@@ -1,0 +1,51 @@
+/** The groups of tests, which are vitest's projects (docs/internals/testing.md). Every test file is in exactly one. */
+import { readFileSync } from "node:fs";
+import { SOAK } from "../support/soak.ts";
+
+export interface Group {
+  readonly name: string;
+  readonly include: string[];
+  readonly exclude: string[];
+  /** Groups run in this order, so that no search competes with a real cluster. Those with the same number run together. */
+  readonly order: number;
+  readonly maxWorkers: number;
+}
+
+const testsIn = (...folders: string[]): string[] => folders.map((folder) => `test/${folder}/**/*.test.ts`);
+const files = (...names: string[]): string[] => names.map((name) => `test/${name}.test.ts`);
+
+/** Unit tests that take more than about a second on a 2 GHz core. `QUORATE_TEST_SLOWEST=20 npm test` shows candidates. */
+export const SLOW_UNITS: string[] = readFileSync(new URL("slow-units.txt", import.meta.url), "utf8")
+  .split(/\s+/)
+  .flatMap((name) => (name === "" ? [] : files(`unit/${name}`)));
+
+/** Tests that need other programs: old releases, etcd, Go, Helm, a browser, nginx, promtool or Spin. */
+export const EXTERNAL: string[] = [
+  ...testsIn("model", "system/releases", "system/console", "system/etcd", "system/proofs"),
+  ...files(
+    "component/repository/alerts",
+    "system/clients/browser",
+    "system/clients/exactly-once",
+    "system/governance/founding",
+    "system/governance/several-parties",
+    "system/operations/from-afar",
+    "system/operations/two-ports",
+    "system/packaging/deploy",
+    "system/packaging/key-directory",
+  ),
+];
+
+/** Tests that often wait get a third worker. */
+export const GROUPS: readonly Group[] = [
+  { name: "smoke", include: testsIn("smoke"), exclude: [], order: 1, maxWorkers: 2 },
+  { name: "unit", include: testsIn("unit", "scenario"), exclude: SLOW_UNITS, order: 1, maxWorkers: 2 },
+  { name: "slow-unit", include: SLOW_UNITS, exclude: [], order: 1, maxWorkers: 2 },
+  { name: "simulation", include: testsIn("simulation", "fuzz"), exclude: [], order: 1, maxWorkers: 2 },
+  { name: "component", include: testsIn("component"), exclude: EXTERNAL, order: 2, maxWorkers: 3 },
+  { name: "system", include: testsIn("system", ...(SOAK ? ["soak"] : [])), exclude: EXTERNAL, order: 2, maxWorkers: 3 },
+  { name: "external", include: EXTERNAL, exclude: [], order: 2, maxWorkers: 3 },
+  // `npm run test:deploy` builds the image for these, and gives them a network.
+  ...(process.env.QUORATE_TEST_IMAGE
+    ? [{ name: "deploy", include: testsIn("deploy"), exclude: [], order: 3, maxWorkers: 3 }]
+    : []),
+];
