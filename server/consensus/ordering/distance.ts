@@ -2,8 +2,8 @@
  * Measurements by which a leader chooses between saving CPU time and saving message delays (protocol section 4, "Distance"; decision 093).
  *
  * Invariants
- * 1. Only the leader's own clock and its decided batches count. No f members can make an instance slower than the correct ones make it.
- * 2. Faking a quick instance or a high load only selects the CPU-saving mode, which adds a bounded delay.
+ * 1. Only the leader's own measurements count. No f members can make an instance or the median round trip slower than the correct ones make it.
+ * 2. Faking a quick instance, a short round trip or a high load only selects the CPU-saving mode, which adds a bounded delay.
  */
 import type { Request } from "../../../protocol/ordering/request.ts";
 
@@ -35,9 +35,12 @@ export class Distance {
     return this.#far;
   }
 
-  /** True if replies should go directly to clients: collecting them costs a message delay, and CPU time is not scarce. */
-  get wantsDirect(): boolean {
-    return this.#far && !this.#busy;
+  /**
+   * True if replies should go directly to clients: collecting them costs a message delay, and CPU time is not scarce. Slow instances alone do
+   * not show that: an overloaded machine has them too, and direct replies would double its load.
+   */
+  wantsDirect(roundTripUs: () => number): boolean {
+    return this.#far && !this.#busy && roundTripUs() >= this.#farUs / 2;
   }
 
   /** Records a decided batch that this replica proposed. */

@@ -139,7 +139,7 @@ export class Ordering implements Listener {
   }
 
   get wantsDirect(): boolean {
-    return this.#batching.distance.wantsDirect;
+    return this.#batching.distance.wantsDirect(this.#roundTripUs);
   }
 
   get bufferedMessages(): number {

@@ -24,11 +24,12 @@ export class DistantWorld extends FaultFreeWorld {
     super({ mode, n: mode === "bft" ? 4 : 3, seed, consensus: { ...RELEASE_CONSENSUS, ...consensus } });
     this.#rttUs = rttMs * 1_000;
     const clients = this.endpointOf(0);
-    this.network.arrivalUs = (from, to) => {
+    const { network } = this;
+    network.distanceUs = (from, to) => {
       const [low, high] = [Math.min(from, to), Math.max(from, to)];
-      const pathMs = high < clients ? rttMs : clientRttMs(low, high - clients);
-      return this.nowUs + pathMs * 500 + this.scheduler.exponential(JITTER_US);
+      return 500 * (high < clients ? rttMs : clientRttMs(low, high - clients));
     };
+    network.arrivalUs = (from, to) => this.nowUs + network.distanceUs(from, to) + this.scheduler.exponential(JITTER_US);
     for (const machine of this.machines) machine.diskUs = { min: 300, max: 1_000 };
     this.onEffects = (_, effects) => {
       for (const effect of effects) {

@@ -5,7 +5,7 @@ import { ClosedLoop } from "../../../../server/consensus/ordering/closed-loop.ts
 import { Distance } from "../../../../server/consensus/ordering/distance.ts";
 
 describe("a leader's estimate of network distance", () => {
-  function leader() {
+  function leader(roundTripUs = 50_000) {
     const distance = new Distance(20_000);
     let nowUs = 0;
     const decide = (times: number, tookUs: number, { requests = 1, bytes = 100 } = {}) => {
@@ -14,7 +14,7 @@ describe("a leader's estimate of network distance", () => {
         nowUs += tookUs;
         distance.decided(batch, { tookUs, nowUs });
       }
-      return { far: distance.far, wantsDirect: distance.wantsDirect };
+      return { far: distance.far, wantsDirect: distance.wantsDirect(() => roundTripUs) };
     };
     return decide;
   }
@@ -22,6 +22,11 @@ describe("a leader's estimate of network distance", () => {
   test("classifies the members as far or near from the first instance's latency", () => {
     expect(leader()(1, 75_000)).toMatchObject({ far: true, wantsDirect: true });
     expect(leader()(1, 3_000)).toMatchObject({ far: false, wantsDirect: false });
+  });
+
+  test("keeps collecting replies if instances are slow although the members are near", () => {
+    expect(leader(500)(100, 150_000, { requests: 80 })).toEqual({ far: true, wantsDirect: false });
+    expect(leader(50_000)(100, 150_000, { requests: 80 })).toEqual({ far: true, wantsDirect: true });
   });
 
   test("ignores a pause or a short load spike, but follows a lasting rise in latency", () => {
