@@ -15,7 +15,7 @@ import { type Change, encodeReconfiguration } from "../../protocol/membership/re
 import { followLinks, ViewChain } from "../../protocol/membership/view-chain.ts";
 import { EVERYBODY, REQUEST_KINDS } from "../../protocol/ordering/request.ts";
 import type { Member } from "../../protocol/ordering/view.ts";
-import { COMMANDS, RESULTS } from "../../protocol/store/commands.ts";
+import { COMMANDS, encodeCommand, RESULTS } from "../../protocol/store/commands.ts";
 import * as example from "./example.ts";
 import {
   ascii,
@@ -131,7 +131,7 @@ function encryptedFrame(): string {
       variable("rest", cipher.update(example.requestFrame), "the frame, encrypted with AES-256-CTR"),
     ];
     const mac = hmac(keys.subarray(0, 32), joined(covered)).slice(0, MAC_BYTES);
-    return layout([fixed(mac, "MAC of the next two fields"), ...covered], sealed);
+    return layout([fixed(mac, "MAC of number ‖ encrypted frame"), ...covered], sealed);
   });
   return tables[0] ?? "";
 }
@@ -203,16 +203,19 @@ const STATUS_MEANINGS: Readonly<Record<ReplyStatus, readonly [needs: "Q" | "W" |
   CANCELLED: ["Q", "A request of kind `resolve` has cancelled this one. It is never executed."],
   SESSION_EXPIRED: [
     "Q",
-    "The outcome is unknown. Each result is a u53, and they may differ: reconnect with a session number above the W-th highest.",
+    "The outcome is unknown, so do not repeat a write blindly. Compare only the status: each result is a u53, and they may differ. Begin a session above the W-th highest, with sequence numbers from 1.",
   ],
   BUSY: ["W", "Pause, then send the same request again."],
   MUST_SIGN: ["W", "Send the same request again with a signed envelope, and sign all later ones."],
-  NEWER_VIEW: ["-", "The envelope's view is not the replica's. See [Views](#views)."],
+  NEWER_VIEW: ["-", "The envelope's view is older or newer than the replica's."],
   REFUSED: [
     "Q",
     "The result is a code in UTF-8, such as NOT_PERMITTED. Another replica may still order the request, so the outcome of a write is unknown.",
   ],
-  NOT_READY: ["-", "This replica cannot answer the unordered request."],
+  NOT_READY: [
+    "-",
+    "This replica cannot answer the unordered request: it is recovering, a command writes, or the result is too large.",
+  ],
 };
 
 function replies(): Record<string, string> {
@@ -284,7 +287,7 @@ function changes(): string {
     administrators: [
       { type: "administrators", keys: [signKey], threshold: 1 },
       [u8(1, "threshold"), counted("u8", [[fixed(signKey, "")]], "keys")],
-      "sets the threshold and the administrators, in this order",
+      "sets the threshold and the administrators; the keys keep their order in the view's digest",
     ],
   };
   const lines = Object.values(rows).map(([change, fields, effect], number) => {
@@ -420,10 +423,6 @@ function bounds(): Record<string, string> {
   const rows = [
     ["key, in bytes; at least 1", limits.KEY_BYTES_MAX],
     ["value, in bytes", limits.VALUE_BYTES_MAX],
-    [
-      `value that a client can read without first sending the frame \`${hex(encodeSignal("CAN_LARGE_VALUES"))}\`, in bytes, about`,
-      limits.EARLIER_DECODED_BYTES_MAX,
-    ],
     ["request, in bytes", limits.REQUEST_BYTES_MAX],
     ["commands in a request", limits.REQUEST_COMMANDS_MAX],
     ["frame from a replica, in bytes", limits.FRAME_BYTES_MAX],
@@ -455,6 +454,9 @@ function vectors(): string {
     "client handshake": example.clientHandshake,
     "gateway handshake": example.gatewayHandshake,
     "Noise key, client to replica": example.noiseKeys.send,
+    "frame keys, client to replica": crypto.hkdf(example.noiseKeys.send, EMPTY, utf8("quorate/frame-keys/1"), 96),
+    "frame for large values": encodeSignal("CAN_LARGE_VALUES"),
+    "get sky": encodeCommand({ type: "get", key: utf8("sky") }),
     "put sky=blue": example.command,
     "request digest": example.requestDigest,
     REQUEST: example.requestFrame,
