@@ -23,7 +23,8 @@ import { Session } from "./session/session.ts";
 export interface ServiceConnectionOptions {
   /**
    * Milliseconds to wait for a quorum, when connecting and in each call; 5,000 by default. Time that the cluster spends answering earlier
-   * calls does not count, so a large burst does not time out.
+   * calls does not count, so a large burst does not time out. It also pauses while large values are moving over a slow link.
+   * A call's own `timeoutMs` is exact.
    */
   readonly timeoutMs?: number | undefined;
   /** Sign every request (Ed25519). By default the client signs only if the cluster requires signatures. */
