@@ -1,9 +1,8 @@
 import { expect, it } from "vitest";
-import { searched } from "../../support/soak.ts";
 import { scoreOf } from "../danger.ts";
 import { GuidedSearch } from "../guided.ts";
 
-const RUNS = searched(60, 15);
+const RUNS = 60;
 
 it("the simulator's guided search keeps schedules that reach risky states, and is deterministic for a seed", () => {
   const searches = [new GuidedSearch(7), new GuidedSearch(7)];
