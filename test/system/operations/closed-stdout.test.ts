@@ -29,6 +29,8 @@ test("kv audit follow keeps archiving with a closed stdout", async () => {
   const kv = await cluster.connect();
   for (const key of ["audited/1", "audited/2"]) {
     await kv.put(key, "");
+    // Only a later batch proves the put, and the auditor would order one after a minute.
+    await kv.put("later", "");
     await eventually(async () => auditor.ended || (await cluster.kv(["audit", "log", archive])).stdout.includes(key));
   }
   expect(auditor.ended).toBe(false);
