@@ -35,9 +35,12 @@ test.each([
   ["2001:db8::1", "0.0.0.0", "2001:db8::2", "only on IPv4"],
   ["192.0.2.1", "0.0.0.0", "192.0.2.2", null],
   ["127.0.0.1", "127.0.0.1", "127.0.0.1", null],
-])("diagnoses advertised address %s, listening on %s, with peers at %s as: %s", (host, bound, others, fault) => {
-  expect(addressFault(at(0, host, bound, others))).toEqual(fault && expect.stringContaining(fault));
-});
+])(
+  "the address check of a replica advertised as %s, listening on %s, with peers at %s, reports %j",
+  (host, bound, others, fault) => {
+    expect(addressFault(at(0, host, bound, others))).toEqual(fault && expect.stringContaining(fault));
+  },
+);
 
 test.each([
   [1, "192.0.2.9", [0], true],

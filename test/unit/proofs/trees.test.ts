@@ -286,7 +286,7 @@ describe("a malicious writer under a mirrored prefix", () => {
     for (const prefix of PREFIXES) expect(replica.head(1000, prefix)).toEqual(replica.stored(prefix));
   });
 
-  it("can inflate a proof to 1.1 MB with 32,768 long keys, and the proof still verifies", () => {
+  it("cannot break verification with the deepest possible tree, whose proof has 1.1 MB", () => {
     const tree = new Tree(nodeCrypto);
     const entry = entryWith("v");
     const keyAt = (bit: number): string => {

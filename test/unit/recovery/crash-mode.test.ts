@@ -66,7 +66,7 @@ describe("6: state transfer in crash mode", () => {
 });
 
 describe("6: snapshot files in crash mode", () => {
-  it("do not treat log entries as proven, because accept records carry no signatures", () => {
+  it("yield no verified batches from their log, because accept records carry no signatures", () => {
     const answer = (view: typeof VIEW): MessageOf<"HISTORY"> => {
       const peer = new Peer({ id: 0, history: new History(view, 20) });
       return peer.answer({ type: "FETCH_HISTORY", view: 0, regency: 0, from: 1, to: 10 }) as MessageOf<"HISTORY">;

@@ -260,7 +260,7 @@ describe("fair scheduling in the intake (section 8)", () => {
     expect(polite.replies.map(({ status }) => status)).toEqual(["OK"]);
   });
 
-  it("makes all clients that one parent added share one queue limit, turn and BUSY allowance", () => {
+  it("applies one client's limits to all the clients that a main client has added, together", () => {
     const bench = new Bench();
     bench.resultBytes = 256 * 1024;
     const [parent, polite] = [new Client(1), new Client(2)];

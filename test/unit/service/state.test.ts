@@ -107,7 +107,7 @@ test("copies in an arena do not overlap, whatever their sizes", () => {
     expect(Buffer.alloc((index * 37) % 5000, index).equals(copy)).toBe(true);
 });
 
-test("one read command caches only its first values, so a large range does not displace the others", () => {
+test("a large range read does not evict other values from the cache", () => {
   const { disk, state, read } = setUp(64 * 1024);
   const keys = Array.from({ length: 1_000 }, (_, at) => `k${at}`);
   for (const key of ["khot", ...keys]) disk.set(key, bytesOf(key.padEnd(100)));

@@ -167,7 +167,7 @@ describe("kv view add, replace, remove, set-f", () => {
     expect(err).toMatch(/NOT_A_MEMBER/);
   });
 
-  test("kv dev selects the members of the newest view that have a local folder", async () => {
+  test("after a membership change, kv dev starts only the current members that have a local folder", async () => {
     expect((await kv("view", "add", await prepared(4), "--yes")).code).toBe(0);
     expect((await kv("view", "remove", "0", "--yes")).code).toBe(0);
     for (const id of [0, 1, 3]) {

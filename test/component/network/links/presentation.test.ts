@@ -194,7 +194,7 @@ test.each<[string, readonly Uint8Array[], string]>([
   ["another wire version", [presented({ version: WIRE_VERSION + 1 })], "LINK_VERSION"],
   ["a truncated header", [presented().subarray(0, 20)], "LINK_HANDSHAKE"],
   ["nothing after its header", [presented()], "LINK_TIMEOUT"],
-])("a view link presentation with %s is rejected and reported as a fault", async (_name, bodies, code) => {
+])("a peer's proof of a newer view with %s is rejected and reported as a fault", async (_name, bodies, code) => {
   const { say, closed, received } = await stranger();
   const [first, ...rest] = bodies as [Uint8Array, ...Uint8Array[]];
   say(first);
@@ -205,7 +205,7 @@ test.each<[string, readonly Uint8Array[], string]>([
   expect(chain.newest()).toBe(1);
 });
 
-test("a view link presentation is rejected after an invalid first handshake message", async () => {
+test("a peer's proof of a newer view is rejected after an invalid first handshake message", async () => {
   const { say, closed } = await stranger();
   say(new Uint8Array(3));
   say(presented());

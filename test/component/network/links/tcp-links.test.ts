@@ -174,7 +174,7 @@ describe.each<[string, () => Uint8Array]>([
     messages.flatMap((index) =>
       (["changed", "cut", "repeated", "left out", "after garbage"] as const).map((how) => ({ index, how })),
     ),
-  )("close the connection without delivering anything on handshake message $index $how", async ({ index, how }) => {
+  )("close without delivering any data if handshake message $index is altered ($how)", async ({ index, how }) => {
     const changed = (message: Uint8Array): Uint8Array[] => {
       const body = message.subarray(4);
       switch (how) {

@@ -124,7 +124,7 @@ describe("a watch at a replica", () => {
     expect(expectWhole(reader, sequence, {})).toBe(2);
   });
 
-  test("is not started if the service has no history or the request has other commands", () => {
+  test("is not started unless the service supports history and the request is a single watch command", () => {
     replica.hasHistory = false;
     expect(replica.receive(reader, watchOf())).toBeNull();
     expect(replica.receive(reader, { type: "unwatch", sequence: 1 })).toBeNull();

@@ -136,19 +136,22 @@ describe("store limits at level 6", () => {
 });
 
 describe("raiseRevision", () => {
-  test.each([0, 2])("compacts the history and survives a restart, with %i keys", (keys) => {
-    const replica = new Raised(6);
-    for (let at = 0; at < keys; at++) replica.run(put(`k${at}`, "old"), put(`k${at}`, "new"));
-    const revision = 2 ** 40;
-    expect(replica.run({ type: "raiseRevision", revision })).toEqual([{ type: "compacted", oldest: revision }]);
-    replica.restart();
-    expect(replica.run(getAt("k0", revision - 1))).toEqual([{ type: "compacted", oldest: revision }]);
-    expect(replica.keys()).toHaveLength(keys);
-    expect(replica.run(put("next", ""))).toMatchObject([{ modRevision: revision + 1 }]);
-    replica.restart();
-    expect(changeEntries(replica)).toBe(keys + 1);
-    expect(replica.run({ type: "history" })).toMatchObject([{ revision: revision + 1, oldest: revision }]);
-  });
+  test.each([0, 2])(
+    "discards older history and keeps the new revision across a restart, in a store of %i keys",
+    (keys) => {
+      const replica = new Raised(6);
+      for (let at = 0; at < keys; at++) replica.run(put(`k${at}`, "old"), put(`k${at}`, "new"));
+      const revision = 2 ** 40;
+      expect(replica.run({ type: "raiseRevision", revision })).toEqual([{ type: "compacted", oldest: revision }]);
+      replica.restart();
+      expect(replica.run(getAt("k0", revision - 1))).toEqual([{ type: "compacted", oldest: revision }]);
+      expect(replica.keys()).toHaveLength(keys);
+      expect(replica.run(put("next", ""))).toMatchObject([{ modRevision: revision + 1 }]);
+      replica.restart();
+      expect(changeEntries(replica)).toBe(keys + 1);
+      expect(replica.run({ type: "history" })).toMatchObject([{ revision: revision + 1, oldest: revision }]);
+    },
+  );
 
   test("never lowers the revision, and rejects one above the maximum", () => {
     const replica = new Raised(6);
