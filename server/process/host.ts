@@ -392,7 +392,7 @@ export class Host implements HostView {
       rollback: this.#rollback,
       disk: this.#disk,
       keepsOtherHistory: () => this.#lasting.keepsOtherHistory,
-      needless: this.#transfersWithoutCheckpoint,
+      transfersWithoutCheckpoint: this.#transfersWithoutCheckpoint,
       peersOf: (view) => this.#peersOf(view),
       interruption: this.#interruption,
       asking: () => this.#resolveStart(),

@@ -44,7 +44,7 @@ export interface ReplicaStageOptions {
   readonly rollback: Rollback;
   readonly disk: DiskWatch;
   readonly keepsOtherHistory: () => boolean;
-  readonly needless: number;
+  readonly transfersWithoutCheckpoint: number;
   readonly peersOf: (view: View) => Peers;
   readonly interruption: Interruption;
   /** Called when the replica cannot run yet, and asks the members for view links. */
@@ -53,7 +53,7 @@ export interface ReplicaStageOptions {
 }
 
 export async function replicaStage(options: ReplicaStageOptions): Promise<StageEnding> {
-  const { parts, views, storage, kept, needless, interruption } = options;
+  const { parts, views, storage, kept, transfersWithoutCheckpoint, interruption } = options;
   const { clock, garbage, heap, self } = parts;
   const trees = kept?.trees ?? new Trees(parts.crypto, parts.mirrored ?? []);
   const recovered = await (kept ? continued(kept, storage) : opened(parts, storage, trees));
@@ -62,7 +62,7 @@ export async function replicaStage(options: ReplicaStageOptions): Promise<StageE
   const reached = Math.max(view.id, storage.journal.summary.regency.view);
   if (views.chain.newest.id < reached && !(await linksFetched(options, view, reached))) return { type: "stopped" };
   await views.store(storage.state);
-  if (views.chain.newest.id > view.id + 1 && needless === 0) {
+  if (views.chain.newest.id > view.id + 1 && transfersWithoutCheckpoint === 0) {
     return { type: "transfer", reason: "the newest view has different members than this replica's view" };
   }
   const forgotten = await options.rollback.write(storage, recovered.start.forgotten);
@@ -171,7 +171,7 @@ function startIn(
 }
 
 function driverOf(
-  { parts, views, storage, kept, rollback, disk, needless, keepsOtherHistory }: ReplicaStageOptions,
+  { parts, views, storage, kept, rollback, disk, transfersWithoutCheckpoint, keepsOtherHistory }: ReplicaStageOptions,
   { executor, settledFrom }: Recovered,
   start: Start,
   trees: Trees,
@@ -193,7 +193,7 @@ function driverOf(
     trees,
     start,
     settledFrom,
-    options: needless > 0 ? withoutCheckpoint(options, needless) : options,
+    options: transfersWithoutCheckpoint > 0 ? withoutCheckpoint(options, transfersWithoutCheckpoint) : options,
     checkpointPeriod,
     foundingUpgrades: upgradesLeft(parts.foundingUpgrades ?? [], executor),
     clock,
