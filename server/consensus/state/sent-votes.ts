@@ -1,5 +1,5 @@
 /**
- * Asserts what agreement needs of a correct replica's own messages, at the one point that they all pass (docs/internals/protocol/safety.md).
+ * Asserts what agreement needs of a correct replica's own broadcasts, at the one point that they all pass (docs/internals/protocol/safety.md).
  * It shares no state with the code that decides to send them, so a bug there halts the replica instead of making it equivocate.
  *
  * Invariants, for the life of this process
