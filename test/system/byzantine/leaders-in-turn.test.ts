@@ -23,7 +23,7 @@ async function waitForLeaders(cluster: TestCluster, count: number): Promise<void
   );
 }
 
-test("with rotating leaders, a killed member is put on probation and no acknowledged write is lost", async () => {
+test("with rotating leaders, a killed member is skipped as leader (put on probation), and no acknowledged write is lost", async () => {
   const { cluster, load, conclude } = await underLoad({ rotation: ROTATION });
   const { faultModel, rotation } = await cluster.status(0);
   expect({ faultModel, rotation }).toEqual({ faultModel: "malicious", rotation: ROTATION });

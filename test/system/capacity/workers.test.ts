@@ -49,7 +49,7 @@ function forged(client: WireClient): Uint8Array {
 }
 
 test.each(variants([{ signedRequests: true }], [{ signedRequests: false }]))(
-  "a cluster with worker threads serves load, rejects forged requests, and shuts down cleanly: %j",
+  "a cluster with worker threads serves load, rejects forged requests, and shuts down cleanly (signedRequests: $signedRequests)",
   async ({ signedRequests }) => {
     const cluster = await TestCluster.start({ signedRequests, settings: { workers: 1 } });
     const connections = [await cluster.connect(), await cluster.connect()];
@@ -83,7 +83,7 @@ test.each(variants([{ signedRequests: true }], [{ signedRequests: false }]))(
   },
 );
 
-test("a second stop signal makes a replica exit with code 1 while its gateway thread has open connections", async () => {
+test("a second stop signal makes a replica exit with code 1 while its worker thread has open client connections", async () => {
   const cluster = await TestCluster.start({ replicas: 2, settings: { workers: 1 } });
   const client = await WireClient.open(cluster.file, { replica: 1, identity: newIdentity(), session: 1 });
   onTestFinished(() => client.socket.terminate());

@@ -6,7 +6,7 @@ import { FAILOVER, TestCluster } from "../../support/cluster.ts";
 
 const CLIENTS = 6;
 
-test("an open cluster serves more clients than its client table holds, also after a restart", async () => {
+test("a cluster that admits any client serves more clients than its table of client sessions holds, also after a restart", async () => {
   const cluster = await TestCluster.start(FAILOVER);
   // A new cluster is at the newest level already; then this changes nothing.
   expect((await cluster.kv(["view", "upgrade", "--yes"])).code).toBe(0);

@@ -88,7 +88,7 @@ test("embedded replicas start, become ready and stop; without a quorum, ready() 
   await closed;
 });
 
-test("a request that every replica's verifier rejects is not executed, and the client gets the reason", async () => {
+test("a request that every replica's custom request verifier rejects is not executed, and the client gets the reason", async () => {
   const running = await started(() => rejectsThirteen);
   const proxy = await connected(running);
   expect(await add(proxy, "+1")).toBe("1");
@@ -99,7 +99,7 @@ test("a request that every replica's verifier rejects is not executed, and the c
 });
 
 test.each(variants([["a follower's", 3]], [["the leader's", 0]]))(
-  "a request that only %s verifier rejects is still ordered and executed by all replicas",
+  "a request that only %s custom request verifier rejects is still ordered and executed by all replicas",
   async (_, odd) => {
     const refusals: number[] = [];
     const verifier: ReplicaOptions["verifier"] = (request) => {
@@ -129,7 +129,7 @@ if (SOAK)
     await agreed(running.replicas, 2);
   });
 
-test("an exception in a request verifier rejects the request with VERIFIER_FAILED, and the replica keeps serving", async () => {
+test("an exception in a custom request verifier rejects the request with VERIFIER_FAILED, and the replica keeps serving", async () => {
   const failures: string[] = [];
   const running = await started(() => ({
     logger: { ...SILENT, error: (_detail, message) => failures.push(message) },
@@ -145,7 +145,7 @@ test("an exception in a request verifier rejects the request with VERIFIER_FAILE
   expect(failures).toContain("the request verifier failed; refusing the request");
 });
 
-test("a replier hook sees the result of an ordered request and can withhold the reply; a hook that throws does not block it", async () => {
+test("an embedded replica's replier hook sees each result and can withhold the reply, but the reply is sent if the hook throws", async () => {
   const told: ReplyToSend[] = [];
   const running = await started((id) => {
     if (id === 0) {

@@ -7,7 +7,7 @@ import { traceCalls } from "../../../examples/recipes/opentelemetry.ts";
 import { getSigned, putSigned } from "../../../examples/recipes/signed-values.ts";
 import { TestCluster } from "../../support/cluster.ts";
 
-test("the tracing recipe makes one span for each call, in the caller's context and without keys or values", async () => {
+test("the SDK's tracing example makes one span for each call, in the caller's context and without keys or values", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const kv = await cluster.connect();
   const parent = new AsyncLocalStorage<string>();
@@ -50,7 +50,7 @@ test("the tracing recipe makes one span for each call, in the caller's context a
   );
 });
 
-test("a signed value is accepted only from its writer, for its key, its cluster and its version", async () => {
+test("the SDK's signed-value example accepts a value only if its writer signed it for that key, cluster and version", async () => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const by = { genesis: "ab".repeat(32), identity: newIdentity() };
   const kv = await cluster.connect({ identity: by.identity });

@@ -48,7 +48,7 @@ test("a retransmitted request is executed once, and gets the cached reply", asyn
   for (const client of clients) client.socket.close();
 });
 
-test("with signedRequests, a request with only MACs gets MUST_SIGN, and the SDK signs its requests", async () => {
+test("in a cluster with signedRequests, a request with only MACs is rejected with MUST_SIGN, and the SDK signs its requests", async () => {
   const cluster = await TestCluster.start({ signedRequests: true });
   const identity = newIdentity();
   const wire = await WireClient.open(cluster.file, { replica: 1, identity, session: Date.now() * 1_000 });

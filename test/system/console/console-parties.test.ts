@@ -61,7 +61,7 @@ async function openConsole(browser: Browser, cluster: string, identity: string):
   await eventually(async () => expect(await browser.ask("location.href")).toBe(url.replace(/#.*/, "")));
 }
 
-test("the web console shows the names, round-trip times, grants, proposals and change record of four parties", {
+test("the web console shows the names, round-trip times, grants, proposals and administrative history of four parties", {
   timeout: 400_000,
 }, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");
@@ -202,7 +202,7 @@ test("the web console shows rules, owners, quotas and pending proposals, and off
   expect(await buttons()).not.toContain("Save");
 });
 
-test("below level 7, the web console offers all edits and explains that rules need level 7", {
+test("below protocol level 7, the web console offers all edits and explains that key rules need level 7", {
   timeout: 400_000,
 }, async ({ skip }) => {
   skip(CHROMIUM_MISSING !== null, CHROMIUM_MISSING ?? "");

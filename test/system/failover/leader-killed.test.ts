@@ -11,18 +11,18 @@ const CFT = { mode: "cft", replicas: 3 } as const;
 const ROUNDS = searched(3);
 const EXITS = variants(
   [
-    ["SIGKILL", BFT],
-    ["SIGKILL", CFT],
+    ["SIGKILL", "in BFT mode", BFT],
+    ["SIGKILL", "in crash mode", CFT],
   ],
   [
-    ["SIGTERM", BFT],
-    ["SIGKILL", { proxied: PROXY_WORKS }],
+    ["SIGTERM", "in BFT mode", BFT],
+    ["SIGKILL", "behind a TCP proxy", { proxied: PROXY_WORKS }],
   ],
 );
 
 test.for(EXITS)(
-  "a leader stopped by %s is replaced, and rejoins as a follower after its restart: %j",
-  async ([signal, options]) => {
+  "a leader stopped by %s %s is replaced, and rejoins as a follower after its restart",
+  async ([signal, _, options]) => {
     const { cluster, load, conclude } = await underLoad(options);
     if ("proxied" in options && options.proxied)
       cluster.proxy.delay(cluster.ids, cluster.ids, { msMin: 10, msMax: 60 });
@@ -61,7 +61,7 @@ test("a paused leader is replaced, and votes as a follower after it resumes", as
 });
 
 test.for(variants([BFT], [CFT]))(
-  "$mode: after all replicas are killed at once, service resumes with or without the old leader",
+  "in $mode mode, after all replicas are killed at once, service resumes with or without the old leader",
   async (size) => {
     const { cluster, load, conclude } = await underLoad(size);
     await cluster.killAll("SIGKILL");
@@ -79,7 +79,7 @@ test.for(variants([BFT], [CFT]))(
 
 if (SOAK) {
   test.for([{ replicas: 7 }, { ...CFT, replicas: 5 }])(
-    "service resumes after the leader and its successor are killed together: %j",
+    "a cluster of $replicas replicas resumes service after the leader and its successor are killed together",
     async (size) => {
       const { cluster, load, conclude } = await underLoad(size);
       const { regency, leader } = await cluster.leadership();

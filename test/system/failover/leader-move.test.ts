@@ -11,7 +11,7 @@ async function transfer({ address }: ApiServer, targetID: string) {
   return ((await response.json()) as { message?: string }).message ?? response.status;
 }
 
-test("kv leader move, a proposal and etcd's MoveLeader each transfer leadership, and each transfer is recorded", async () => {
+test("kv leader move, an administrators' proposal and etcd's MoveLeader each transfer leadership, and each transfer is recorded", async () => {
   const cluster = await TestCluster.start();
   const kv = async (...args: string[]): Promise<string> => {
     const { code, stdout, stderr } = await cluster.kv([...args, "--timeout", "60s"]);

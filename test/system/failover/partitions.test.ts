@@ -90,24 +90,28 @@ if (SOAK)
     await conclude();
   });
 
-// The leader's links are cut, drop its outgoing data, or hold its incoming data until the partition heals.
-test.runIf(PROXY_WORKS).for(variants(["cut"], ["swallow", "hold"]))(
-  "a leader isolated by a network fault (%s) is replaced, and rejoins as a follower after healing",
-  async (fault) => {
-    const { cluster, load, conclude } = await underLoad({ proxied: true });
-    const { regency, leader } = await cluster.leadership();
-    const others = cluster.proxy.others(leader);
-    if (fault === "hold") cluster.proxy.hold(others, [leader]);
-    else cluster.proxy[fault]([leader], others);
-    const after = await cluster.leadership({ from: regency + 1, ids: others });
-    expect(after.leader).not.toBe(leader);
-    await load.progress(200);
-    cluster.proxy.heal();
-    await cluster.reports(leader, (status) => status.regency >= after.regency);
-    await load.progress(100);
-    await conclude();
-  },
-);
+test.runIf(PROXY_WORKS).for(
+  variants(
+    [["whose links are cut", "cut"]],
+    [
+      ["whose outgoing data is dropped", "swallow"],
+      ["whose incoming data is held back", "hold"],
+    ],
+  ),
+)("a leader %s is replaced, and rejoins as a follower after the network heals", async ([_, fault]) => {
+  const { cluster, load, conclude } = await underLoad({ proxied: true });
+  const { regency, leader } = await cluster.leadership();
+  const others = cluster.proxy.others(leader);
+  if (fault === "hold") cluster.proxy.hold(others, [leader]);
+  else cluster.proxy[fault]([leader], others);
+  const after = await cluster.leadership({ from: regency + 1, ids: others });
+  expect(after.leader).not.toBe(leader);
+  await load.progress(200);
+  cluster.proxy.heal();
+  await cluster.reports(leader, (status) => status.regency >= after.regency);
+  await load.progress(100);
+  await conclude();
+});
 
 test.runIf(PROXY_WORKS)(
   "neither side of a two-against-two partition commits writes, and service resumes after healing",

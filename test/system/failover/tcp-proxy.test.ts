@@ -74,7 +74,7 @@ class Dialer {
 
 const SHORT_MS = 60;
 
-test("the test proxy's cut() resets only that pair's existing and new connections, until heal()", async () => {
+test("the test proxy's cut() resets existing and new connections between the given replicas only, until heal()", async () => {
   const { proxy, fronts } = await twoBehindProxy();
   const [a, b] = fronts as [number, number];
   const [cut, same, other] = [new Dialer(1, a), new Dialer(1, b), new Dialer(2, a)];

@@ -50,7 +50,7 @@ test("an expired client key gets a clear error, and kv client grant --add renews
   expect(await cluster.metric(0, "quorate_expiring_clients")).toBe(1);
 });
 
-test("revoking a party's name revokes all of its main clients", async () => {
+test("kv client revoke alice revokes every client key named alice, but not the one named alice/shop", async () => {
   const { grant, kv } = await started();
   for (const [label, name] of [
     ["old", "alice"],

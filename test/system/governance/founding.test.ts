@@ -56,7 +56,7 @@ async function showsUsageAndProposals(cluster: TestCluster): Promise<void> {
 }
 
 test(
-  "a cluster founded by four parties serves old clients, recovers lost disks, and is restored from a snapshot",
+  "a cluster founded by four parties serves clients of older releases, recovers lost disks, and is restored from a snapshot",
   async () => {
     const { cluster, run } = await founded(["alice", "bob", "carol", "dave"]);
     rmSync(join(cluster.home(3), "charter.json"));

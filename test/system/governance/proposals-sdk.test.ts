@@ -104,7 +104,7 @@ test("administrators on separate connections upgrade the cluster, grant rights a
   await rejected;
 }, 300_000);
 
-test("a proposal that replaces its own proposer as administrator reports done, although the replies are lost", async () => {
+test("the SDK reports a governance proposal as done although it replaces its proposer as administrator and the replies are lost", async () => {
   const cluster = await TestCluster.start({ clients: "listed" });
   let lost = 0;
   const transport: Transport = {

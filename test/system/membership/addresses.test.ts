@@ -24,7 +24,7 @@ function commands(text: string): string[][] {
 const here = (word: string): string => word.replaceAll("10.1.0.", "127.0.1.");
 
 test.skipIf(!PROXY_WORKS)(
-  "after all addresses change, the documented commands bring the cluster back with its data",
+  "after the addresses of all replicas change, the documented commands bring the cluster back with its data",
   async () => {
     const cluster = await TestCluster.start(FAILOVER);
     expect(await cluster.kv(["put", "kept", "yes"])).toMatchObject({ code: 0 });

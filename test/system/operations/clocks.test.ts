@@ -67,7 +67,7 @@ async function alarmsOf(cluster: TestCluster, replica: number): Promise<string[]
   return (await cluster.status(replica)).alarms.map(({ code }) => code);
 }
 
-test("after all clocks are set back by 10 minutes, writes succeed and TIME_AHEAD reports the offset", async () => {
+test("after all clocks are set back by 10 minutes, writes succeed and the TIME_AHEAD alarm reports the offset", async () => {
   const cluster = await TestCluster.create();
   const clocks = new Clocks(cluster);
   clocks.set(10 * MINUTE_S);

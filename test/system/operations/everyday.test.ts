@@ -37,7 +37,7 @@ test("a replica keeps serving with a blocked stderr pipe, and survives SIGHUP, S
   expect(await server.kill("SIGTERM")).toEqual({ code: 0, signal: null });
 });
 
-test("replicas fail with STORAGE_UNFOUNDED if none of them has a data directory at the first start", async () => {
+test("replicas refuse to start, with STORAGE_UNFOUNDED, if none of them has a data directory at the first start", async () => {
   const cluster = await TestCluster.create();
   const ended = cluster.ids.map(async (id) => {
     rmSync(join(cluster.home(id), "data"), { recursive: true });

@@ -24,7 +24,7 @@ async function loseDisk(cluster: TestCluster, replica: number): Promise<void> {
 }
 
 test.each(variants(["bft"], ["cft"]))(
-  "%s: replicas become ready without client traffic after a first start, a restart, a crash and a lost disk",
+  "in %s mode, replicas become ready without client traffic after a first start, a restart, a crash and a lost disk",
   async (mode) => {
     const cluster = await TestCluster.start({ ...FAILOVER, mode, replicas: mode === "bft" ? 4 : 3 });
     await allReady(cluster);

@@ -55,7 +55,7 @@ test.skipIf(!PROXY_WORKS)("client and administrator commands work through TLS-on
   expect(await kv("status")).toContain("reachable=1");
 });
 
-test("kv retention set preserves the other limits, also with a concurrent change or without a client key", async () => {
+test("kv retention set changes only the given history limit, also during a concurrent change or without a client key", async () => {
   const cluster = await TestCluster.start({ replicas: 1, clients: "listed" });
   const kv = succeeding({}, "--cluster", cluster.clusterPath);
   const administrators = [join(cluster.directory, "admin.key")];
@@ -79,7 +79,7 @@ test("kv retention set preserves the other limits, also with a concurrent change
   expect(await cluster.kv(["retention", "set"])).toMatchObject({ code: 2 });
 });
 
-test("after the cluster file is edited, kv-server and kv name the edit and the command to use instead", async () => {
+test("if cluster.json was edited by hand, the errors of kv-server and kv name the edit and the command to use instead", async () => {
   const cluster = await TestCluster.start({ replicas: 1, clients: "listed" });
   const kv = succeeding({}, "--cluster", cluster.clusterPath);
   const snapshot = join(cluster.folder, "saved.qsnap");

@@ -76,7 +76,7 @@ test.skipIf(!PROXY_WORKS)(
 );
 
 test.skipIf(MISSING !== null || !PROXY_WORKS)(
-  `the old and the current kv get status and save snapshots from a mixed-version cluster${SKIPPED}`,
+  `kv status and kv snapshot save, of an old and of the current release, work on a mixed-version cluster${SKIPPED}`,
   async () => {
     const released = releasedPrograms("ec15e44a");
     const sizes = { mode: "bft", replicas: 4, basePort: await freeBasePort(4), checkpointPeriod: 1_000 } as const;

@@ -125,16 +125,40 @@ describe.skipIf(lacks("the chart", "helm"))("the Helm chart", () => {
   });
 
   test.each([
-    [/cluster must be the whole text/, [...BASE, "--set-file", `cluster=${folder}/cut.json`]],
-    [/kv init --replicas 4 --same-ports --host quorate-0\.quorate\.default\.svc,/, ELSEWHERE],
-    [/replica: 4 is not in cluster\.json/, [...ELSEWHERE, "--set=replica=4"]],
-    [/image must name/, [...WHOLE, "--set=image="]],
-    [/firstStartUntil must be set/, [...WHOLE, "--set=firstStartUntil="]],
-    [/more than a day ahead/, [...WHOLE, "--set=firstStartUntil=2999-01-01T00:00:00Z"]],
-    [/tolerates only f=1/, [...WHOLE, "--set=disruptionBudget.maxUnavailable=2"]],
-    [/needs monitoring\.tokenSecret/, [...WHOLE, "--set=monitoring.serviceMonitor.enabled=true"]],
-    [/replicas/, [...WHOLE, "--set=replicas=7"]],
-  ])("rejects invalid values with the error %s", (why, values) => {
+    [
+      "a truncated cluster.json",
+      /cluster must be the whole text/,
+      [...BASE, "--set-file", `cluster=${folder}/cut.json`],
+    ],
+    [
+      "a cluster.json whose hosts are not the pods' names",
+      /kv init --replicas 4 --same-ports --host quorate-0\.quorate\.default\.svc,/,
+      ELSEWHERE,
+    ],
+    [
+      "a replica id that is not in cluster.json",
+      /replica: 4 is not in cluster\.json/,
+      [...ELSEWHERE, "--set=replica=4"],
+    ],
+    ["an empty image name", /image must name/, [...WHOLE, "--set=image="]],
+    [
+      "an empty first-start deadline (firstStartUntil)",
+      /firstStartUntil must be set/,
+      [...WHOLE, "--set=firstStartUntil="],
+    ],
+    [
+      "a first-start deadline (firstStartUntil) more than a day ahead",
+      /more than a day ahead/,
+      [...WHOLE, "--set=firstStartUntil=2999-01-01T00:00:00Z"],
+    ],
+    ["a disruption budget above f", /tolerates only f=1/, [...WHOLE, "--set=disruptionBudget.maxUnavailable=2"]],
+    [
+      "a ServiceMonitor without a token Secret",
+      /needs monitoring\.tokenSecret/,
+      [...WHOLE, "--set=monitoring.serviceMonitor.enabled=true"],
+    ],
+    ["an unknown setting (replicas)", /replicas/, [...WHOLE, "--set=replicas=7"]],
+  ])("rejects %s, and says why", (_, why, values) => {
     const refused = tool("helm", "template", "quorate", CHART, ...values);
     expect(refused).toMatchObject({ status: 1, stderr: expect.stringMatching(why) });
   });

@@ -26,10 +26,10 @@ test("the kv-server launcher has a plain /bin/sh shebang", () => {
 });
 
 test.each([
-  { install: link, env: { QUORATE_HEAP_MIB: "300" } },
-  { install: script, env: { NODE_OPTIONS: "--max-old-space-size=300" } },
+  { via: "npm's symlink", install: link, env: { QUORATE_HEAP_MIB: "300" } },
+  { via: "pnpm's wrapper script", install: script, env: { NODE_OPTIONS: "--max-old-space-size=300" } },
 ])(
-  "kv-server started through a $install.name applies the heap limit, handles SIGTERM and returns its exit code",
+  "kv-server started through $via applies the heap limit, handles SIGTERM and returns its exit code",
   async ({ install, env }) => {
     const cluster = await TestCluster.create({ replicas: 1 });
     const command = join(cluster.folder, "my project", "node_modules", ".bin", "kv-server");

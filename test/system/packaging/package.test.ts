@@ -108,7 +108,7 @@ test("a browser program that imports the SDK compiles without the Node.js types"
   expect(await compile(folder)).toMatchObject({ code: 0, stdout: "" });
 }, 300_000);
 
-test("the package's types reject a Service with a wrong execute signature", async () => {
+test("the package's type declarations reject a custom Service whose execute method has a wrong signature", async () => {
   const folder = project(
     [PROGRAM.replace("execute(command: Uint8Array): Uint8Array", "execute(command: string): string")],
     { skipLibCheck: true },
@@ -179,7 +179,7 @@ test("the package's SBOM and licence notices list the bundled libraries, and omi
   expect(packed).toContain("dist/sbom.cdx.json");
 });
 
-test("the server package takes uWebSockets.js from --uws, and lists the binaries' components in its SBOM", async () => {
+test("the server package's build takes uWebSockets.js from the --uws option, and lists the binaries' components in its SBOM", async () => {
   const cwd = temporaryFolder();
   const pack = (...args: string[]) =>
     run(pathToFileURL(join(root, "build/pack-server.ts")), ["linux-x64", ...args], {

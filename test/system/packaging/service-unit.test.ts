@@ -133,7 +133,7 @@ test.skipIf(!possible)(
   },
 );
 
-test("the systemd unit has no sandbox setting that these tests omit", () => {
+test("the systemd unit has exactly the sandbox settings that the sandbox tests know about", () => {
   const restrictions = [...unit().keys()].filter((name) =>
     /^(Protect|Restrict|Private|Lock|SystemCall|Memory|IPAddress|Proc|Device)/.test(name),
   );
@@ -146,7 +146,7 @@ test.skipIf(!possible).each([
   ["192.0.2.1", "192.0.2.1"],
   ["2001:db8::1", "[2001:db8::1]"],
 ])(
-  "a replica in the systemd unit's sandbox treats %s as a local address, and prints it as %s",
+  "a replica in the systemd unit's sandbox serves on its machine's address %s, and prints it in URLs as %s",
   async (host, printed) => {
     const directory = join(temporaryFolder(), "cluster");
     const made = await run(compiled("cli/main"), ["init", "--replicas", "1", "--dir", directory, "--host", host]);

@@ -37,7 +37,7 @@ function load(entry: { require: string }, globals: string): typeof Sdk & typeof 
   return module.exports as never;
 }
 
-test("the SDK guide's Jest example runs, and the Node.js and browser builds accept byte arrays from another realm", {
+test("the SDK guide's Jest example runs, and the Node.js and browser builds accept byte arrays from another JavaScript realm", {
   timeout: 120_000,
 }, async () => {
   const bin = temporaryFolder();

@@ -185,7 +185,7 @@ if (SOAK)
   );
 
 test.skipIf(process.platform !== "linux")(
-  "kv audit follows a cluster founded by parties through its client port alone",
+  "kv audit follow archives the history of a cluster founded by parties, using only the client port",
   LONG,
   async () => {
     const alice = new Party("alice", { folder: temporaryFolder(), index: 0, ownUser: false });
@@ -230,7 +230,7 @@ if (SOAK)
   });
 
 test.skipIf(MISSING !== null).each(SOAK ? RELEASES : RELEASES.slice(0, 1))(
-  `kv audit follows a replica of release %s across its upgrade${SKIPPED}`,
+  `kv audit follow archives the history of a replica of release %s across its upgrade${SKIPPED}`,
   LONG,
   async (release) => {
     const released = releasedPrograms(release);

@@ -85,7 +85,7 @@ async function expectRepaired(filled: Filled, store: string): Promise<void> {
 }
 
 test.for(STORES)(
-  "a replica that starts with a %s table on bad sectors repairs it without another restart",
+  "a replica that starts with a LevelDB table of its %s store on bad sectors repairs the store without another restart",
   async (store, { skip }) => {
     const problem = diskProblem();
     skip(problem !== null, problem ?? "");

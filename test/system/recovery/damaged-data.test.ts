@@ -7,7 +7,7 @@ import { damage, dataOf, expectRecords, filledCluster, write } from "../../suppo
 import { variants } from "../../support/soak.ts";
 
 for (const store of variants(["state"], ["journal"])) {
-  test(`a replica quarantines, reports and repairs a ${store} table with a flipped bit`, async () => {
+  test(`a replica quarantines, reports and repairs its ${store} store if a LevelDB table has a flipped bit`, async () => {
     // Enough data to fill tables. The newest writes are only in LevelDB's log.
     const filled = await filledCluster({ records: 8_000, together: 200 });
     const { cluster } = filled;

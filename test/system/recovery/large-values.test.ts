@@ -52,7 +52,7 @@ function flipBit(file: string): void {
 
 test.each(
   variants([["state", "has a flipped bit", flipBit]], [["journal", "is deleted", (file: string) => rmSync(file)]]),
-)("a replica repairs its %s if a value file %s", async (store, _, harm) => {
+)("a replica repairs its %s store if a file that holds a large value %s", async (store, _, harm) => {
   const filled = await clusterWithLargeValues();
   await filled.cluster.kill(3, "SIGTERM");
   for (const file of valueFiles(filled, 3, store)) harm(file);

@@ -9,7 +9,7 @@ import { RecordedLoad } from "../../support/recorded-load.ts";
 import { SOAK, searched, variants } from "../../support/soak.ts";
 
 test.for(variants(["bft"], ["cft"]))(
-  "%s: all replicas exit cleanly on SIGTERM under load, and keep every acknowledged write after the restart",
+  "in %s mode, all replicas exit cleanly on SIGTERM under load, and keep every acknowledged write after the restart",
   async (mode) => {
     const cluster = await TestCluster.start({ ...FAILOVER, mode, replicas: mode === "bft" ? 4 : 3 });
     const connections = [await cluster.connect(), await cluster.connect()];

@@ -14,7 +14,7 @@ import { MISSING } from "../../support/released-package.ts";
 const LONG_TIMEOUT = ["--timeout", "60s"];
 
 test.skipIf(MISSING !== null)(
-  `old clients without encryption are served and listed, and are rejected while encryption is required${MISSING ? ` (skipped: ${MISSING})` : ""}`,
+  `replicas serve and list old clients that do not encrypt, but reject them while encryption is required${MISSING ? ` (skipped: ${MISSING})` : ""}`,
   async () => {
     const released = releasedPrograms();
     const cluster = await TestCluster.start();

@@ -6,18 +6,21 @@ import { decodeStoreResult, encodeStoreCommand } from "../../../protocol/store/s
 import { TestCluster } from "../../support/cluster.ts";
 import { MISSING, releasedSdk, SKIPPED } from "../../support/released-package.ts";
 
-test.skipIf(MISSING)(`another client cannot re-grant the revoked lease id of an old SDK's lock${SKIPPED}`, async () => {
-  const cluster = await TestCluster.start();
-  const sdk = releasedSdk("ec15e44a");
-  const holder = await sdk.connect({ cluster: cluster.clusterPath });
-  onTestFinished(() => holder.close());
-  const other = await cluster.connect();
-  const lease = await holder.lease(60);
-  await holder.lock("report", { lease });
-  expect(await holder.renewLease(lease)).toBe(60);
-  await other.revokeLease(lease.id);
-  const grant = encodeStoreCommand({ type: "grantLease", id: fromHex(lease.id), seconds: 3_600 });
-  expect(decodeStoreResult(await other.service.invokeOrderedHashed(grant))).toMatchObject({ code: "LEASE_EXISTS" });
-  await expect(holder.renewLease(lease)).rejects.toMatchObject({ code: "LEASE_NOT_FOUND" });
-  await expect(holder.put("secret", "x", { lease })).rejects.toMatchObject({ code: "LEASE_NOT_FOUND" });
-});
+test.skipIf(MISSING)(
+  `after the lease of an old SDK's lock is revoked, another client cannot create a lease with the same id${SKIPPED}`,
+  async () => {
+    const cluster = await TestCluster.start();
+    const sdk = releasedSdk("ec15e44a");
+    const holder = await sdk.connect({ cluster: cluster.clusterPath });
+    onTestFinished(() => holder.close());
+    const other = await cluster.connect();
+    const lease = await holder.lease(60);
+    await holder.lock("report", { lease });
+    expect(await holder.renewLease(lease)).toBe(60);
+    await other.revokeLease(lease.id);
+    const grant = encodeStoreCommand({ type: "grantLease", id: fromHex(lease.id), seconds: 3_600 });
+    expect(decodeStoreResult(await other.service.invokeOrderedHashed(grant))).toMatchObject({ code: "LEASE_EXISTS" });
+    await expect(holder.renewLease(lease)).rejects.toMatchObject({ code: "LEASE_NOT_FOUND" });
+    await expect(holder.put("secret", "x", { lease })).rejects.toMatchObject({ code: "LEASE_NOT_FOUND" });
+  },
+);

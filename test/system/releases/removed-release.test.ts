@@ -18,7 +18,7 @@ const CASES = variants(
 );
 
 test.skipIf(MISSING).each(CASES)(
-  `a replica of release %s that was removed while down retires on restart, %i membership changes later${SKIPPED}`,
+  `a replica of release %s that was removed while down shuts down as retired when restarted %i membership changes later${SKIPPED}`,
   async (release, furtherViews) => {
     const released = releasedPrograms(release);
     const sizes = { mode: "bft", replicas: 5, basePort: await freeBasePort(5), checkpointPeriod: 1_000 } as const;

@@ -97,7 +97,7 @@ async function refusesRollback(cluster: TestCluster, program: URL, error: string
 
 export function testRollingUpgrade(release: Release, level: number, modes: readonly Mode[]): void {
   test.skipIf(MISSING !== null).for(modes)(
-    `%s: a rolling upgrade from release ${release} loses no write, and can be rolled back until the level is raised${SKIPPED}`,
+    `in %s mode, a rolling upgrade from release ${release} loses no write, and can be rolled back until the protocol level is raised${SKIPPED}`,
     { timeout: TIMEOUT_MS },
     async (mode, { annotate }) => {
       const replicas = mode === "bft" ? 4 : 3;

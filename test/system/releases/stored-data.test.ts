@@ -10,7 +10,7 @@ import { checkOldData } from "./old-data-checks.ts";
 const CASES = RELEASES.flatMap((release) => variants(["bft"], ["cft"]).map((mode) => ({ release, mode })));
 
 test.skipIf(MISSING || SAMPLES.missing).for(CASES)(
-  `the stored $mode data directories of release $release open with all data intact${SKIPPED}${SAMPLES.skipped}`,
+  `replicas open archived $mode-mode data directories of release $release with all data intact${SKIPPED}${SAMPLES.skipped}`,
   { timeout: 600_000 },
   async ({ release, mode }) => checkOldData(await storedCluster(release, mode), release),
 );

@@ -15,7 +15,7 @@ import { variants } from "../../support/soak.ts";
 const NAMES = ["alice", "bob", "carol", "dave"] as const;
 
 test.skipIf(MISSING !== null).for(variants([{ release: "ec15e44a", level: 5 }], [{ release: "3b6550c", level: 0 }]))(
-  `three of four administrators upgrade a cluster of release $release from level $level by proposal${SKIPPED}`,
+  `three of four administrators upgrade a cluster of release $release from protocol level $level by approving a proposal${SKIPPED}`,
   { timeout: 600_000 },
   async ({ release, level }) => {
     const released = releasedPrograms(release);

@@ -11,7 +11,7 @@ import { variants } from "../../support/soak.ts";
 import { storedCluster } from "./old-data.ts";
 
 test.skipIf(MISSING || SAMPLES.missing).for(variants(["bft"], ["cft"]))(
-  `%s: owners and rights survive an upgrade to level 8, and a party over its new history limit can still delete${SKIPPED}${SAMPLES.skipped}`,
+  `in %s mode, key owners and rights survive an upgrade to protocol level 8, and a party over its new history limit can still delete${SKIPPED}${SAMPLES.skipped}`,
   { timeout: 600_000 },
   async (mode) => {
     const cluster = await storedCluster("c5c64f63", mode);

@@ -10,7 +10,7 @@ const WRITERS = SOAK || SAMPLES.missing ? RELEASES : RELEASES.slice(0, 1);
 const CASES = WRITERS.flatMap((release) => variants(["cft"], ["bft"]).map((mode) => ({ release, mode })));
 
 test.skipIf(MISSING).for(CASES)(
-  `$mode data freshly written by release $release opens with all data intact${SKIPPED}`,
+  `replicas open data directories that release $release has just written in $mode mode, with all data intact${SKIPPED}`,
   { timeout: 600_000 },
   async ({ release, mode }) => checkOldData(await writtenCluster(release, mode), release),
 );

@@ -123,7 +123,7 @@ test("a client's prefix rights are enforced across restarts and a lost disk, unt
   expect((await founder.get("a/1"))?.value).toBe("one");
 }, 240_000);
 
-test("an administrator can revoke the initial client, and a new grant stops working when it expires", async () => {
+test("an administrator can revoke the initial client, and a new client's rights end when its grant expires", async () => {
   const setAhead = shiftableClock();
   const cluster = await TestCluster.start({ clients: "listed" });
   const [founder] = [...(await states(cluster)).keys()];

@@ -5,9 +5,9 @@ import { TestCluster } from "../../../support/cluster.ts";
 import { compiled, Program } from "../../../support/programs.ts";
 
 test.each([
-  ["1.3.5", true],
-  ["1.4.0", false],
-])("the SDK connects under Bun %s (uses Bun's built-in ws module: %s)", async (version, expected) => {
+  ["1.3.5", "with", true],
+  ["1.4.0", "without", false],
+])("the SDK connects under an emulated Bun %s %s Bun's built-in ws module", async (version, _, expected) => {
   const cluster = await TestCluster.start({ replicas: 1 });
   const script = `
     let used = false;

@@ -42,24 +42,27 @@ test.each<[string, ServiceFactory, number]>([
   ["new KvService(state)", (state) => new KvService(state), LEVEL_NEWEST],
   ["kvService(state)", (state) => kvService(state), LEVEL_NEWEST],
   ["a wrapper around KvService", (state) => around(new KvService(state)), 0],
-  ["a subclass with its own endBatch", (state) => new Counting(state), 0],
-])("first-release API: %s serves a client made with new Kv(), also after a restart", async (_, service, level) => {
-  const cluster = await TestCluster.create({ replicas: 1 });
-  const start = () => Replica.start({ config: join(cluster.home(0), "node.yaml"), service, logger: SILENT });
-  let replica = await start();
-  onTestFinished(() => replica.stop());
-  const proxy = await connectService({ cluster: cluster.clusterPath, timeoutMs: 60_000 });
-  const kv = new Kv(proxy, utf8, { orderedReads: true, consistency: "linearizable" });
-  onTestFinished(() => kv.close());
-  await kv.put("a", "1");
-  const { revision } = await kv.put("a", "2");
-  await replica.stop();
-  replica = await start();
-  expect(await kv.get("a")).toMatchObject({ value: "2", modRevision: revision });
-  expect(await kv.level()).toBe(level);
-});
+  ["a KvService subclass", (state) => new Counting(state), 0],
+])(
+  "the first release's API still works: a replica embedded with %s serves a new Kv() client, also after a restart",
+  async (_, service, level) => {
+    const cluster = await TestCluster.create({ replicas: 1 });
+    const start = () => Replica.start({ config: join(cluster.home(0), "node.yaml"), service, logger: SILENT });
+    let replica = await start();
+    onTestFinished(() => replica.stop());
+    const proxy = await connectService({ cluster: cluster.clusterPath, timeoutMs: 60_000 });
+    const kv = new Kv(proxy, utf8, { orderedReads: true, consistency: "linearizable" });
+    onTestFinished(() => kv.close());
+    await kv.put("a", "1");
+    const { revision } = await kv.put("a", "2");
+    await replica.stop();
+    replica = await start();
+    expect(await kv.get("a")).toMatchObject({ value: "2", modRevision: revision });
+    expect(await kv.level()).toBe(level);
+  },
+);
 
-test("first-release API: KvService works with a caller-supplied state and execution context", () => {
+test("the first release's API still works: KvService runs with a caller-supplied state and execution context", () => {
   const entries = new Map<string, Uint8Array>();
   const state: ServiceState = {
     get: (key) => entries.get(key),

@@ -52,7 +52,7 @@ test.skipIf(MISSING !== null)(
   },
 );
 
-test("typeBreaks reports breaking type changes and ignores compatible ones", () => {
+test("the API compatibility checker (typeBreaks) reports breaking type changes and ignores compatible ones", () => {
   const folder = temporaryFolder();
   const declared = (name: string, text: string): string => {
     writeFileSync(join(folder, name), text);
